@@ -16,6 +16,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use model::causes::describe;
 use model::{Gather, Offset, PartitionIndex, TopicName};
 use storage::PartitionLog;
 use storage::compaction::{Backlog, CleanError, CleanedSegment, Cleaning, CleaningLimits, SwapError, Tally, View};
@@ -23,7 +24,6 @@ use tracing::{debug, error, info, warn};
 
 use crate::budget::Budget;
 use crate::cleaning_state::{CompactionProgress, CompactionRound, CompactionState};
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDisk, Partition};
 

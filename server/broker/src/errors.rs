@@ -1,5 +1,6 @@
 //! Maps internal errors to the Kafka error codes and messages that clients see. No other module does this mapping.
 
+use model::causes::describe;
 use model::record_batch::BatchError;
 use model::{ErrorCode, Offset};
 use storage::{AppendError, ReadError};
@@ -89,16 +90,4 @@ impl From<ReadError> for Refusal {
         };
         Refusal::new(code, describe(&error))
     }
-}
-
-/// Formats an error and its causes on one line.
-pub(crate) fn describe(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }

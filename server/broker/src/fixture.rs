@@ -1,58 +1,14 @@
-//! A test broker with its own directory and no controller.
+//! Partitions for tests that need no metadata.
 
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
-use config::{BrokerSettings, ServerProperties, Setting};
 use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicId, TopicName, Uuid};
-use protocol::Request;
 use replication::{PartitionState, Replica};
-use storage::log_directory::{MetaProperties, format};
-use storage::{LogDirectory, LogOptions, PartitionLog, RealDisk};
+use storage::{LogOptions, PartitionLog};
 
-use crate::controller_client::{ControllerChannel, ControllerClient, ControllerError, ControllerFuture};
-use crate::node::{Broker, BrokerParts};
-use crate::partitions::{LogDirectories, LogDisk, Partition, PartitionParts, Placement, Queues};
-
-const DIRECTORY_ID: Uuid = Uuid::from_bytes([9; 16]);
-
-struct NoController;
-
-impl ControllerChannel for NoController {
-    fn call(&self, _: Request) -> ControllerFuture {
-        Box::pin(std::future::ready(Err(ControllerError::NotActive)))
-    }
-
-    fn committed_end(&self) -> Option<Offset> {
-        None
-    }
-}
-
-pub(crate) fn broker(root: &Path) -> Arc<Broker> {
-    let properties = MetaProperties {
-        version: 1,
-        cluster_id: Some("c".to_owned()),
-        node_id: BrokerId::from_wire(1),
-        directory_id: Some(DIRECTORY_ID),
-    };
-    format(&RealDisk, root, &properties).unwrap();
-    let directory = LogDirectory::open(LogDisk::new(RealDisk, root), root, DIRECTORY_ID).unwrap();
-    let setting = Setting {
-        name: "log.dirs".to_owned(),
-        value: root.to_str().unwrap().to_owned(),
-    };
-    let configs = ServerProperties::single_node().with_settings([setting]);
-    let configs = configs.load().unwrap().configs;
-    Broker::new(BrokerParts {
-        cluster_id: "c".to_owned(),
-        clock: crate::Clock::start(),
-        settings: BrokerSettings::resolve(&configs).unwrap(),
-        static_configs: configs.static_values,
-        controller: ControllerClient::new(Arc::new(NoController)),
-        directories: Arc::new(LogDirectories::new(vec![directory], Duration::ZERO).unwrap()),
-    })
-}
+use crate::node::Broker;
+use crate::partitions::{LogDisk, Partition, PartitionParts, Placement, Queues};
+pub(crate) use crate::testing::broker;
 
 /// Leads partition 0 of a topic whose log holds what `fill` puts there.
 pub(crate) fn lead(

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use config::BrokerSettings;
+use model::causes::describe;
 use model::{PartitionIndex, TopicId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::Partition;
 

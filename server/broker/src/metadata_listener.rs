@@ -14,11 +14,11 @@ use std::sync::atomic::Ordering;
 use config::{BrokerSettings, TopicSettings};
 use metadata::Delta;
 use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
+use model::causes::describe;
 use model::{BrokerId, Gather, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
-use crate::errors::describe;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, Partition, Throttles};

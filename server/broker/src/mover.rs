@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use model::causes::describe;
 use storage::Disk;
 use storage::relocation::{CopyError, Copying, ExchangeError};
 use tracing::{debug, info, warn};
@@ -19,7 +20,6 @@ use tracing::{debug, info, warn};
 use crate::assignments::Assignments;
 use crate::background::Background;
 use crate::budget::Budget;
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDisk, MoveError, Partition, RequestedMove};
 

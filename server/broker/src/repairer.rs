@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use model::causes::describe;
 use model::{BrokerId, Offset};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
 use protocol::messages::fetch_response::PartitionData;
@@ -18,7 +19,6 @@ use tokio::runtime::Handle;
 use tracing::{info, warn};
 
 use crate::background::Background;
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition};
 use crate::peers::{self, DEBUGGING_REPLICA_ID};

@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::Offset;
+use model::causes::describe;
 use tracing::warn;
 
 use crate::background::Background;
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::Partition;
 

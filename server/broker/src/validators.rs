@@ -4,7 +4,6 @@
 //! has not read the deployments topic since startup knows no bindings. It then refuses writes with a retriable error,
 //! but only if [`VALIDATORS_TOPIC`] exists. Other clusters do not depend on the deployments topic for their writes.
 
-mod pool;
 mod verdict;
 
 use std::sync::{Arc, OnceLock};
@@ -12,17 +11,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::{ErrorCode, TopicName};
-use plugin::deployment::{CHANGELOG_SUFFIX, ProcessorName};
-use plugin::validator::{VALIDATORS_TOPIC, can_have_validator};
+use plugin::validator::{Binding, VALIDATORS_TOPIC, WriteRules, can_have_validator};
 use storage::ValidatedBatch;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use crate::errors::Refusal;
 use crate::node::Broker;
 use crate::partitions::Partition;
-use crate::plugins::{Deployments, Modules};
-pub(crate) use pool::ValidatorPool;
 
 /// The most batches that are judged at a time, across all topics.
 const BATCHES_MAX: usize = 8;
@@ -31,7 +27,7 @@ const LOAD_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) struct Validators {
     /// Set when the plugin runtime has started.
-    sources: OnceLock<(Arc<Deployments>, Arc<Modules>)>,
+    rules: OnceLock<Arc<dyn WriteRules>>,
     slots: Arc<Semaphore>,
 }
 
@@ -39,26 +35,18 @@ pub(crate) struct Validators {
 #[derive(Default)]
 pub(crate) struct LoadDeadline(Option<Instant>);
 
-/// What a broker knows about the validator of a topic.
-pub(crate) enum Binding {
-    /// The deployments topic has not been read to its end.
-    Unknown,
-    Absent,
-    Bound(Arc<ValidatorPool>),
-}
-
 impl Default for Validators {
     fn default() -> Self {
         Validators {
-            sources: OnceLock::new(),
+            rules: OnceLock::new(),
             slots: Arc::new(Semaphore::new(BATCHES_MAX)),
         }
     }
 }
 
 impl Validators {
-    pub(crate) fn attach(&self, deployments: Arc<Deployments>, modules: Arc<Modules>) {
-        self.sources.get_or_init(|| (deployments, modules));
+    pub(crate) fn attach(&self, rules: Arc<dyn WriteRules>) {
+        self.rules.get_or_init(|| rules);
     }
 
     /// Returns false if the partition is known to have no validator. In a cluster without validators it reads one flag.
@@ -72,10 +60,7 @@ impl Validators {
 
     /// Whether a processor that this broker knows keeps its state in the topic.
     pub(crate) fn is_changelog(&self, topic: &TopicName) -> bool {
-        let name = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
-        let name = name.and_then(|name| ProcessorName::new(name).ok());
-        name.zip(self.sources.get())
-            .is_some_and(|(name, (deployments, _))| deployments.processor(&name).is_some())
+        self.rules.get().is_some_and(|rules| rules.is_changelog(topic))
     }
 
     /// Passes a batch to the topic's validator. `checked` and the result are the batch after the log's own validation,
@@ -92,18 +77,18 @@ impl Validators {
         deadline: &mut LoadDeadline,
     ) -> Result<Option<ValidatedBatch>, Refusal> {
         let not_read = || unavailable("this broker has not read the topic's plugins yet");
-        let (deployments, modules) = self.sources.get().ok_or_else(not_read)?;
+        let rules = self.rules.get().ok_or_else(not_read)?;
         let is_known = || !matches!(self.binding(partition), Binding::Unknown);
-        deadline.wait(deployments.generations(), is_known).await;
+        deadline.wait(&**rules, is_known).await;
         let pool = match self.binding(partition) {
             Binding::Unknown => return Err(not_read()),
             Binding::Absent => return Ok(checked),
             Binding::Bound(pool) => pool,
         };
-        deadline.wait(modules.changes(), || modules.has(pool.digest())).await;
+        deadline.wait(&**rules, || pool.has_module()).await;
 
         let permits = (pool.admit().await, self.slots.clone().acquire_owned().await);
-        let (modules, partition, batch) = (modules.clone(), partition.clone(), batch.clone());
+        let (partition, batch) = (partition.clone(), batch.clone());
         let now = broker.clock().now();
         let work = tokio::task::spawn_blocking(move || {
             // The work goes on if the connection closes, so it owns the permits.
@@ -112,10 +97,11 @@ impl Validators {
             // A corrupt batch must get the log's error, not a verdict on its garbled records.
             let checked = checked.map_or_else(|| ValidatedBatch::new(&batch, &options, now), Ok)?;
             let (topic, index) = (partition.topic(), partition.index());
-            let judged = pool.with(&modules, |validator| {
-                verdict::judge(validator, topic, index, &batch, options.decompression_limit)
+            let mut judged = Ok(());
+            let started = pool.with(&mut |validator| {
+                judged = verdict::judge(validator, topic, index, &batch, options.decompression_limit);
             });
-            match judged {
+            match started.map_err(unavailable).and(judged) {
                 // The log has an earlier attempt and will answer with its offsets. An error would make the producer
                 // report records as lost that are in the topic.
                 Err(_) if partition.has_batch(&batch) => Ok(Some(checked)),
@@ -126,8 +112,8 @@ impl Validators {
     }
 
     fn binding(&self, partition: &Partition) -> Binding {
-        let binding = match self.sources.get() {
-            Some((deployments, _)) => deployments.validator(partition.topic(), partition.topic_id()),
+        let binding = match self.rules.get() {
+            Some(rules) => rules.validator(partition.topic(), partition.topic_id()),
             None => Binding::Unknown,
         };
         match binding {
@@ -138,10 +124,11 @@ impl Validators {
 }
 
 impl LoadDeadline {
-    async fn wait<T>(&mut self, mut changes: watch::Receiver<T>, is_loaded: impl Fn() -> bool) {
+    async fn wait(&mut self, rules: &dyn WriteRules, is_loaded: impl Fn() -> bool) {
         while !is_loaded() {
             let deadline = *self.0.get_or_insert_with(|| Instant::now() + LOAD_WAIT_MAX);
-            if !matches!(timeout_at(deadline, changes.changed()).await, Ok(Ok(()))) {
+            let change = rules.next_change();
+            if is_loaded() || timeout_at(deadline, change).await.is_err() {
                 return;
             }
         }

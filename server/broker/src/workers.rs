@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use client::admin::ClusterFault;
 use model::{PartitionIndex, TopicName};
+use plugin::validator::WriteRules;
 
 use crate::assignments::Assignments;
 use crate::cleaner::{Cleaner, CleanerFigures};
@@ -86,6 +88,16 @@ impl Workers {
             in_sync_expansions: AtomicU64::new(0),
             broker,
         })
+    }
+
+    /// Enforces `rules` on writes, and adds `faults` to the broker's health. Only the first call has an effect.
+    pub fn attach_plugins(
+        &self,
+        rules: Arc<dyn WriteRules>,
+        faults: impl Fn() -> Vec<ClusterFault> + Send + Sync + 'static,
+    ) {
+        self.topic_validators.attach(rules);
+        self.broker.faults().watch(faults);
     }
 
     /// Stops everything that writes to the logs. Blocks until the threads have ended.

@@ -10,6 +10,7 @@ pub mod conditional;
 mod error;
 pub mod fetcher;
 pub mod group_member;
+pub mod log_bounds;
 pub mod producer;
 mod retry;
 pub mod routing;

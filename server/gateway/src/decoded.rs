@@ -6,9 +6,9 @@
 use bytes::Bytes;
 use model::TopicName;
 use plugin::serde::{Datum, Part};
+use processors::coders::{Bound, Coders, ItemError, Role};
 use serde_json::value::RawValue;
 
-use crate::coders::{Bound, Coders, ItemError, Role};
 use crate::format::{Format, ReadFormat, Rendered};
 
 /// The serde that decodes this part in the wanted format.

@@ -2,6 +2,7 @@
 
 pub(crate) mod admin;
 mod groups;
+mod placement;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -51,9 +52,12 @@ pub(crate) struct FakeNode {
     versions: Vec<ApiVersionRange>,
     topics: Mutex<BTreeMap<String, Vec<Log>>>,
     created: Mutex<Vec<admin::Created>>,
+    topic_changes: watch::Sender<()>,
+    /// While this is true, no fetch of the deployments topic returns.
+    pub(crate) holds_deployments: watch::Sender<bool>,
     appended: Notify,
     pub(crate) requests: Mutex<Vec<ApiKey>>,
-    /// How many fetches began to wait for records.
+    /// How many fetches of users' topics began to wait for records.
     polls: watch::Sender<usize>,
 }
 
@@ -84,6 +88,8 @@ impl FakeNode {
             versions: versions.to_vec(),
             topics: Mutex::new(topics.collect()),
             created: Mutex::default(),
+            topic_changes: watch::Sender::default(),
+            holds_deployments: watch::Sender::default(),
             appended: Notify::new(),
             requests: Mutex::default(),
             polls: watch::Sender::new(0),
@@ -101,6 +107,7 @@ impl FakeNode {
             .lock()
             .unwrap()
             .insert(name.to_owned(), vec![Log::default(); partitions]);
+        self.topic_changes.send_replace(());
     }
 
     pub(crate) fn delete_topic(&self, name: &str) {
@@ -244,6 +251,13 @@ impl FakeNode {
     async fn fetch(&self, request: FetchRequest) -> FetchResponse {
         let until = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap());
         loop {
+            if *request.topics[0].topic == *plugin::deployment::DEPLOYMENTS_TOPIC {
+                self.holds_deployments
+                    .subscribe()
+                    .wait_for(|holds| !holds)
+                    .await
+                    .unwrap();
+            }
             let mut appended = std::pin::pin!(self.appended.notified());
             appended.as_mut().enable();
             let response = self.fetch_now(&request);
@@ -253,7 +267,8 @@ impl FakeNode {
             if has_news || Instant::now() >= until {
                 return response;
             }
-            self.polls.send_modify(|polls| *polls += 1);
+            self.polls
+                .send_modify(|polls| *polls += usize::from(!request.topics[0].topic.starts_with("__")));
             // A timeout also produces a response.
             let _ = timeout_at(until, appended).await;
         }

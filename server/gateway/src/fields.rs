@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use plugin::ModuleInfo;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
-use plugin::{Descriptor, ModuleInfo};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -50,24 +50,6 @@ pub(crate) fn config(written: Option<&RawValue>) -> Result<BTreeMap<String, Stri
         ));
     }
     Ok(config)
-}
-
-/// Checks that all required parameters are set.
-pub(crate) fn check_parameters(config: &BTreeMap<String, String>, descriptor: &Descriptor) -> Result<(), Problem> {
-    let lacking = descriptor
-        .parameters
-        .iter()
-        .find(|parameter| parameter.required && parameter.fallback.is_none() && !config.contains_key(&parameter.name));
-    match lacking {
-        Some(parameter) => Err(Problem::field(
-            "config",
-            format!(
-                "module {} requires `{}`: {}",
-                descriptor.name, parameter.name, parameter.doc
-            ),
-        )),
-        None => Ok(()),
-    }
 }
 
 /// The configuration without the parameters that a module marks as secret.

@@ -6,13 +6,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use model::Timestamp;
-use plugin::{Host, RunningPlugins};
+use processors::Plugins;
+use processors::coders::Coders;
 use tokio::sync::{Mutex, Semaphore, watch};
 
-use crate::coders::Coders;
 use crate::compaction::Compaction;
 use crate::consumers::Consumers;
-use crate::deployments::RecentLookup;
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::merged_logs::MergedLogs;
@@ -86,9 +85,7 @@ pub struct Build {
 pub struct GatewayParts {
     pub client: Client,
     /// Deployed plugins and their status on this node.
-    pub plugins: Arc<dyn RunningPlugins>,
-    /// Validates uploaded modules.
-    pub host: Arc<dyn Host>,
+    pub plugins: Arc<Plugins>,
     /// Metrics from the rest of the node.
     pub figures: Figures,
     /// Compaction status of topics.
@@ -111,15 +108,9 @@ pub(crate) struct Shared {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
     pub(crate) consumers: Consumers,
-    pub(crate) plugins: Arc<dyn RunningPlugins>,
-    pub(crate) host: Arc<dyn Host>,
-    /// Serializes this node's changes to modules and deployments.
-    pub(crate) changes: Arc<Mutex<()>>,
-    pub(crate) recent_lookup: RecentLookup,
+    pub(crate) plugins: Arc<Plugins>,
     /// Lets one test of a processor run at a time.
     pub(crate) trials: Arc<Mutex<()>>,
-    /// Serializes this node's redrives.
-    pub(crate) redrives: Arc<Mutex<()>>,
     pub(crate) monitor: Monitor,
     /// The serdes and partitioners bound to topics.
     pub(crate) coders: Coders,
@@ -165,11 +156,7 @@ impl Shared {
             client: parts.client,
             coders: Coders::new(parts.plugins.clone()),
             plugins: parts.plugins,
-            host: parts.host,
-            changes: Arc::default(),
-            recent_lookup: RecentLookup::default(),
             trials: Arc::default(),
-            redrives: Arc::default(),
             metrics: Metrics::new(&parts.build),
             merged_logs: MergedLogs::default(),
             figures: parts.figures,
@@ -187,20 +174,6 @@ impl Shared {
             limits: parts.limits,
             stop,
         }
-    }
-
-    /// Waits up to `wait_max` until `is_reached`, a condition on how far the plugin topics have been read.
-    pub(crate) async fn await_plugins(&self, wait_max: Duration, is_reached: impl Fn() -> bool) -> bool {
-        let waiting = async {
-            loop {
-                let change = self.plugins.next_change();
-                if is_reached() {
-                    break;
-                }
-                change.await;
-            }
-        };
-        is_reached() || tokio::time::timeout(wait_max, waiting).await.is_ok()
     }
 }
 

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
@@ -15,18 +15,16 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
+use crate::cors;
 use crate::gateway::{Gateway, Shared};
 use crate::metrics::NO_ROUTE;
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::rest_proxy_errors::{V2_JSON, Version};
-use crate::{cors, deployments};
 
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 /// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
-/// Maximum time a request waits for deployments to load.
-const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
 const RECORDS_ROUTES: [&str; 5] = [
     "/api/v1/groups/{group}/consumers/{name}/poll",
     "/api/v1/topics/{topic}/records",
@@ -68,7 +66,9 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
     let has_records = has_records(route, &method, rest_proxy);
     let checked = match check(&request, &gateway) {
         Ok(()) if gateway.plugins.is_only_broker() && gateway.plugins.is_caught_up() => Ok(()),
-        Ok(()) if has_records || needs_plugins(route) => Box::pin(caught_up(&gateway, has_records)).await,
+        Ok(()) if has_records || needs_plugins(route) => Box::pin(gateway.plugins.catch_up(has_records))
+            .await
+            .map_err(Problem::from),
         checked => checked,
     };
     // A consumer's request keeps its id if it is forwarded.
@@ -126,23 +126,6 @@ fn needs_plugins(route: &str) -> bool {
     ]
     .iter()
     .any(|prefix| route.starts_with(prefix))
-}
-
-/// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
-/// bypass their topic's plugins.
-async fn caught_up(gateway: &Shared, has_records: bool) -> Result<(), Problem> {
-    if gateway
-        .await_plugins(CATCH_UP_WAIT_MAX, || gateway.plugins.is_caught_up())
-        .await
-    {
-        let current = deployments::catch_up(gateway);
-        return match has_records {
-            true => gateway.recent_lookup.ensure(current).await,
-            false => current.await,
-        };
-    }
-    let detail = "this node is still loading its modules and deployments";
-    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable())
 }
 
 /// Converts every 4xx and 5xx response to a problem document, including those from the framework.

@@ -1,8 +1,8 @@
 //! The HTTP API for topics, records, groups and plugins. Its OpenAPI document is generated from the routes.
 //!
 //! All cluster access goes through [`client::Client`], so the gateway works with an in-process node or any Kafka
-//! cluster and depends on neither the broker nor the log. It reads plugin status through [`plugin::RunningPlugins`] and
-//! changes deployments by writing records. [`Limits`] and named constants bound the cost of a request.
+//! cluster and depends on neither the broker nor the log. Modules and deployments belong to [`processors`].
+//! [`Limits`] and named constants bound the cost of a request.
 
 #![cfg_attr(
     not(test),
@@ -18,15 +18,12 @@ extern crate schema_attributes as utoipa;
 
 mod bodies;
 pub mod cluster_documents;
-mod coders;
 mod compaction;
 mod consumers;
 mod cors;
 mod csv;
 mod cursor;
-mod dead_letters;
 mod decoded;
-mod deployments;
 mod dry_run;
 mod fields;
 mod format;
@@ -34,7 +31,6 @@ mod gateway;
 mod guard;
 mod hosts;
 mod idempotency;
-mod log_bounds;
 mod matching;
 mod merged_logs;
 mod metrics;
@@ -55,7 +51,7 @@ mod web_ui;
 #[cfg(test)]
 mod fake_node;
 #[cfg(test)]
-mod fake_plugins;
+mod native_host;
 
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};

@@ -105,7 +105,7 @@ impl Metrics {
         let mut figures = (gateway.figures)();
         figures.extend(groups::figures(&gateway.monitor.blocking_stats(), now().millis()));
         figures.extend(plugins::figures(
-            &*gateway.plugins,
+            &gateway.plugins,
             &gateway.coders,
             gateway.client.local_id(),
         ));

@@ -16,8 +16,7 @@ use axum::http::StatusCode;
 use client::admin::GroupSample;
 use client::{CallContext, Client};
 use model::{GroupId, Monotonic};
-use plugin::RunningPlugins;
-use plugin::running::ProcessorStatus;
+use processors::Plugins;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -40,7 +39,7 @@ const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) struct Monitor {
     client: Client,
-    plugins: Arc<dyn RunningPlugins>,
+    plugins: Arc<Plugins>,
     history_file: Option<PathBuf>,
     started: Instant,
     stats: Arc<RwLock<Stats>>,
@@ -61,7 +60,7 @@ struct Outcome {
 }
 
 impl Monitor {
-    pub(crate) fn new(client: Client, plugins: Arc<dyn RunningPlugins>, history_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(client: Client, plugins: Arc<Plugins>, history_file: Option<PathBuf>) -> Self {
         Monitor {
             client,
             plugins,
@@ -171,7 +170,7 @@ impl Monitor {
         }
         let size =
             sample.state.partitions.len() + sample.groups.values().map(|it| 1 + it.committed.len()).sum::<usize>();
-        let processors = self.plugins.is_caught_up().then(|| statuses(&*self.plugins));
+        let processors = self.plugins.is_caught_up().then(|| self.plugins.statuses());
         let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default();
         let (stats, clock) = (self.stats.clone(), Monotonic::from_start(self.started.elapsed()));
         let observed = spawn_blocking(move || {
@@ -183,15 +182,6 @@ impl Monitor {
         *groups = observed.await.map_err(|error| unavailable(&error.to_string()))?;
         Ok(size)
     }
-}
-
-/// The status of every processor, sorted by name.
-pub(crate) fn statuses(plugins: &dyn RunningPlugins) -> Vec<ProcessorStatus> {
-    plugins
-        .processors()
-        .iter()
-        .filter_map(|it| plugins.status(&it.name))
-        .collect()
 }
 
 fn unavailable(reason: &str) -> Problem {

@@ -10,10 +10,9 @@ use axum::response::{IntoResponse, Response};
 use model::ErrorCode;
 use plugin::ModuleError;
 use plugin::running::DeploymentError;
+use processors::coders::{ItemError, PluginUnavailable};
 use serde::Serialize;
 use utoipa::ToSchema;
-
-use crate::coders::{ItemError, PluginUnavailable};
 
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 /// Seconds that a client should wait before retrying.
@@ -249,7 +248,7 @@ impl From<client::Error> for Problem {
             client::Error::MalformedAnswer { .. } => StatusCode::BAD_GATEWAY,
             _ => status_of(code),
         };
-        let mut problem = Problem::new(status, "", explained(&error));
+        let mut problem = Problem::new(status, "", model::causes::describe(&error));
         problem.0.code = Code::Kafka(code);
         problem.0.kafka_error = Some(code.name());
         problem.0.retryable = Some(is_retryable(&error));
@@ -275,18 +274,6 @@ fn is_retryable(error: &client::Error) -> bool {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
     );
     (error.is_retriable() && !is_answer) || matches!(error, client::Error::Closed(_))
-}
-
-/// The error message followed by its causes.
-fn explained(error: &client::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }
 
 impl From<client::RecordError> for RecordProblem {
@@ -365,6 +352,33 @@ impl From<DeploymentError> for Problem {
                 Problem::new(StatusCode::CONFLICT, "orphans_state", detail)
             }
         }
+    }
+}
+
+impl From<processors::Error> for Problem {
+    fn from(error: processors::Error) -> Self {
+        use processors::{Error, Refusal};
+        let detail = error.to_string();
+        let (status, code, field, is_retryable) = match error {
+            Error::Client(error) => return error.into(),
+            Error::Deployment(error) => return error.into(),
+            Error::TopicPlugin { field, cause } => return Problem::from(cause).of_field(field),
+            Error::RedriveIncomplete { cause, .. } => {
+                let cause = RecordProblem::from(cause);
+                (cause.status, "redrive_incomplete", None, cause.retryable)
+            }
+            Error::Refused { kind, code, field, .. } => match kind {
+                Refusal::NotFound => (StatusCode::NOT_FOUND, code, field, false),
+                Refusal::Conflict => (StatusCode::CONFLICT, code, field, false),
+                Refusal::Invalid => (StatusCode::UNPROCESSABLE_ENTITY, code, field, false),
+                Refusal::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, code, field, true),
+                Refusal::Timeout => (StatusCode::GATEWAY_TIMEOUT, code, field, true),
+                Refusal::Internal => (StatusCode::INTERNAL_SERVER_ERROR, code, field, false),
+            },
+        };
+        let mut problem = Problem::new(status, code, detail);
+        (problem.0.field, problem.0.retryable) = (field.map(str::to_owned), is_retryable.then_some(true));
+        problem
     }
 }
 

@@ -4,6 +4,7 @@
 //! these types always hold valid values. The crate is deterministic and uses no clock, disk or socket.
 
 mod arrivals;
+pub mod causes;
 pub mod checksum;
 pub mod epoch;
 pub mod error_code;

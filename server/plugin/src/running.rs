@@ -1,27 +1,16 @@
-//! A read-only view of a node's modules, processors and topic plugins.
-//!
-//! [`RunningPlugins`] hides module storage and task execution. Changes are written to the topics in
-//! [`crate::deployment`] and appear here once the node has applied them.
+//! The status of processors and their tasks, and the reasons to refuse a deployment.
 
 use std::fmt;
-use std::pin::Pin;
 use std::sync::Arc;
 
-use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::batch::Batch;
-use crate::dead_letter::RedriveProgress;
-use crate::deployment::{Deployment, ProcessorName, TopicPlugins};
-use crate::host::{Digest, Module, ModuleError, ModuleInfo};
-use crate::logs::Logs;
-use crate::measurements::Measurements;
+use crate::deployment::{Deployment, ProcessorName};
+use crate::host::{Digest, ModuleError};
 use crate::operation::FieldError;
 use crate::repeats::OutputHistory;
-use crate::state::{QueryError, StatePage, StateQuery};
 use crate::tally::Tally;
-use crate::trial::TrialReport;
 
 /// A named deployment and the time of its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,13 +122,6 @@ pub struct ProcessorStatus {
     pub upstream: Vec<ProcessorStatus>,
 }
 
-/// The offsets below which the modules and deployments topics have been applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Followed {
-    pub plugins: Offset,
-    pub deployments: Offset,
-}
-
 /// The reason a deployment is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeploymentError {
@@ -175,107 +157,4 @@ impl fmt::Display for ModuleUser {
             ModuleUser::Topic { name, role } => write!(f, "{role} of topic {name}"),
         }
     }
-}
-
-/// See [`RunningPlugins::next_change`].
-pub type NextChange = Pin<Box<dyn Future<Output = ()> + Send>>;
-
-/// See [`RunningPlugins::query`].
-pub type Queried = Pin<Box<dyn Future<Output = Result<StatePage, QueryError>> + Send>>;
-
-/// The plugins of this node.
-pub trait RunningPlugins: Send + Sync {
-    /// How far this node has followed the topics of modules and deployments.
-    fn followed(&self) -> Followed;
-
-    /// Whether both topics have been read to the end since startup, or do not exist. Until then this view may be
-    /// incomplete.
-    fn is_caught_up(&self) -> bool;
-
-    /// Whether this node is known to be the only broker, so that no other can have changed a deployment.
-    fn is_only_broker(&self) -> bool {
-        false
-    }
-
-    /// Resolves when [`Self::followed`] or [`Self::is_caught_up`] may have changed since this call. To miss no change, call
-    /// it before reading them.
-    fn next_change(&self) -> NextChange;
-
-    /// All modules, sorted by digest.
-    fn modules(&self) -> Vec<ModuleInfo>;
-
-    fn module(&self, digest: &Digest) -> Option<ModuleInfo>;
-
-    /// Loads a module if needed. Call it on a blocking thread, because it reads the disk and may compile.
-    ///
-    /// # Errors
-    /// If the module does not exist or is invalid.
-    fn load(&self, digest: &Digest) -> Result<Arc<dyn Module>, DeploymentError>;
-
-    /// Validates a deployment against the current ones. Blocks like [`RunningPlugins::load`].
-    ///
-    /// # Errors
-    /// If the processor cannot run under this name.
-    fn check(&self, name: &ProcessorName, deployment: &Deployment) -> Result<(), DeploymentError>;
-
-    /// Runs a deployment on a batch of each input, without writing anything. Blocks for some seconds at most.
-    ///
-    /// # Errors
-    /// If the processor cannot run.
-    fn trial(
-        &self,
-        name: &ProcessorName,
-        deployment: &Deployment,
-        rows: &[Batch],
-    ) -> Result<TrialReport, DeploymentError>;
-
-    /// Reads the state of a task that runs on this node.
-    fn query(&self, name: &ProcessorName, partition: PartitionIndex, query: StateQuery) -> Queried;
-
-    /// All processors, sorted by name.
-    fn processors(&self) -> Vec<Deployed>;
-
-    fn processor(&self, name: &ProcessorName) -> Option<Deployed>;
-
-    fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus>;
-
-    /// Like `status`, with that of the processors upstream.
-    fn pipeline_status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
-        let (mut status, mut others) = (self.status(name)?, self.processors());
-        others.retain(|it| it.name != *name);
-        let mut readers = std::collections::VecDeque::from([status.deployed.deployment.clone()]);
-        while let Some(reader) = readers.pop_front() {
-            for source in others.extract_if(.., |it| reader.inputs().any(|input| it.deployment.writes_to(input))) {
-                status.upstream.extend(self.status(&source.name));
-                readers.push_back(source.deployment);
-            }
-        }
-        Some(status)
-    }
-
-    fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress>;
-
-    /// The stored histories by topic. `None` for a topic that has been deleted since.
-    fn output_histories(&self) -> Vec<(TopicName, Option<OutputHistory>)> {
-        Vec::new()
-    }
-
-    fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>>;
-
-    fn measurements(&self, name: &ProcessorName) -> Option<Arc<Measurements>>;
-
-    /// The plugins that are bound to a topic.
-    fn topic_plugins(&self, topic: &TopicName) -> Option<Arc<TopicPlugins>>;
-
-    /// Whether `key` is a valid changelog key.
-    fn is_changelog_key(&self, key: &[u8]) -> bool;
-
-    /// Whether a deployment can take over the kept state that `record` belongs to. `None` if the record does not tell: only the
-    /// first record of each commit does.
-    fn check_kept_state(&self, _deployment: &Deployment, _record: &Record) -> Option<Result<(), DeploymentError>> {
-        None
-    }
-
-    /// The processors and topics that use a module.
-    fn users(&self, digest: &Digest) -> Vec<ModuleUser>;
 }

@@ -1,11 +1,16 @@
 //! Validates records before they are appended (`validation`). The producer gets per-record errors (KIP-467).
 
-use model::TopicName;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use model::{TopicId, TopicName};
 
 use crate::batch::Batch;
 use crate::columns::ColumnsError;
 use crate::error::{Rejection, Trap};
 use crate::keying;
+use crate::placement::NextChange;
+use crate::running::DeploymentError;
 
 /// An empty topic that is created before the cluster's first validator is bound. A starting broker sees it in the
 /// metadata, and so knows whether it must read the bindings before it accepts writes.
@@ -22,6 +27,42 @@ pub trait Validator: Send {
     /// # Errors
     /// If the plugin traps or returns an invalid reply.
     fn validate(&mut self, topic: &str, rows: &Batch) -> Result<Vec<Rejection>, Trap>;
+}
+
+/// What a broker asks the plugin runtime before it appends a batch.
+pub trait WriteRules: Send + Sync {
+    fn validator(&self, topic: &TopicName, id: TopicId) -> Binding;
+
+    /// Whether a deployed processor keeps its state in the topic.
+    fn is_changelog(&self, topic: &TopicName) -> bool;
+
+    /// The next change of bindings or modules.
+    fn next_change(&self) -> NextChange;
+}
+
+/// What a node knows about the validator of a topic.
+pub enum Binding {
+    /// The deployments topic has not been read to its end.
+    Unknown,
+    Absent,
+    Bound(Arc<dyn BoundValidator>),
+}
+
+/// Resolves to the permit that a caller of [`BoundValidator::with`] holds.
+pub type Admission = Pin<Box<dyn Future<Output = Box<dyn Send>> + Send>>;
+
+/// The instances of one topic's validator.
+pub trait BoundValidator: Send + Sync {
+    /// Whether this node has read the module yet.
+    fn has_module(&self) -> bool;
+
+    fn admit(&self) -> Admission;
+
+    /// Runs `work` once with an instance. Blocks on the disk and may compile the module.
+    ///
+    /// # Errors
+    /// If no instance starts.
+    fn with(&self, work: &mut dyn FnMut(&mut dyn Validator)) -> Result<(), DeploymentError>;
 }
 
 /// Every rejection names a row of the batch.

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use coordinator::group::{GroupCall, GroupConfig, GroupResponse};
 use coordinator::{Effect, GroupShard, Now, Record, Shard, Token};
+use model::causes::describe;
 use model::record_batch::{BatchBuilder, BatchOptions};
 use model::{ErrorCode, Offset, Timestamp};
 use storage::Origin;
@@ -20,7 +21,6 @@ use tracing::{error, warn};
 
 use super::loading::{LoadError, load};
 use crate::clock::Clock;
-use crate::errors::describe;
 use crate::partitions::{Committed, Partition};
 
 /// The maximum batch size. A larger write is split at record boundaries.

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use model::causes::describe;
 use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
 use network::Answer;
 use protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
@@ -24,7 +25,6 @@ use protocol::messages::alter_replica_log_dirs_response::{
 };
 use tracing::{info, warn};
 
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::LogDirectories;
 use crate::workers::Workers;

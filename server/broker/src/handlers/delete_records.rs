@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::causes::describe;
 use model::{ErrorCode, Offset};
 use network::Answer;
 use protocol::messages::delete_records_request::DeleteRecordsRequest;
@@ -14,7 +15,7 @@ use protocol::messages::delete_records_response::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use crate::errors::{Refusal, describe};
+use crate::errors::Refusal;
 use crate::handlers::keep_last_entries;
 use crate::node::Broker;
 use crate::partitions::{Committed, TopicKey};

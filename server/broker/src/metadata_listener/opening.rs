@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use config::TopicSettings;
 use metadata::image::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
+use model::causes::describe;
 use model::{LeaderEpoch, PartitionIndex, TopicPartition};
 use replication::Replica;
 use storage::{LogOptions, PartitionLog};
 use tracing::{error, warn};
 
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition, PartitionParts, Placement};
 use crate::settings::{jitter, log_options};

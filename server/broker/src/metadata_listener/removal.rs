@@ -1,10 +1,10 @@
 //! Deletes the replicas of deleted topics, and those that a reassignment has moved to other brokers.
 
 use metadata::image::TopicImage;
+use model::causes::describe;
 use model::{PartitionIndex, TopicPartition};
 use tracing::{error, warn};
 
-use crate::errors::describe;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::workers::Workers;
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use model::causes::describe;
 use model::{BrokerId, LeaderEpoch, Offset};
 use network::Peer;
 use protocol::Response;
@@ -16,7 +17,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
-use crate::errors::describe;
 use crate::node::Broker;
 use crate::partitions::{Committed, Partition};
 use crate::peers::{self, PeerError};

@@ -51,6 +51,7 @@ impl FakeNode {
             } else {
                 let count = usize::try_from(wanted.num_partitions).unwrap();
                 topics.insert(name.clone(), vec![Log::default(); count]);
+                self.topic_changes.send_replace(());
                 let configs = wanted.configs.iter();
                 self.created.lock().unwrap().push(Created {
                     name,

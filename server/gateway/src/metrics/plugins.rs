@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::BrokerId;
-use plugin::RunningPlugins;
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::{ProcessorStatus, TaskStatus};
+use processors::Plugins;
+use processors::coders::Coders;
 
 use super::Figure;
-use crate::coders::Coders;
 use crate::gateway::now;
 use crate::routes::{TaskState, lag};
 
@@ -67,7 +67,7 @@ const TASK_COUNTERS: [TaskCounter; 7] = [
 type Owned = (Vec<(&'static str, String)>, Vec<(SeriesName, Measurement)>);
 
 /// All processor and plugin metrics.
-pub(super) fn figures(plugins: &dyn RunningPlugins, coders: &Coders, broker: Option<BrokerId>) -> Vec<Figure> {
+pub(super) fn figures(plugins: &Plugins, coders: &Coders, broker: Option<BrokerId>) -> Vec<Figure> {
     let (mut figures, mut measured) = (Vec::new(), Vec::<Owned>::new());
     let deployed = plugins.processors();
     let names = deployed.iter().take(PROCESSORS_MAX).map(|deployed| &deployed.name);

@@ -9,6 +9,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::admin::OffsetSpec;
+use client::log_bounds::{bounds, offsets, partitions_of};
 use client::{CallContext, Client};
 use model::{ErrorCode, Gather, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,6 @@ use super::parameters::{Caller, NamedGroup, topic_name};
 use super::time_field;
 use crate::bodies::RecordsBody;
 use crate::gateway::Gateway;
-use crate::log_bounds::{bounds, offsets, partitions_of};
 use crate::monitor::lookups::records_at;
 use crate::problem::{Document, Problem};
 

@@ -1,22 +1,17 @@
 //! Routes to upload, list, describe and delete modules.
-//!
-//! A module is written as pieces followed by a completion record. It exists only once that record is written. A
-//! repeated upload of an incomplete module starts from the beginning.
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
-use bytes::Bytes;
-use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
 use plugin::running::ModuleUser;
-use plugin::{Digest, ModuleInfo, Parameter};
+use plugin::{ModuleInfo, Parameter};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedModule};
+use super::processors::status_of;
 use crate::bodies::ModuleBody;
-use crate::deployments::{Writer, blocking};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -125,35 +120,13 @@ pub(crate) async fn upload(
     Caller(context): Caller,
     body: ModuleBody,
 ) -> Result<Uploaded, Problem> {
-    let (host, bytes) = (gateway.host.clone(), body.bytes.clone());
-    let module = blocking(move || host.load(&bytes)).await??;
-    let info = module.info();
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let status = if gateway.plugins.module(&info.digest).is_some() {
-        StatusCode::OK
-    } else {
-        write_module(&mut writer, info.digest, &body.bytes).await?;
-        StatusCode::CREATED
-    };
+    let (stored, info) = gateway.plugins.upload(&context, &body.bytes).await?;
     let location = format!("/api/v1/modules/{}", info.digest);
-    Ok((status, [(LOCATION, location)], Json(Module::show(&gateway, info))))
-}
-
-async fn write_module(writer: &mut Writer<'_>, digest: Digest, module: &Bytes) -> Result<(), Problem> {
-    let mut pieces = Vec::with_capacity(module.len().div_ceil(PIECE_BYTES_MAX));
-    let mut rest = module.clone();
-    while !rest.is_empty() {
-        let piece = rest.split_to(rest.len().min(PIECE_BYTES_MAX));
-        let number = u32::try_from(pieces.len()).expect("a module has no more pieces than bytes");
-        pieces.push((PluginsKey::Piece(digest, number).encode(), Some(piece)));
-    }
-    let record = ModuleRecord {
-        size_bytes: module.len() as u64,
-        pieces: u32::try_from(pieces.len()).expect("a module has no more pieces than bytes"),
-    };
-    writer.write_modules(pieces).await?;
-    let whole = (PluginsKey::Module(digest).encode(), Some(encode_value(&record)));
-    writer.write_modules(vec![whole]).await
+    Ok((
+        status_of(stored),
+        [(LOCATION, location)],
+        Json(Module::show(&gateway, &info)),
+    ))
 }
 
 /// List modules
@@ -190,7 +163,10 @@ pub(crate) async fn describe(
     State(gateway): State<Gateway>,
     NamedModule(digest): NamedModule,
 ) -> Result<Json<Module>, Problem> {
-    let info = gateway.plugins.module(&digest).ok_or_else(|| unknown(&digest))?;
+    let info = gateway
+        .plugins
+        .module(&digest)
+        .ok_or_else(|| processors::Error::unknown_module(&digest))?;
     Ok(Json(Module::show(&gateway, &info)))
 }
 
@@ -215,23 +191,6 @@ pub(crate) async fn delete(
     Caller(context): Caller,
     NamedModule(digest): NamedModule,
 ) -> Result<StatusCode, Problem> {
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let info = gateway.plugins.module(&digest).ok_or_else(|| unknown(&digest))?;
-    let users: Vec<String> = gateway.plugins.users(&digest).iter().map(ToString::to_string).collect();
-    if !users.is_empty() {
-        let detail = format!("module {digest} is used by {}", users.join(", "));
-        return Err(Problem::new(StatusCode::CONFLICT, "module_in_use", detail));
-    }
-    // Delete the completion record first. Without it, leftover chunks are not a module.
-    let pieces = info.size_bytes.div_ceil(PIECE_BYTES_MAX as u64);
-    let pieces = u32::try_from(pieces).unwrap_or(u32::MAX);
-    let mut tombstones = vec![(PluginsKey::Module(digest).encode(), None)];
-    tombstones.extend((0..pieces).map(|piece| (PluginsKey::Piece(digest, piece).encode(), None)));
-    writer.write_modules(tombstones).await?;
+    gateway.plugins.delete_module(&context, digest).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-fn unknown(digest: &Digest) -> Problem {
-    let detail = format!("module {digest} does not exist");
-    Problem::new(StatusCode::NOT_FOUND, "unknown_module", detail)
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use client::{CallContext, ProduceRecord};
 use model::TopicName;
 use plugin::serde::{Datum, Part};
+use processors::coders::{Bound, NewRow, Role};
 
-use crate::coders::{Bound, NewRow, Role};
 use crate::format::Format;
 use crate::gateway::{Gateway, now};
 use crate::problem::{Problem, RecordProblem};

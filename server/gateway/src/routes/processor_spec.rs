@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use model::TopicName;
 use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, StateSettings};
-use plugin::faults::Allowance;
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
+use processors::Omitted;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -164,13 +164,13 @@ impl ProcessorSpec<'_> {
             late_topic: late_topic.map(|name| topic("late_topic", name)).transpose()?,
             max_future_ms: self.max_future_ms(operation.grace_ms())?,
             operation,
-            state: self.state(StateSettings::default())?,
+            state: self.state()?,
             config: config(self.config)?,
             paused: false,
             previous: None,
             is_shadow: false,
             first_partitions: None,
-            allow: self.allow()?.unwrap_or_default(),
+            allow: optional("allow", self.allow)?.unwrap_or_default(),
         };
         check_outputs(&deployment)?;
         Ok(deployment)
@@ -195,16 +195,18 @@ impl ProcessorSpec<'_> {
         Ok(operation)
     }
 
-    pub(super) fn allow(&self) -> Result<Option<Vec<Allowance>>, Problem> {
-        optional("allow", self.allow)
+    pub(super) fn omitted(&self) -> Omitted {
+        Omitted {
+            commit_interval_ms: self.commit_interval_ms.is_none(),
+            commit_bytes: self.commit_bytes.is_none(),
+            cache_bytes: self.cache_bytes.is_none(),
+            allow: self.allow.is_none(),
+            max_future_ms: self.max_future_ms.is_none(),
+        }
     }
 
-    pub(super) fn sets_max_future(&self) -> bool {
-        self.max_future_ms.is_some()
-    }
-
-    /// Takes the settings that the request omits from `default`.
-    pub(super) fn state(&self, default: StateSettings) -> Result<StateSettings, Problem> {
+    fn state(&self) -> Result<StateSettings, Problem> {
+        let default = StateSettings::default();
         let interval = within(
             "commit_interval_ms",
             self.commit_interval_ms,

@@ -8,6 +8,7 @@ use model::{Arrivals, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartiti
 use plugin::deployment::From;
 use plugin::trial::TrialRecord;
 use plugin::{Batch, BatchBuilder, Deployment};
+use processors::{blocking, check_time};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -15,9 +16,7 @@ use super::parameters::{Caller, NamedProcessor, Parameters, checked_limit};
 use super::processor_logs::LogLevel;
 use super::processor_spec::ProcessorSpec;
 use super::processor_state::{ProcessorStore, StoreEntry};
-use super::processors::check_module;
 use crate::bodies::SmallBody;
-use crate::deployments::{blocking, check_time};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -119,7 +118,7 @@ pub(crate) async fn test(
     let partition = PartitionIndex::from_wire(wanted.partition.unwrap_or(0));
     let partition = partition.ok_or_else(|| Problem::invalid("`partition` must not be negative"))?;
     let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
-    check_module(&gateway, &deployment)?;
+    gateway.plugins.check_module(&deployment)?;
     let turn = gateway.trials.clone().lock_owned().await;
     let (rows, is_table_cut) = samples(&gateway, &context, &deployment, partition, limit).await?;
     let records = rows.iter().map(Batch::len).sum();

@@ -4,17 +4,15 @@
 //! response was lost can be retried.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::CallContext;
-use plugin::deployment::PreviousVersion;
 use plugin::faults::Allowance;
 use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec};
-use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
+use processors::{Shadow, Stored};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -23,14 +21,9 @@ use super::processor_operation::{ProcessorJoin, ProcessorRekey, ProcessorTable, 
 use super::processor_spec::{Emit, ProcessorAllowance, ProcessorSpec};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
-use crate::dead_letters::redrive::dismiss_inherited;
-use crate::deployments::{Shadow, Writer, blocking, check_changelog_exists, delete_changelog, prepare_topics};
-use crate::fields::{check_parameters, shown_config};
+use crate::fields::shown_config;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
-
-/// Maximum number of processors.
-const PROCESSORS_MAX: usize = 1000;
 
 /// A deployed processor. Every kind has `module`, `window` and `emit`, so that one client can read them all. Unless it is
 /// an aggregation, `window.type` is `none` and `emit` is `update`.
@@ -231,119 +224,18 @@ pub(crate) async fn deploy(
     body: SmallBody,
 ) -> Result<(StatusCode, Json<Processor>), Problem> {
     let spec: ProcessorSpec<'_> = body.parse()?;
-    let mut wanted = spec.read()?;
-    check_topics(&name, &wanted)?;
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let current = gateway.plugins.processor(&name);
-    // A client that does not know these fields must be able to repeat its request without changing the processor.
-    if let Some(current) = &current {
-        check_not_shadow(current)?;
-        check_changelog_exists(&writer, &name).await?;
-        wanted.state = spec.state(current.deployment.state)?;
-        wanted.allow = spec.allow()?.unwrap_or_else(|| current.deployment.allow.clone());
-        if !spec.sets_max_future() {
-            wanted.max_future_ms = current.deployment.max_future_ms;
-        }
-    }
-    let (status, mut deployment) = match &current {
-        Some(current) => (StatusCode::OK, after(wanted, &current.deployment)),
-        None => (StatusCode::CREATED, wanted),
-    };
-    if current.is_none() {
-        check_room(&gateway)?;
-    }
-    let is_first = current.is_none();
-    let is_new = current.is_none_or(|current| *current.deployment != deployment);
-    if is_new {
-        check(&gateway, &name, &deployment).await?;
-    }
-    if is_first {
-        dismiss_inherited(&gateway, &context, &mut writer, &name).await?;
-    }
-    let is_fresh = is_first && !writer.has_kept_state(&name).await;
-    let partitions = prepare_topics(&writer, &name, &deployment, is_first).await?;
-    if is_first {
-        deployment.first_partitions = partitions;
-    }
-    if is_new {
-        writer.change_processor(&name, Some(&deployment), is_fresh).await?;
-    }
-    Ok((status, Json(Processor::show(&gateway, &name, &deployment))))
+    let (stored, deployment) = gateway
+        .plugins
+        .deploy(&context, &name, spec.read()?, spec.omitted())
+        .await?;
+    Ok((status_of(stored), Json(Processor::show(&gateway, &name, &deployment))))
 }
 
-/// The successor of `current`. The version increases only if something changed.
-pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
-    let is_upgrade = wanted.module != current.module || wanted.config != current.config;
-    let replaced = is_upgrade.then(|| PreviousVersion {
-        version: current.version,
-        module: current.module,
-        config: current.config.clone(),
-    });
-    let mut next = Deployment {
-        previous: replaced.or_else(|| current.previous.clone()),
-        version: current.version,
-        paused: current.paused,
-        first_partitions: current.first_partitions,
-        ..wanted
-    };
-    if next != *current {
-        next.version = current.version.saturating_add(1);
+pub(super) fn status_of(stored: Stored) -> StatusCode {
+    match stored {
+        Stored::New => StatusCode::CREATED,
+        Stored::Existing => StatusCode::OK,
     }
-    next
-}
-
-/// Checks that neither input nor output is the processor's dead-letter or changelog topic.
-fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Problem> {
-    for own in [name.dead_letter_topic(), name.changelog_topic()] {
-        for (field, topic) in wanted.read_topics().chain(wanted.written_topics()) {
-            if *topic == own {
-                let reason = format!("topic {own} is reserved for internal use by processor {name}");
-                return Err(Problem::field(field, reason));
-            }
-        }
-    }
-    Ok(())
-}
-
-pub(super) fn check_room(gateway: &Gateway) -> Result<(), Problem> {
-    if gateway.plugins.processors().len() < PROCESSORS_MAX {
-        return Ok(());
-    }
-    let detail = format!("the limit of {PROCESSORS_MAX} processors is reached; delete one first");
-    Err(Problem::new(StatusCode::CONFLICT, "too_many_processors", detail))
-}
-
-pub(super) async fn check(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Result<(), Problem> {
-    check_module(gateway, deployment)?;
-    let (plugins, name, deployment) = (gateway.plugins.clone(), name.clone(), deployment.clone());
-    Ok(blocking(move || plugins.check(&name, &deployment)).await??)
-}
-
-/// Checks that the module exists, fits the kind of processor and has its required parameters.
-pub(super) fn check_module(gateway: &Gateway, deployment: &Deployment) -> Result<(), Problem> {
-    let find = |digest| {
-        gateway.plugins.module(&digest).ok_or_else(|| {
-            let detail = format!("`module`: module {digest} does not exist");
-            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", detail).of_field("module")
-        })
-    };
-    let module = deployment.module.map(find).transpose()?;
-    match deployment
-        .operation
-        .kind()
-        .check_module(module.as_ref().map(|module| module.world))
-    {
-        Err(error) if module.is_some() && error.field == "module" => {
-            return Err(
-                Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "wrong_world", error.to_string()).of_field("module"),
-            );
-        }
-        checked => checked?,
-    }
-    if let Some(module) = &module {
-        check_parameters(&deployment.config, &module.descriptor)?;
-    }
-    Ok(())
 }
 
 /// List processors
@@ -383,7 +275,7 @@ pub(crate) async fn describe(
     State(gateway): State<Gateway>,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<Processor>, Problem> {
-    let deployed = find(&gateway, &name)?;
+    let deployed = gateway.plugins.find(&name)?;
     Ok(Json(Processor::show(&gateway, &name, &deployed.deployment)))
 }
 
@@ -408,20 +300,7 @@ pub(crate) async fn delete(
     NamedProcessor(name): NamedProcessor,
     Parameters(how): Parameters<DeleteParameters>,
 ) -> Result<StatusCode, Problem> {
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let deployment = find(&gateway, &name)?.deployment;
-    if deployment.is_shadow {
-        Shadow { name, deployment }.remove(&mut writer).await?;
-        return Ok(StatusCode::NO_CONTENT);
-    }
-    if let Some(shadow) = Shadow::of(&gateway, &name) {
-        shadow.remove(&mut writer).await?;
-    }
-    writer.change_processor(&name, None, false).await?;
-    if !how.keep_state {
-        writer.confirm_turn().await?;
-        delete_changelog(&writer, &name).await?;
-    }
+    gateway.plugins.delete(&context, &name, how.keep_state).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -481,37 +360,8 @@ async fn set_paused(
     paused: bool,
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(body)?;
-    let mut writer = Writer::begin(gateway, context).await?;
-    let current = find(gateway, name)?.deployment;
-    let deployment = Deployment {
-        paused,
-        ..(*current).clone()
-    };
-    // Resume always writes a record, even if the processor is not paused, because that restarts stopped tasks.
-    if !paused || !current.paused {
-        writer.write_processor(name, Some(&deployment)).await?;
-    }
+    let deployment = gateway.plugins.set_paused(context, name, paused).await?;
     Ok(Json(Processor::show(gateway, name, &deployment)))
-}
-
-pub(super) fn find(gateway: &Gateway, name: &ProcessorName) -> Result<Deployed, Problem> {
-    gateway.plugins.processor(name).ok_or_else(|| unknown(name))
-}
-
-/// Finds a processor that is not a shadow.
-pub(super) fn find_primary(gateway: &Gateway, name: &ProcessorName) -> Result<Arc<Deployment>, Problem> {
-    let deployed = find(gateway, name)?;
-    check_not_shadow(&deployed)?;
-    Ok(deployed.deployment)
-}
-
-/// A shadow's outputs are deleted with it, so no request may point it at other topics.
-fn check_not_shadow(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Problem> {
-    let Some(primary) = Shadow::primary_of(name, deployment) else {
-        return Ok(());
-    };
-    let detail = format!("processor {name} is a shadow; change it through processor {primary}");
-    Err(Problem::new(StatusCode::CONFLICT, "is_shadow", detail))
 }
 
 /// Accepts an empty body or `{}`.
@@ -523,6 +373,5 @@ pub(super) fn expect_nothing(body: &SmallBody) -> Result<(), Problem> {
 }
 
 pub(super) fn unknown(name: &ProcessorName) -> Problem {
-    let detail = format!("processor {name} does not exist");
-    Problem::new(StatusCode::NOT_FOUND, "unknown_processor", detail)
+    processors::Error::unknown_processor(name).into()
 }

@@ -6,20 +6,17 @@ use std::ops::Range;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use client::{CallContext, Client};
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
 use plugin::running::{ProcessorStatus, TaskStatus};
+use processors::dead_letters::{self, Backlog, LETTERS_MAX, Letter, RedriveOptions, Scan};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedProcessor};
-use super::processors::{find, unknown};
+use super::processors::unknown;
 use crate::bodies::SmallBody;
-use crate::dead_letters::redrive::{LETTERS_MAX, Redrive, Redriven};
-use crate::dead_letters::{Backlog, Letter, Scan};
-use crate::deployments::Writer;
 use crate::gateway::Gateway;
 use crate::monitor::lookups::records_at;
 use crate::problem::{Document, Problem};
@@ -114,6 +111,31 @@ pub(crate) struct SkippedRows {
     examples: Vec<RowPreview>,
 }
 
+/// The result of a redrive, in numbers of dead letters.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Redriven {
+    /// Copied to the input topic.
+    sent: usize,
+    /// Passed over: results, duplicates and records whose content was omitted.
+    skipped: usize,
+    /// Left for the next request.
+    remaining: i64,
+    /// Left for the cause in `held_because`, with the dead letters after them.
+    held: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    held_because: Option<Hold>,
+}
+
+/// `rejected_again`: this version has rejected a copy again, so deploy a new one. `right_side`: a record from the right side of a
+/// join cannot be redriven, so write it again yourself and then pass over it with `skip_right_side`.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Hold {
+    RejectedAgain,
+    RightSide,
+}
+
 /// A request to redrive dead letters.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -149,7 +171,7 @@ pub(crate) async fn list(
 ) -> Result<Json<Rejections>, Problem> {
     let client = &gateway.client;
     let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
-    let backlog = Backlog::find(&gateway, &context, &name).await?;
+    let backlog = Backlog::find(&gateway.plugins, &context, &name).await?;
     let _permit = gateway.reads.acquire().await;
     let (mut reasons, latest) = group(client, &context, &backlog).await?;
     let scanned = reasons.iter().map(|it| it.count).sum();
@@ -202,25 +224,22 @@ pub(crate) async fn redrive(
     if !(1..=LETTERS_MAX).contains(&limit) {
         return Err(Problem::field("limit", format!("must be between 1 and {LETTERS_MAX}")));
     }
-    find(&gateway, &name)?;
-    // Waiting here ends when the client goes away, which bounds the number of tasks.
-    let turn = gateway.redrives.clone().lock_owned().await;
-    // A task of its own keeps the deployment lock until all copies are acknowledged, even if the client goes away.
-    let work = tokio::spawn(async move {
-        let _turn = turn;
-        let mut writer = Writer::begin(&gateway, &context).await?;
-        let deployed = find(&gateway, &name)?;
-        let redrive = Redrive::plan(&gateway, &context, &deployed, limit, wanted.skip_right_side).await?;
-        if wanted.dry_run {
-            Ok(redrive.outcome)
-        } else {
-            redrive.apply(&mut writer).await
-        }
-    });
-    let done = work
-        .await
-        .map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    done.map(Json)
+    let options = RedriveOptions {
+        limit,
+        skips_right_side: wanted.skip_right_side,
+        is_dry_run: wanted.dry_run,
+    };
+    let done = gateway.plugins.clone().redrive(context, name, options).await?;
+    Ok(Json(Redriven {
+        sent: done.sent,
+        skipped: done.skipped,
+        remaining: done.remaining,
+        held: done.held,
+        held_because: done.held_because.map(|hold| match hold {
+            dead_letters::Hold::RejectedAgain => Hold::RejectedAgain,
+            dead_letters::Hold::RightSide => Hold::RightSide,
+        }),
+    }))
 }
 
 /// Returns all reasons of the newest dead letters, and the last letters.

@@ -11,18 +11,21 @@ use std::time::Duration;
 
 use client::{Client, Options};
 use model::{BrokerId, PartitionIndex, TopicName};
+use processors::{Runtime, RuntimeParts};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use crate::fake_node::{FakeNode, NODE_ID};
-use crate::fake_plugins::FakePlugins;
 use crate::format::Format;
+use crate::native_host::NativeHost;
 use crate::{Build, CompactionBacklog, CompactionState, GatewayParts, Limits, PartitionCompaction, Readiness};
 
 struct TestServer {
     node: Arc<FakeNode>,
-    plugins: Arc<FakePlugins>,
+    host: Arc<NativeHost>,
+    runtime: Runtime,
+    _directory: tempfile::TempDir,
     port: u16,
     readiness: watch::Sender<Readiness>,
     stop: watch::Sender<bool>,
@@ -56,11 +59,18 @@ impl TestServer {
         let port = listener.local_addr().unwrap().port();
         let (readiness, ready) = watch::channel(Readiness::Starting("the test".into()));
         let (stop, stopped) = watch::channel(false);
-        let plugins = FakePlugins::of(node.clone());
+        let client = Client::in_process(node.clone(), BrokerId::new(NODE_ID), Options::default());
+        let (host, directory) = (Arc::<NativeHost>::default(), tempfile::tempdir().unwrap());
+        let runtime = Runtime::start(RuntimeParts {
+            client: client.clone(),
+            placement: node.clone(),
+            committer: Arc::new(client.clone()),
+            host: host.clone(),
+            data_directory: directory.path().to_owned(),
+        });
         let parts = GatewayParts {
-            plugins: plugins.clone(),
-            host: plugins.clone(),
-            client: Client::in_process(node.clone(), BrokerId::new(NODE_ID), Options::default()),
+            plugins: runtime.plugins(),
+            client,
             figures: std::sync::Arc::new(|| vec![crate::Figure::counter("millstream_test_total", "Of the test.", 7)]),
             compaction: std::sync::Arc::new(compaction_of),
             history_file: None,
@@ -76,7 +86,9 @@ impl TestServer {
         let serving = tokio::spawn(crate::serve(vec![listener], parts, stopped));
         TestServer {
             node,
-            plugins,
+            host,
+            runtime,
+            _directory: directory,
             port,
             readiness,
             stop,
@@ -540,4 +552,15 @@ async fn an_ambiguous_change_of_replicas_is_refused_by_field() {
             "{body}: {answer}"
         );
     }
+}
+
+async fn eventually(is_reached: impl Fn() -> bool) {
+    let polling = async {
+        while !is_reached() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), polling)
+        .await
+        .expect("the test hangs");
 }

@@ -5,18 +5,17 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use model::{TopicId, TopicName};
-use plugin::validator::can_have_validator;
+use model::TopicId;
 use plugin::{Digest, TopicPlugins};
+use processors::coders::Role;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedTopic};
+use super::processors::status_of;
 use crate::bodies::SmallBody;
-use crate::coders::Role;
-use crate::deployments::{Writer, blocking};
-use crate::fields::{check_parameters, config, optional, parsed, shown_config};
+use crate::fields::{config, optional, parsed, shown_config};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -76,7 +75,7 @@ impl BindTopicPlugins<'_> {
             validator: digest("validator", self.validator)?,
             config: config(self.config)?,
         };
-        if roles(&plugins).is_empty() {
+        if Role::all_of(&plugins).is_empty() {
             let reason =
                 "set this field, `value_serde`, `partitioner` or `validator`; use DELETE to unbind all plugins";
             return Err(Problem::field("key_serde", reason));
@@ -87,7 +86,7 @@ impl BindTopicPlugins<'_> {
 
 impl BoundTopicPlugins {
     fn show(gateway: &Gateway, plugins: &TopicPlugins) -> Self {
-        let modules: Vec<_> = roles(plugins)
+        let modules: Vec<_> = Role::all_of(plugins)
             .iter()
             .map(|(_, digest)| gateway.plugins.module(digest))
             .collect();
@@ -100,11 +99,6 @@ impl BoundTopicPlugins {
             config: shown_config(&plugins.config, modules),
         }
     }
-}
-
-fn roles(plugins: &TopicPlugins) -> Vec<(Role, Digest)> {
-    let bound = Role::ALL.into_iter().map(|role| (role, role.of(plugins)));
-    bound.filter_map(|(role, digest)| Some((role, digest?))).collect()
 }
 
 /// Get a topic's plugins
@@ -162,55 +156,8 @@ pub(crate) async fn bind(
     let wanted = body.parse::<BindTopicPlugins<'_>>()?;
     let described = gateway.client.describe_topic(&context, &topic).await?;
     let wanted = wanted.read(described.id)?;
-    if wanted.validator.is_some() && !can_have_validator(&topic) {
-        return Err(Problem::field("validator", "an internal topic cannot have a validator"));
-    }
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    if wanted.validator.is_some() {
-        check_not_processor_topic(&gateway, &topic)?;
-    }
-    let current = gateway.plugins.topic_plugins(&topic);
-    let status = match &current {
-        Some(_) => StatusCode::OK,
-        None => StatusCode::CREATED,
-    };
-    if current.is_none_or(|current| *current != wanted) {
-        for (role, digest) in roles(&wanted) {
-            check(&gateway, &topic, role, digest, &wanted.config).await?;
-        }
-        writer.write_topic_plugins(&topic, Some(&wanted)).await?;
-    }
-    Ok((status, Json(BoundTopicPlugins::show(&gateway, &wanted))))
-}
-
-/// A validator would refuse a processor's commits, or lose its dead letters.
-fn check_not_processor_topic(gateway: &Gateway, topic: &TopicName) -> Result<(), Problem> {
-    let mut names = gateway.plugins.processors().into_iter().map(|deployed| deployed.name);
-    match names.find(|name| *topic == name.changelog_topic() || *topic == name.dead_letter_topic()) {
-        Some(name) => Err(Problem::field(
-            "validator",
-            format!("this topic holds the state or the dead letters of processor {name}"),
-        )),
-        None => Ok(()),
-    }
-}
-
-/// Starts an instance so that an invalid configuration fails now, not on every record.
-async fn check(
-    gateway: &Gateway,
-    topic: &TopicName,
-    role: Role,
-    digest: Digest,
-    config: &BTreeMap<String, String>,
-) -> Result<(), Problem> {
-    let module = gateway.plugins.module(&digest).ok_or_else(|| {
-        let detail = format!("`{}`: module {digest} does not exist", role.name());
-        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", detail).of_field(role.name())
-    })?;
-    check_parameters(config, &module.descriptor)?;
-    let (plugins, topic, config) = (gateway.plugins.clone(), topic.clone(), config.clone());
-    let started = blocking(move || role.start(&*plugins, &topic, digest, config)).await?;
-    started.map_err(|error| Problem::from(error).of_field(role.name()))
+    let stored = gateway.plugins.bind(&context, &topic, &wanted).await?;
+    Ok((status_of(stored), Json(BoundTopicPlugins::show(&gateway, &wanted))))
 }
 
 /// Unbind a topic's plugins
@@ -231,11 +178,6 @@ pub(crate) async fn unbind(
     Caller(context): Caller,
     NamedTopic(topic): NamedTopic,
 ) -> Result<StatusCode, Problem> {
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    if gateway.plugins.topic_plugins(&topic).is_none() {
-        let detail = format!("no plugins are bound to topic {topic}");
-        return Err(Problem::new(StatusCode::NOT_FOUND, "no_topic_plugins", detail));
-    }
-    writer.write_topic_plugins(&topic, None).await?;
+    gateway.plugins.unbind(&context, &topic).await?;
     Ok(StatusCode::NO_CONTENT)
 }

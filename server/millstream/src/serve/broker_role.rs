@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use broker::{
-    BrokerDispatch, BrokerParts, Clock, ControllerClient, LogDirectories, Plugins, PluginsParts, Registration,
-    RunningBroker,
+    BrokerDispatch, BrokerParts, Clock, ControllerClient, LeaderPlacement, LogDirectories, Registration, RunningBroker,
 };
 use client::Client;
 use gateway::GatewayParts;
 use metadata::image::FeaturesImage;
 use model::Uuid;
 use network::Listener;
+use processors::{Runtime, RuntimeParts};
 use quorum::{ControllerHandle, ImageStream};
 use tokio::sync::mpsc;
 use tracing::error;
@@ -52,7 +52,7 @@ pub(super) struct Joined {
 /// A broker that serves clients.
 pub(super) struct BrokerRole {
     pub(super) broker: RunningBroker,
-    plugins: Plugins,
+    processors: Runtime,
     open: RunningListeners,
 }
 
@@ -134,19 +134,21 @@ impl BrokerRole {
         client.follow(move |topic| node.id_and_partitions(topic));
         let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
         let history_file = Some(data_directory.join(HISTORY_FILE));
-        let plugins = Plugins::start(
-            broker.broker(),
-            PluginsParts {
-                client: client.clone(),
-                host: host.clone(),
-                data_directory,
-            },
-        );
-        plugins.enforce_validators(broker.workers());
+        let processors = Runtime::start(RuntimeParts {
+            client: client.clone(),
+            placement: Arc::new(LeaderPlacement(broker.broker().clone())),
+            committer: Arc::new(client.clone()),
+            host,
+            data_directory,
+        });
+        let watched = Arc::downgrade(&processors.plugins());
+        let faults = move || watched.upgrade().map(|it| it.faults()).unwrap_or_default();
+        broker
+            .workers()
+            .attach_plugins(processors.plugins().write_rules(), faults);
         http.open(GatewayParts {
             client,
-            plugins: plugins.running(),
-            host,
+            plugins: processors.plugins(),
             figures: figures::of(broker.workers(), quorum, http.kafka.clone()),
             compaction: figures::compaction(broker.workers()),
             build: http::build(),
@@ -160,12 +162,16 @@ impl BrokerRole {
         let mut open = RunningListeners::new();
         open.serve(listeners, &broker_dispatch);
 
-        BrokerRole { broker, plugins, open }
+        BrokerRole {
+            broker,
+            processors,
+            open,
+        }
     }
 
     /// Leaves the cluster and closes the logs. Returns the broker epoch.
     pub(super) async fn stop(mut self, http: &mut Http) -> anyhow::Result<i64> {
-        self.plugins.stop().await;
+        self.processors.stop().await;
         self.broker.leave().await;
         tokio::join!(self.open.close(), http.close());
         let closed = self.broker.stop().await;

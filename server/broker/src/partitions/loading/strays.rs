@@ -6,13 +6,13 @@
 use std::path::Path;
 
 use metadata::Image;
+use model::causes::describe;
 use model::{Monotonic, TopicPartition};
 use storage::Disk;
 use storage::log_directory::{Folder, FolderKind, read_topic_id};
 use tracing::{info, warn};
 
 use super::{LogDirectories, LogDirectoriesError, PendingDeletion, unique};
-use crate::errors::describe;
 
 impl LogDirectories {
     /// Deletes the stray directories of deleted topics, after the usual delay. Returns the partitions of the others.

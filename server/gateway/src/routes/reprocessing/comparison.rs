@@ -8,21 +8,19 @@ use axum::extract::State;
 use bytes::Bytes;
 use client::CallContext;
 use client::admin::OffsetSpec;
+use client::log_bounds::{bounds, offsets, partitions_of};
 use model::Timestamp;
 use plugin::{Deployment, ProcessorName};
+use processors::blocking;
+use processors::dead_letters::Scan;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::shadow;
-use crate::dead_letters::Scan;
-use crate::deployments::blocking;
 use crate::gateway::Gateway;
-use crate::log_bounds::{bounds, offsets, partitions_of};
 use crate::matching::{OutputRecord, Pair, pair};
 use crate::problem::{Document, Problem};
 use crate::routes::lag;
 use crate::routes::parameters::{Caller, NamedProcessor, Parameters};
-use crate::routes::processors::find_primary;
 use crate::routes::rejections::RowPreview;
 
 /// The most results that are read from each side, and their size.
@@ -138,7 +136,10 @@ pub(crate) async fn compare(
     Parameters(wanted): Parameters<ComparisonParameters>,
 ) -> Result<Json<Comparison>, Problem> {
     let mut reader = Reader::new(&gateway, &context, &wanted)?;
-    let (primary, shadow) = (find_primary(&gateway, &name)?, shadow::find(&gateway, &name)?);
+    let (primary, shadow) = (
+        gateway.plugins.find_primary(&name)?,
+        gateway.plugins.find_shadow(&name)?,
+    );
     let _permit = gateway.reads.acquire().await;
     // A task writes its results before it commits, so those of the positions seen here are in the outputs.
     let positions = [&name, &shadow.name].map(|name| positions(&gateway, name));
@@ -165,7 +166,7 @@ pub(crate) async fn compare(
         pair(&old, &new, |pair| comparison.add(&pair));
         Json(comparison)
     };
-    blocking(count).await
+    Ok(blocking(count).await?)
 }
 
 /// The committed position of each task, or `None` for a task that lags on any input.

@@ -2,15 +2,12 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
-use plugin::Deployment;
 
 use crate::bodies::SmallBody;
-use crate::deployments::Writer;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::{Caller, NamedProcessor};
-use crate::routes::processors::{Processor, check, expect_nothing, find_primary};
+use crate::routes::processors::{Processor, expect_nothing};
 
 /// Roll a processor back
 ///
@@ -37,25 +34,6 @@ pub(crate) async fn roll_back(
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(&body)?;
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let current = find_primary(&gateway, &name)?;
-    let previous = current.previous.clone().ok_or_else(|| {
-        let detail = format!("processor {name} has no earlier module or configuration to return to");
-        Problem::new(StatusCode::CONFLICT, "no_previous_version", detail)
-    })?;
-    if let Some(module) = previous.module.filter(|it| gateway.plugins.module(it).is_none()) {
-        let version = previous.version;
-        let detail = format!("module {module} of version {version} was deleted; upload it again");
-        return Err(Problem::new(StatusCode::CONFLICT, "module_deleted", detail));
-    }
-    let next = Deployment {
-        version: current.version.saturating_add(1),
-        module: previous.module,
-        config: previous.config,
-        previous: None,
-        ..Deployment::clone(&current)
-    };
-    check(&gateway, &name, &next).await?;
-    writer.write_processor(&name, Some(&next)).await?;
+    let next = gateway.plugins.roll_back(&context, &name).await?;
     Ok(Json(Processor::show(&gateway, &name, &next)))
 }

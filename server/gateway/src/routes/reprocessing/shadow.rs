@@ -3,18 +3,17 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use plugin::{Deployment, ProcessorName};
+use processors::ShadowChanges;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::bodies::SmallBody;
-use crate::deployments::{Shadow, Writer};
 use crate::fields::{config, optional, parsed};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::{Caller, NamedProcessor};
-use crate::routes::processors::{Processor, after, check, check_room, expect_nothing, find_primary};
+use crate::routes::processors::{Processor, expect_nothing, status_of};
 
 /// How a shadow differs from its processor. An absent field has the processor's value.
 #[derive(Deserialize, ToSchema)]
@@ -35,17 +34,13 @@ pub(crate) struct ShadowSpec<'a> {
 }
 
 impl ShadowSpec<'_> {
-    fn apply(&self, mut deployment: Deployment) -> Result<Deployment, Problem> {
-        if let Some(module) = optional::<String>("module", self.module)? {
-            deployment.module = Some(parsed("module", module.parse())?);
-        }
-        if self.config.is_some() {
-            deployment.config = config(self.config)?;
-        }
-        if let Some(from) = optional::<String>("from", self.from)? {
-            deployment.from = parsed("from", from.parse())?;
-        }
-        Ok(deployment)
+    fn read(&self) -> Result<ShadowChanges, Problem> {
+        let text = optional::<String>;
+        Ok(ShadowChanges {
+            module: parsed("module", text("module", self.module)?.map(|it| it.parse()).transpose())?,
+            config: self.config.map(|_| config(self.config)).transpose()?,
+            from: parsed("from", text("from", self.from)?.map(|it| it.parse()).transpose())?,
+        })
     }
 }
 
@@ -73,22 +68,9 @@ pub(crate) async fn deploy(
     body: SmallBody,
 ) -> Result<(StatusCode, Json<Processor>), Problem> {
     let spec: ShadowSpec<'_> = body.parse()?;
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let primary = find_primary(&gateway, &name)?;
-    let wanted = Shadow::new(&name, spec.apply(Deployment::clone(&primary))?)?;
-    let current = Shadow::of(&gateway, &name);
-    if current.as_ref().is_none_or(|it| !it.is_like(&wanted)) {
-        wanted.check_names(&writer, current.as_ref()).await?;
-        check(&gateway, &wanted.name, &wanted.deployment).await?;
-        match &current {
-            Some(current) => current.remove(&mut writer).await?,
-            None => check_room(&gateway)?,
-        }
-        wanted.create(&mut writer, &primary).await?;
-    }
-    let status = current.map_or(StatusCode::CREATED, |_| StatusCode::OK);
+    let (stored, wanted) = gateway.plugins.deploy_shadow(&context, &name, spec.read()?).await?;
     let shown = Processor::show(&gateway, &wanted.name, &wanted.deployment);
-    Ok((status, Json(shown)))
+    Ok((status_of(stored), Json(shown)))
 }
 
 /// Describe a processor's shadow
@@ -107,7 +89,7 @@ pub(crate) async fn describe(
     State(gateway): State<Gateway>,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<Processor>, Problem> {
-    let shadow = find(&gateway, &name)?;
+    let shadow = gateway.plugins.find_shadow(&name)?;
     Ok(Json(Processor::show(&gateway, &shadow.name, &shadow.deployment)))
 }
 
@@ -130,8 +112,7 @@ pub(crate) async fn delete(
     Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<StatusCode, Problem> {
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    find(&gateway, &name)?.remove(&mut writer).await?;
+    gateway.plugins.delete_shadow(&context, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -158,26 +139,6 @@ pub(crate) async fn promote(
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(&body)?;
-    let mut writer = Writer::begin(&gateway, &context).await?;
-    let (current, shadow) = (find_primary(&gateway, &name)?, find(&gateway, &name)?);
-    let wanted = Deployment {
-        module: shadow.deployment.module,
-        config: shadow.deployment.config.clone(),
-        ..Deployment::clone(&current)
-    };
-    let next = after(wanted, &current);
-    if next != *current {
-        check(&gateway, &name, &next).await?;
-        writer.write_processor(&name, Some(&next)).await?;
-    }
-    shadow.remove(&mut writer).await?;
+    let next = gateway.plugins.promote_shadow(&context, &name).await?;
     Ok(Json(Processor::show(&gateway, &name, &next)))
-}
-
-pub(super) fn find(gateway: &Gateway, name: &ProcessorName) -> Result<Shadow, Problem> {
-    find_primary(gateway, name)?;
-    Shadow::of(gateway, name).ok_or_else(|| {
-        let detail = format!("processor {name} has no shadow");
-        Problem::new(StatusCode::NOT_FOUND, "no_shadow", detail)
-    })
 }

@@ -6,7 +6,6 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::gateway::Gateway;
-use crate::monitor::statuses;
 use crate::problem::{Document, Problem};
 use crate::routes::processor_status::{ProcessorStatus, lag};
 use crate::routes::processors::Processor;
@@ -62,7 +61,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Result<Json<Processo
     let stats = gateway.monitor.stats(false).await?;
     let spark_axis = stats.axis(COARSE, HistoryRange::Auto, HistoryRange::Day);
     let unsampled = processors::Processor::default();
-    let processors = statuses(&*gateway.plugins).into_iter().map(|status| {
+    let processors = gateway.plugins.statuses().into_iter().map(|status| {
         let deployed = &status.deployed;
         let sampled = stats
             .processors

@@ -234,12 +234,12 @@ async fn a_stream_shows_what_the_serde_shows_and_follows_its_binding() {
 async fn instances_are_kept_from_request_to_request() {
     let server = TestServer::open(Limits::default()).await;
     server.bind("one", "value_serde", SERDE).await;
-    let before = *server.plugins.instances.lock().unwrap();
+    let before = *server.host.instances.lock().unwrap();
     for _ in 0..5 {
         assert_eq!(server.write("one", r#"{"value":1},{"value":2}"#).await.0, 200);
         assert_eq!(server.read("one/records").await.0, 200);
     }
-    assert_eq!(*server.plugins.instances.lock().unwrap(), before + 1);
+    assert_eq!(*server.host.instances.lock().unwrap(), before + 1);
     let (_, _, metrics) = server.call("GET", "/metrics", "", "").await;
     let line = r#"millstream_plugin_count_total{topic="one",role="value_serde",name="encoded"} 10"#;
     assert!(metrics.lines().any(|got| got == line), "{metrics}");
@@ -251,11 +251,13 @@ async fn a_serde_that_cannot_run_hides_nothing_and_writes_nothing() {
     server.bind("one", "value_serde", SERDE).await;
     server.write("one", r#"{"value":1}"#).await;
     // Simulate another node binding a plugin that this node cannot start.
-    let digest = crate::fake_plugins::digest_of(SERDE.as_bytes());
+    let digest = crate::native_host::digest_of(SERDE.as_bytes());
     let value = format!(r#"{{"value_serde":"{digest}","config":{{"unwelcome":""}}}}"#);
     server
         .write_as_node(plugin::deployment::DEPLOYMENTS_TOPIC, "topic/one".into(), value)
         .await;
+    let (plugins, topic) = (server.runtime.plugins(), TopicName::new("one").unwrap());
+    eventually(|| !plugins.topic_plugins(&topic).unwrap().config.is_empty()).await;
     let (status, body) = server.write("one", r#"{"value":2}"#).await;
     assert!(
         status == 503 && body.contains("plugin_unavailable") && body.contains("`unwelcome` is set"),

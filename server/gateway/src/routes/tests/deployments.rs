@@ -1,15 +1,15 @@
 //! Tests deploying modules, processors and topic plugins.
 
-use std::sync::atomic::Ordering;
-
+use model::{LeaderEpoch, Offset, Timestamp};
 use plugin::ProcessorName;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PIECE_BYTES_MAX, PLUGINS_TOPIC};
 use plugin::logs::Level;
-use plugin::running::{DeploymentError, TaskPhase};
+use plugin::report::{ReportKey, TASKS_TOPIC, TaskAssignment, TaskReport};
+use plugin::running::{TaskPhase, TaskStatus};
 
 use super::*;
 use crate::fake_node::admin::{Created, INTERNAL_REPLICATION};
-use crate::fake_plugins::{digest_of, task};
+use crate::native_host::digest_of;
 
 const WASM: &str = "Content-Type: application/wasm\r\n";
 const JSON: &str = "Content-Type: application/json\r\n";
@@ -34,6 +34,30 @@ impl TestServer {
         (status, serde_json::from_str(&body).unwrap_or_default())
     }
 
+    /// Writes the reports of the node that runs the tasks.
+    async fn report(&self, name: ProcessorName, tasks: Vec<TaskStatus>) {
+        self.node.add_topic(TASKS_TOPIC, 1);
+        let text = |bytes: bytes::Bytes| String::from_utf8(bytes.into()).unwrap();
+        for status in tasks.clone() {
+            let key = ReportKey {
+                name: name.clone(),
+                partition: status.partition,
+                broker: status.broker,
+            };
+            let assignment = TaskAssignment {
+                leader_epoch: LeaderEpoch::new(0),
+                deployment_offset: Offset::ZERO,
+            };
+            self.write_as_node(
+                TASKS_TOPIC,
+                text(key.encode()),
+                text(TaskReport { assignment, status }.encode()),
+            )
+            .await;
+        }
+        eventually(|| self.runtime.plugins().status(&name).unwrap().tasks.starts_with(&tasks)).await;
+    }
+
     async fn deploy(&self, name: &str, spec: &serde_json::Value) -> (u16, serde_json::Value) {
         self.json("PUT", &format!("processors/{name}"), &spec.to_string()).await
     }
@@ -44,6 +68,32 @@ fn spec(module: &str) -> serde_json::Value {
         "module": module, "input": "three", "from": "earliest", "output": "results", "emit": "update",
         "window": {"type": "hopping", "size_ms": 3_600_000, "advance_ms": 900_000, "grace_ms": 0},
     })
+}
+
+fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
+    TaskStatus {
+        position: Some(Offset::new(40)),
+        end_offset: Some(Offset::new(42)),
+        stream_time: Some(Timestamp::from_millis(1_000)),
+        processed: 40,
+        late: 3,
+        null_keys: 2,
+        rejected: 1,
+        future_rows: 1,
+        guest_calls: 5,
+        traps: 4,
+        tally: plugin::tally::Tally::estimate(40, 3, 2, 1),
+        ..TaskStatus::new(PartitionIndex::new(partition), BrokerId::new(NODE_ID), phase)
+    }
+}
+
+/// Checks that a request waits for the node to read the deployments, and then returns its status.
+async fn held_status(server: &TestServer, method: &str, target: &str, body: &str) -> u16 {
+    let mut asking = std::pin::pin!(server.json(method, target, body));
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut asking).await;
+    assert_eq!((early.ok(), server.node.log_end("one")), (None, 0), "{target}");
+    server.node.holds_deployments.send_replace(false);
+    asking.await.0
 }
 
 fn name(name: &str) -> ProcessorName {
@@ -284,18 +334,18 @@ async fn what_changes_nothing_keeps_its_version_and_writes_nothing() {
         (status, &body["version"], server.node.log_end(DEPLOYMENTS_TOPIC)),
         (200, &1.into(), 1)
     );
-    spec["config"] = serde_json::json!({"field": "delay"});
+    spec["cache_bytes"] = 100_000.into();
     let (status, body) = server.deploy("delays", &spec).await;
     assert_eq!(
         (status, &body["version"], server.node.log_end(DEPLOYMENTS_TOPIC)),
         (200, &2.into(), 2)
     );
-    assert_eq!(body["config"]["field"], "delay");
+    assert_eq!(body["cache_bytes"], 100_000);
     // Tumbling windows advance by their size, with or without `advance_ms`.
     spec["window"] = serde_json::json!({"type": "tumbling", "size_ms": 5, "grace_ms": 0});
-    assert_eq!(server.deploy("delays", &spec).await.1["version"], 3);
+    assert_eq!(server.deploy("other", &spec).await.1["version"], 1);
     spec["window"]["advance_ms"] = 5.into();
-    assert_eq!(server.deploy("delays", &spec).await.1["version"], 3);
+    assert_eq!(server.deploy("other", &spec).await.1["version"], 1);
 }
 
 #[tokio::test]
@@ -433,9 +483,9 @@ async fn only_names_that_topics_can_be_named_after_are_names() {
 async fn changes_at_once_are_made_one_after_the_other() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
-    let deploy = async |size: i64| {
+    let deploy = async |interval_ms: i64| {
         let mut spec = spec(&digest);
-        spec["window"] = serde_json::json!({"type": "tumbling", "size_ms": size, "grace_ms": 0});
+        spec["commit_interval_ms"] = interval_ms.into();
         let (status, body) = server.deploy("delays", &spec).await;
         assert!(status == 200 || status == 201, "{body}");
         body["version"].as_u64().unwrap()
@@ -450,45 +500,25 @@ async fn changes_at_once_are_made_one_after_the_other() {
 async fn an_answer_waits_until_the_node_has_seen_the_change() {
     let server = Arc::new(TestServer::open(Limits::default()).await);
     let digest = server.module(AGGREGATOR).await;
-    server.plugins.hold(true);
-    let asking = tokio::spawn({
-        let (server, spec) = (server.clone(), spec(&digest));
-        async move { server.deploy("delays", &spec).await }
-    });
-    while server.plugins.looks.load(Ordering::SeqCst) < 2 {
-        assert!(!asking.is_finished(), "answered before the node has seen it");
-        tokio::task::yield_now().await;
-    }
-    server.plugins.hold(false);
-    assert_eq!(asking.await.unwrap().0, 201);
+    server.node.holds_deployments.send_replace(true);
+    assert_eq!(
+        held_status(&server, "PUT", "processors/delays", &spec(&digest).to_string()).await,
+        201
+    );
 }
 
 #[tokio::test]
 async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet() {
-    let server = Arc::new(TestServer::open(Limits::default()).await);
-    server.plugins.set_behind(true);
     for (method, target, body) in [
         ("GET", "processors", ""),
         ("GET", "modules", ""),
         ("GET", "topics/one/plugins", ""),
         ("POST", "topics/one/records", r#"{"records":[{"value":1}]}"#),
     ] {
-        server.plugins.looks.store(0, Ordering::SeqCst);
-        let asking = tokio::spawn({
-            let server = server.clone();
-            async move { server.json(method, target, body).await }
-        });
-        while server.plugins.looks.load(Ordering::SeqCst) < 2 {
-            assert!(
-                !asking.is_finished(),
-                "{target} answered before it is known what is deployed"
-            );
-            tokio::task::yield_now().await;
-        }
-        assert_eq!(server.node.log_end("one"), 0, "{target}");
-        server.plugins.set_behind(false);
-        assert_eq!(asking.await.unwrap().0, 200, "{target}");
-        server.plugins.set_behind(true);
+        let server = TestServer::open(Limits::default()).await;
+        server.node.holds_deployments.send_replace(true);
+        server.node.add_topic(DEPLOYMENTS_TOPIC, 1);
+        assert_eq!(held_status(&server, method, target, body).await, 200, "{target}");
     }
 }
 
@@ -543,23 +573,16 @@ async fn what_would_orphan_state_is_a_conflict_that_says_what_to_do() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     assert_eq!(server.deploy("delays", &spec(&digest)).await.0, 201);
-    let refuse = |refusal| *server.plugins.refusal.lock().unwrap() = Some(refusal);
-    refuse(DeploymentError::OrphansState(
-        "its windows have another size".to_owned(),
-    ));
     let mut changed = spec(&digest);
     changed["window"]["size_ms"] = 1_800_000.into();
     let (status, body) = server.deploy("delays", &changed).await;
     assert_eq!((status, body["code"].as_str()), (409, Some("orphans_state")));
     let detail = body["detail"].as_str().unwrap();
     assert!(
-        detail.contains("another size") && detail.contains("delete the processor"),
+        detail.contains("window") && detail.contains("delete the processor"),
         "{detail}"
     );
-    refuse(DeploymentError::Field {
-        field: "window.size_ms",
-        reason: "too small".to_owned(),
-    });
+    changed["window"]["size_ms"] = 0.into();
     let (status, body) = server.deploy("delays", &changed).await;
     assert_eq!((status, body["field"].as_str()), (422, Some("window.size_ms")));
     assert_eq!(server.json("GET", "processors/delays", "").await.1["version"], 1);
@@ -583,7 +606,7 @@ async fn pausing_keeps_the_version_and_a_paused_processor_is_changed_paused() {
             (200, &state.into(), &1.into())
         );
     }
-    spec["emit"] = "final".into();
+    spec["commit_interval_ms"] = 1.into();
     let (_, body) = server.deploy("delays", &spec).await;
     assert_eq!((&body["state"], &body["version"]), (&"paused".into(), &2.into()));
     assert_eq!(server.json("POST", "processors/delays/resume", "{}").await.0, 200);
@@ -612,7 +635,7 @@ async fn a_processor_has_failed_when_a_task_has_stopped() {
     assert_eq!(body, expected);
     let reason = "it broke at everything".to_owned();
     let tasks = vec![task(0, TaskPhase::Running), task(1, TaskPhase::Stopped { reason })];
-    server.plugins.phases.lock().unwrap().insert(name("delays"), tasks);
+    server.report(name("delays"), tasks).await;
     let (status, body) = server.json("GET", "processors/delays/status", "").await;
     assert_eq!((status, &body["state"]), (200, &"failed".into()));
     let expected = serde_json::json!({
@@ -667,14 +690,7 @@ async fn secrets_are_taken_and_not_shown() {
 }
 
 fn log(server: &TestServer, at: i64, message: &str) {
-    let logs = server
-        .plugins
-        .logs
-        .lock()
-        .unwrap()
-        .entry(name("delays"))
-        .or_default()
-        .clone();
+    let logs = server.runtime.plugins().logs(&name("delays")).unwrap();
     let (time, partition) = (model::Timestamp::from_millis(at), model::PartitionIndex::new(2));
     logs.push(
         time,
@@ -915,7 +931,7 @@ async fn a_rejecting_task_shows_in_status_list_and_metrics() {
     tasks[0].last_rejection = Some("earlier".into());
     tasks[1].last_rejection = Some("not JSON".into());
     tasks[1].is_rejecting = true;
-    server.plugins.phases.lock().unwrap().insert(name("p"), tasks);
+    server.report(name("p"), tasks).await;
     let (_, status) = server.json("GET", "processors/p/status", "").await;
     let (_, list) = server.json("GET", "processors", "").await;
     for (shown, future_rows) in [(&status, 2), (&list["processors"][0], 2), (&status["tasks"][1], 1)] {

@@ -1,0 +1,79 @@
+//! Places each task of a processor on the leader of its input partition.
+
+use std::sync::Arc;
+
+use metadata::Image;
+use metadata::image::{ConfigResource, FeaturesImage};
+use model::{BrokerId, PartitionIndex};
+use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
+
+use crate::node::Broker;
+
+pub struct LeaderPlacement(pub Arc<Broker>);
+
+struct Snapshot {
+    broker: Arc<Broker>,
+    image: Arc<Image>,
+}
+
+impl Placement for LeaderPlacement {
+    fn node(&self) -> BrokerId {
+        self.0.id()
+    }
+
+    fn layout(&self) -> Box<dyn Layout> {
+        let (broker, image) = (self.0.clone(), self.0.view().image);
+        Box::new(Snapshot { broker, image })
+    }
+
+    fn next_change(&self) -> NextChange {
+        let mut views = self.0.views();
+        Box::pin(async move {
+            if views.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
+    }
+}
+
+impl Layout for Snapshot {
+    fn nodes(&self) -> Vec<NodeLayout> {
+        let nodes = self.image.cluster.brokers.iter().map(|(&id, broker)| {
+            // Only Kafka's brokers support a level of this feature above 0.
+            let mut features = broker.features.iter();
+            let is_kafka = features.any(|it| &*it.feature == FeaturesImage::STREAMS && it.greatest > 0);
+            NodeLayout {
+                id,
+                is_live: !broker.fenced,
+                runs_plugins: !is_kafka,
+            }
+        });
+        nodes.collect()
+    }
+
+    fn topic(&self, name: &str) -> Option<TopicLayout> {
+        self.image.topics.by_name(name).map(|it| TopicLayout {
+            id: it.id,
+            partitions: it.partitions.len(),
+        })
+    }
+
+    fn partition(&self, topic: &str, index: PartitionIndex) -> Option<PartitionLayout> {
+        self.image.topics.partition(topic, index).map(|it| PartitionLayout {
+            leader: it.leader,
+            leader_epoch: it.leader_epoch,
+            replicas: it.replicas.clone(),
+            is_moving: !it.adding_replicas.is_empty() || !it.removing_replicas.is_empty(),
+        })
+    }
+
+    fn limits(&self, topic: &str) -> TopicLimits {
+        let settings = self
+            .broker
+            .topic_settings(self.image.configs.of(&ConfigResource::topic(topic)));
+        TopicLimits {
+            max_message_bytes: settings.max_message_bytes,
+            segment_bytes: settings.segment_bytes,
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! An in-process broker with real logs. The test acts as its controller.
+
+#![allow(clippy::unwrap_used, reason = "only tests compile this module")]
+
+use std::path::Path;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use client::Client;
+use config::{BrokerSettings, ServerProperties, Setting};
+use metadata::Replay;
+use model::{BrokerId, Offset, TopicId, Uuid};
+use plugin::placement::Placement;
+use protocol::internal_records::metadata::register_broker_record::BrokerEndpoint;
+use protocol::internal_records::metadata::{
+    MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+};
+use protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
+use protocol::{Request, Response};
+use storage::log_directory::{self, MetaProperties};
+use storage::{LogDirectory, RealDisk};
+use tokio::task::JoinSet;
+
+use crate::controller_client::{ControllerChannel, ControllerError, ControllerFuture};
+use crate::partitions::{LogDirectories, LogDisk};
+use crate::{Broker, BrokerDispatch, BrokerParts, Clock, ControllerClient, LeaderPlacement, Workers};
+
+const NODE: i32 = 1;
+const DIRECTORY_ID: Uuid = Uuid::from_bytes([9; 16]);
+const LOCKED_ATTEMPTS_MAX: usize = 2_000;
+
+const PRODUCER_IDS: i32 = 1_000;
+/// Keeps producer ids unique, even across nodes that reuse the same logs.
+static NEXT_PRODUCER_ID: AtomicI64 = AtomicI64::new(0);
+
+/// A controller that only allocates producer ids.
+struct Controller;
+
+impl ControllerChannel for Controller {
+    fn call(&self, request: Request) -> ControllerFuture {
+        Box::pin(async move {
+            match request {
+                Request::AllocateProducerIds(_) => Ok(Response::AllocateProducerIds(AllocateProducerIdsResponse {
+                    producer_id_start: NEXT_PRODUCER_ID.fetch_add(PRODUCER_IDS.into(), Ordering::Relaxed),
+                    producer_id_len: PRODUCER_IDS,
+                    ..AllocateProducerIdsResponse::default()
+                })),
+                _ => Err(ControllerError::NotActive),
+            }
+        })
+    }
+
+    fn committed_end(&self) -> Option<Offset> {
+        None
+    }
+}
+
+pub struct TestBroker {
+    pub client: Client,
+    broker: Arc<Broker>,
+    workers: Arc<Workers>,
+    replay: Mutex<Replay>,
+    _tasks: JoinSet<()>,
+}
+
+impl TestBroker {
+    /// `log` may hold the data of a stopped broker.
+    #[must_use]
+    pub fn start(log: &Path) -> Self {
+        let broker = broker(log);
+        let workers = Workers::new(broker.clone());
+        let dispatch = Arc::new(BrokerDispatch::new(workers.clone(), Arc::default()));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(crate::housekeeping::flush(broker.clone()));
+        let node = TestBroker {
+            client: Client::in_process(dispatch, broker.id(), client::Options::default()),
+            broker,
+            workers,
+            replay: Mutex::default(),
+            _tasks: tasks,
+        };
+        node.tell([MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+            broker_id: NODE,
+            broker_epoch: 1,
+            fenced: false,
+            // The address is unused, because the client is in-process.
+            end_points: vec![BrokerEndpoint {
+                name: "PLAINTEXT".into(),
+                host: "localhost".into(),
+                port: 9092,
+                ..BrokerEndpoint::default()
+            }],
+            log_dirs: vec![DIRECTORY_ID],
+            ..RegisterBrokerRecord::default()
+        })]);
+        node
+    }
+
+    /// Applies records as if the controller had committed them.
+    fn tell(&self, records: impl IntoIterator<Item = MetadataRecord>) {
+        let mut replay = self.replay.lock().unwrap();
+        for record in records {
+            replay.record(&record).unwrap();
+        }
+        let (delta, image) = replay.take().unwrap();
+        crate::metadata_listener::apply(&self.workers, model::Uuid::ZERO, &delta, Arc::new(image));
+    }
+
+    #[must_use]
+    pub fn placement(&self) -> Arc<dyn Placement> {
+        Arc::new(LeaderPlacement(self.broker.clone()))
+    }
+
+    /// Creates a topic with one partition, and deletes an earlier one of that name.
+    pub fn create_topic(&self, name: &str, topic_id: TopicId) {
+        let found = self.broker.view().image.topics.by_name(name).map(|topic| topic.id);
+        if let Some(topic_id) = found {
+            self.tell([MetadataRecord::RemoveTopic(RemoveTopicRecord {
+                topic_id,
+                ..RemoveTopicRecord::default()
+            })]);
+        }
+        self.tell([
+            MetadataRecord::Topic(TopicRecord {
+                name: name.into(),
+                topic_id,
+                ..TopicRecord::default()
+            }),
+            MetadataRecord::Partition(PartitionRecord {
+                partition_id: 0,
+                topic_id,
+                replicas: vec![NODE],
+                isr: vec![NODE],
+                leader: NODE,
+                leader_epoch: 0,
+                directories: vec![DIRECTORY_ID],
+                ..PartitionRecord::default()
+            }),
+        ]);
+    }
+
+    pub fn delete_all_records(&self, topic: &str) {
+        self.broker
+            .partitions()
+            .by_name(topic, 0)
+            .unwrap()
+            .delete_records_before(None)
+            .unwrap();
+    }
+
+    /// Closes the logs cleanly.
+    pub fn stop(self) {
+        self.broker
+            .directories()
+            .close(&self.broker.partitions().all())
+            .unwrap();
+    }
+}
+
+/// A broker without workers or metadata.
+pub(crate) fn broker(log: &Path) -> Arc<Broker> {
+    if !log.join("meta.properties").exists() {
+        std::fs::create_dir_all(log).unwrap();
+        let properties = MetaProperties {
+            version: 1,
+            cluster_id: Some("test".to_owned()),
+            node_id: BrokerId::from_wire(NODE),
+            directory_id: Some(DIRECTORY_ID),
+        };
+        log_directory::format(&RealDisk, log, &properties).unwrap();
+    }
+    let opened = open(log, DIRECTORY_ID);
+    let setting = Setting {
+        name: "log.dirs".to_owned(),
+        value: log.to_str().unwrap().to_owned(),
+    };
+    let configs = ServerProperties::single_node()
+        .with_settings([setting])
+        .load()
+        .unwrap()
+        .configs;
+    let settings = BrokerSettings::resolve(&configs).unwrap();
+    assert_eq!(settings.node_id.get(), NODE);
+    Broker::new(BrokerParts {
+        cluster_id: "test".to_owned(),
+        clock: Clock::start(),
+        static_configs: configs.static_values,
+        settings,
+        controller: ControllerClient::new(Arc::new(Controller)),
+        directories: Arc::new(LogDirectories::new(vec![opened], Duration::ZERO).unwrap()),
+    })
+}
+
+/// The previous node's threads may still hold the directory lock briefly.
+fn open(log: &Path, id: Uuid) -> LogDirectory<LogDisk> {
+    for _ in 0..LOCKED_ATTEMPTS_MAX {
+        match LogDirectory::open(LogDisk::new(RealDisk, log), log, id) {
+            Err(log_directory::DirectoryError::Locked(_)) => std::thread::sleep(Duration::from_millis(5)),
+            opened => return opened.unwrap(),
+        }
+    }
+    panic!("the last node has not let go of its directory");
+}

@@ -1,0 +1,75 @@
+//! Where the tasks of processors run. A broker answers from its metadata: a task runs on the leader of its input partition.
+
+use std::pin::Pin;
+
+use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+
+/// Resolves at the first change after its creation. To miss no change, create it before you read the state.
+pub type NextChange = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+pub trait Placement: Send + Sync {
+    /// The id of this node.
+    fn node(&self) -> BrokerId;
+
+    fn layout(&self) -> Box<dyn Layout>;
+
+    fn next_change(&self) -> NextChange;
+}
+
+/// The cluster at one moment.
+pub trait Layout: Send + Sync {
+    /// Sorted by id.
+    fn nodes(&self) -> Vec<NodeLayout>;
+
+    fn topic(&self, name: &str) -> Option<TopicLayout>;
+
+    fn partition(&self, topic: &str, index: PartitionIndex) -> Option<PartitionLayout>;
+
+    /// The defaults if the topic does not exist.
+    fn limits(&self, topic: &str) -> TopicLimits;
+
+    /// Empty if the topic does not exist.
+    fn partitions(&self, topic: &str) -> Vec<(PartitionIndex, PartitionLayout)> {
+        let indexes = (0..)
+            .take(self.topic(topic).map_or(0, |it| it.partitions))
+            .map(PartitionIndex::new);
+        indexes
+            .filter_map(|index| Some((index, self.partition(topic, index)?)))
+            .collect()
+    }
+
+    fn has_several_nodes(&self) -> bool {
+        self.nodes().len() > 1
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct NodeLayout {
+    pub id: BrokerId,
+    pub is_live: bool,
+    /// False for an Apache Kafka broker.
+    pub runs_plugins: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TopicLayout {
+    pub id: TopicId,
+    pub partitions: usize,
+}
+
+#[derive(Clone, Debug)]
+pub struct PartitionLayout {
+    /// The node that runs the tasks which read this partition. `None` while it is offline.
+    pub leader: Option<BrokerId>,
+    /// It rises with each new leader, and fences the tasks of earlier ones.
+    pub leader_epoch: LeaderEpoch,
+    /// Both the old and the new ones while the partition moves.
+    pub replicas: Vec<BrokerId>,
+    pub is_moving: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct TopicLimits {
+    pub max_message_bytes: u32,
+    pub segment_bytes: u32,
+}

@@ -1,0 +1,87 @@
+//! Gives each changelog partition at least as many replicas as its input partition, so that state survives the same
+//! failures as the input. The leader of the input partition asks for the move. Replicas are never removed.
+
+use std::sync::Arc;
+
+use client::admin::Move;
+use client::{CallContext, Client};
+use model::causes::describe;
+use model::{BrokerId, TopicPartition};
+use plugin::placement::{Layout, PartitionLayout, Placement};
+use plugin::running::Deployed;
+use tracing::{info, warn};
+
+use crate::back_off::BackOff;
+use crate::deployments::Deployments;
+
+/// Runs until the node stops.
+pub(crate) async fn grow(
+    placement: Arc<dyn Placement>,
+    client: Client,
+    context: CallContext,
+    deployments: Arc<Deployments>,
+) {
+    let mut generations = deployments.generations();
+    let mut back_off = BackOff::default();
+    loop {
+        let (change, mut has_failed) = (placement.next_change(), false);
+        for processor in deployments.processors() {
+            let name = &processor.deployed.name;
+            let moves = moves(&*placement.layout(), placement.node(), &processor.deployed);
+            if moves.is_empty() {
+                continue;
+            }
+            info!(plugin = %name, partitions = moves.len(), "adding replicas to the changelog to match the input");
+            if let Err(error) = client.start_planned_moves(&context, &moves).await {
+                warn!(plugin = %name, error = describe(&error), "cannot add replicas to the changelog; will retry");
+                has_failed = true;
+            }
+        }
+        if has_failed {
+            tokio::time::sleep(back_off.next()).await;
+            continue;
+        }
+        back_off.reset();
+        tokio::select! {
+            () = change => {}
+            Ok(()) = generations.changed() => {}
+        }
+    }
+}
+
+fn moves(layout: &dyn Layout, broker: BrokerId, deployed: &Deployed) -> Vec<Move> {
+    let (input, changelog) = (
+        layout.partitions(deployed.deployment.input.as_str()),
+        deployed.name.changelog_topic(),
+    );
+    let led = input.into_iter().filter(|(_, it)| it.leader == Some(broker));
+    let moves = led.filter_map(|(partition, input)| {
+        let current = layout.partition(changelog.as_str(), partition)?;
+        Some(Move {
+            to: grown(&input, &current)?,
+            from: current.replicas,
+            partition: TopicPartition {
+                topic: changelog.clone(),
+                partition,
+            },
+        })
+    });
+    moves.collect()
+}
+
+/// Adds brokers of the input. A moving partition lists both its old and its new replicas, so its count means nothing.
+fn grown(input: &PartitionLayout, changelog: &PartitionLayout) -> Option<Vec<BrokerId>> {
+    if input.is_moving || changelog.is_moving || changelog.replicas.len() >= input.replicas.len() {
+        return None;
+    }
+    let added = input.replicas.iter().filter(|id| !changelog.replicas.contains(id));
+    Some(
+        changelog
+            .replicas
+            .iter()
+            .chain(added)
+            .take(input.replicas.len())
+            .copied()
+            .collect(),
+    )
+}

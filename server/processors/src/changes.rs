@@ -1,0 +1,239 @@
+//! Writes changes to the modules topic and the deployments topic.
+//!
+//! The cluster makes one change at a time. A [`Writer`] takes its turn, catches up with both topics, writes, and returns
+//! once this node has applied the new records. A change therefore sees all earlier changes, whichever node made them.
+
+mod bindings;
+mod deploying;
+mod histories;
+mod lock;
+mod log;
+mod reprocessing;
+mod shadow;
+mod start;
+mod topics;
+mod uploads;
+
+use std::time::Duration;
+
+use client::CallContext;
+use client::conditional::Append;
+use model::{BrokerId, Offset, TopicName};
+use plugin::dead_letter::RedriveProgress;
+use plugin::deployment::{DeploymentsKey, encode_value};
+use plugin::validator::VALIDATORS_TOPIC;
+use plugin::{Deployment, ProcessorName, TopicPlugins};
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::timeout;
+
+use crate::error::{Error, Refusal};
+use crate::plugins::Plugins;
+use log::{Entry, InternalTopic};
+
+pub use deploying::Omitted;
+pub use reprocessing::ShadowChanges;
+pub use shadow::Shadow;
+pub use topics::check_time;
+
+/// Maximum time a request waits for deployments to load.
+const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a read waits for the leader of an internal topic before it uses what this node has.
+const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Whether a change has created its subject.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stored {
+    New,
+    /// It was replaced, or is unchanged.
+    Existing,
+}
+
+/// One change to modules or deployments, made on behalf of a caller. Dropping it ends its turn.
+pub(crate) struct Writer<'a> {
+    plugins: &'a Plugins,
+    context: &'a CallContext,
+    /// The turn among this node's requests.
+    turn: Option<OwnedMutexGuard<()>>,
+    /// This broker, if it holds the cluster's lock. A lone broker needs none.
+    holder: Option<BrokerId>,
+    modules_end: Offset,
+    deployments_end: Offset,
+}
+
+impl<'a> Writer<'a> {
+    /// Waits for its turn, and until this node has applied all earlier changes.
+    pub(crate) async fn begin(plugins: &'a Plugins, context: &'a CallContext) -> Result<Self, Error> {
+        let client = &plugins.client;
+        let mut writer = Writer {
+            plugins,
+            context,
+            turn: Some(plugins.changes.clone().lock_owned().await),
+            holder: None,
+            modules_end: Offset::ZERO,
+            deployments_end: Offset::ZERO,
+        };
+        if let Some(broker) = client.local_id()
+            && has_other_brokers(plugins, context).await
+        {
+            topics::ensure_internal_topic(&writer, &InternalTopic::Deployments.partition().topic).await?;
+            writer.deployments_end = lock::acquire(client, context, broker).await?;
+            writer.holder = Some(broker);
+        } else {
+            writer.deployments_end = InternalTopic::Deployments.end(client, context).await?;
+        }
+        writer.modules_end = InternalTopic::Modules.end(client, context).await?;
+        InternalTopic::Modules
+            .await_followed(plugins, writer.modules_end)
+            .await?;
+        InternalTopic::Deployments
+            .await_followed(plugins, writer.deployments_end)
+            .await?;
+        Ok(writer)
+    }
+
+    /// Writes to the modules topic in order, one batch per entry because a piece nearly fills one.
+    pub(crate) async fn write_modules(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
+        for entry in entries {
+            self.confirm_turn().await?;
+            self.append(InternalTopic::Modules, &[entry]).await?;
+        }
+        InternalTopic::Modules
+            .await_followed(self.plugins, self.modules_end)
+            .await
+    }
+
+    /// For a change that keeps the state and the topics. Any other goes through [`Writer::change_processor`].
+    pub(crate) async fn write_processor(
+        &mut self,
+        name: &ProcessorName,
+        deployment: Option<&Deployment>,
+    ) -> Result<(), Error> {
+        let key = DeploymentsKey::Processor(name.clone()).encode();
+        self.write_deployments(vec![(key, deployment.map(encode_value))]).await
+    }
+
+    pub(crate) async fn write_topic_plugins(
+        &mut self,
+        topic: &TopicName,
+        plugins: Option<&TopicPlugins>,
+    ) -> Result<(), Error> {
+        if plugins.is_some_and(|plugins| plugins.validator.is_some()) {
+            let marker = TopicName::new(VALIDATORS_TOPIC).expect("internal topic names are valid");
+            topics::ensure_internal_topic(self, &marker).await?;
+        }
+        let key = DeploymentsKey::Topic(topic.clone()).encode();
+        self.write_deployments(vec![(key, plugins.map(encode_value))]).await?;
+        if self.holder.is_some() {
+            tokio::time::sleep(crate::recent_lookup::LOOKUP_VALID_FOR).await;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn write_redrive(
+        &mut self,
+        name: &ProcessorName,
+        progress: &RedriveProgress,
+    ) -> Result<(), Error> {
+        let key = DeploymentsKey::Redrive(name.clone()).encode();
+        self.write_deployments(vec![(key, Some(encode_value(progress)))]).await
+    }
+
+    /// Fails if another broker has taken the lock. Call it before a step outside the deployments topic.
+    pub(crate) async fn confirm_turn(&mut self) -> Result<(), Error> {
+        match self.holder {
+            Some(_) => {
+                self.append(InternalTopic::Deployments, &[lock::entry(self.holder)])
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Renews the lock until `work` is done. If the lock is lost nonetheless, the next write fails.
+    pub(crate) async fn keep_turn_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match timeout(lock::RENEWAL_INTERVAL, &mut work).await {
+                Ok(done) => return done,
+                Err(_) if self.confirm_turn().await.is_ok() => {}
+                Err(_) => return work.await,
+            }
+        }
+    }
+
+    async fn write_deployments(&mut self, mut entries: Vec<Entry>) -> Result<(), Error> {
+        entries.extend(self.holder.map(|broker| lock::entry(Some(broker))));
+        self.append(InternalTopic::Deployments, &entries).await?;
+        InternalTopic::Deployments
+            .await_followed(self.plugins, self.deployments_end)
+            .await
+    }
+
+    async fn append(&mut self, topic: InternalTopic, entries: &[Entry]) -> Result<(), Error> {
+        topics::ensure_internal_topic(self, &topic.partition().topic).await?;
+        let end = match topic {
+            InternalTopic::Modules => &mut self.modules_end,
+            InternalTopic::Deployments => &mut self.deployments_end,
+        };
+        match topic.append(&self.plugins.client, self.context, end, entries).await? {
+            Append::Committed => Ok(()),
+            Append::Conflict => Err(lock::concurrent_change()),
+        }
+    }
+}
+
+impl Drop for Writer<'_> {
+    fn drop(&mut self) {
+        if self.holder.is_some() {
+            let (client, context) = (self.plugins.client.clone(), self.context.clone());
+            let (turn, end) = (self.turn.take(), self.deployments_end);
+            tokio::spawn(async move {
+                lock::release(&client, &context, end).await;
+                drop(turn);
+            });
+        }
+    }
+}
+
+impl Plugins {
+    /// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
+    /// bypass their topic's plugins. Requests that have records share their lookups.
+    pub async fn catch_up(&self, has_records: bool) -> Result<(), Error> {
+        if self.await_progress(CATCH_UP_WAIT_MAX, || self.is_caught_up()).await {
+            let current = follow_other_nodes(self);
+            return match has_records {
+                true => self.recent_lookup.ensure(current).await,
+                false => current.await,
+            };
+        }
+        let detail = "this node is still loading its modules and deployments";
+        Err(Error::new(Refusal::Unavailable, "not_ready", detail))
+    }
+}
+
+/// Waits until this node has applied the changes that other nodes have acknowledged. A topic whose leader does not
+/// answer is skipped, so that reads go on during a failover.
+async fn follow_other_nodes(plugins: &Plugins) -> Result<(), Error> {
+    let context = &CallContext::anonymous();
+    if !has_other_brokers(plugins, context).await {
+        return Ok(());
+    }
+    let follow = |topic: InternalTopic| async move {
+        if plugins.client.leader(context, &topic.partition()).await.is_err() {
+            return Ok(());
+        }
+        match timeout(LOOKUP_WAIT_MAX, topic.end(&plugins.client, context)).await {
+            Ok(Ok(end)) => topic.await_followed(plugins, end).await,
+            _ => Ok(()),
+        }
+    };
+    tokio::try_join!(follow(InternalTopic::Modules), follow(InternalTopic::Deployments)).map(drop)
+}
+
+async fn has_other_brokers(plugins: &Plugins, context: &CallContext) -> bool {
+    let Some(local) = plugins.client.local_id() else {
+        return false;
+    };
+    let live = plugins.client.live_nodes(context).await;
+    !live.is_ok_and(|nodes| nodes.iter().all(|node| node.id == local))
+}

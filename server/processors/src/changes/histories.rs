@@ -1,0 +1,106 @@
+//! Looks up the offsets that [`plugin::repeats`] needs, and stores its findings before the deployment that causes them.
+
+use std::collections::BTreeMap;
+
+use client::admin::OffsetSpec;
+use client::log_bounds::{bounds, offsets, partitions_of};
+use model::TopicName;
+use plugin::deployment::{DeploymentsKey, From, encode_value};
+use plugin::repeats::{Change, Histories, StoredHistory, TopicOffsets};
+use plugin::{Deployment, ProcessorName};
+
+use super::{Writer, topics};
+use crate::error::Error;
+
+/// Each change removes this many histories of deleted topics at most.
+const REMOVALS_MAX: usize = 256;
+
+impl Writer<'_> {
+    /// Deploys a processor, or deletes it if `next` is `None`. `is_fresh` says that it starts without a state.
+    pub(crate) async fn change_processor(
+        &mut self,
+        name: &ProcessorName,
+        next: Option<&Deployment>,
+        is_fresh: bool,
+    ) -> Result<(), Error> {
+        let (mut before, mut removals) = (Histories::new(), Vec::new());
+        for (topic, history) in self.plugins.output_histories() {
+            match history {
+                Some(history) => drop(before.insert(topic, history)),
+                None => removals.push((DeploymentsKey::Output(topic).encode(), None)),
+            }
+        }
+        if !removals.is_empty() {
+            removals.truncate(REMOVALS_MAX);
+            self.write_deployments(removals).await?;
+        }
+        let fresh_start = match next.filter(|_| is_fresh) {
+            Some(next) => Some(self.start_offsets(name, next, &before).await),
+            None => None,
+        };
+        let mut after = before.clone();
+        let has_results = self.plugins.status(name).is_some_and(|it| it.records().used > 0);
+        Change {
+            has_results,
+            name,
+            next,
+            fresh_start,
+        }
+        .apply(&mut after, &self.plugins.processors());
+        after.retain(|topic, history| before.get(topic) != Some(history));
+        for (topic, history) in after {
+            if let Some(topic_id) = topics::find(self, &topic).await?.map(|it| it.id) {
+                let value = encode_value(&StoredHistory { topic_id, history });
+                self.write_deployments(vec![(DeploymentsKey::Output(topic).encode(), Some(value))])
+                    .await?;
+            }
+        }
+        self.write_processor(name, next).await
+    }
+
+    /// Whether a deleted processor of this name has left its state. False if that is unknown.
+    pub(crate) async fn has_kept_state(&self, name: &ProcessorName) -> bool {
+        let found = self.offsets_of(&name.changelog_topic(), From::Earliest).await;
+        found.is_some_and(|it| it.starts != it.ends)
+    }
+
+    async fn start_offsets(
+        &self,
+        name: &ProcessorName,
+        next: &Deployment,
+        histories: &Histories,
+    ) -> BTreeMap<TopicName, TopicOffsets> {
+        let mut wanted = vec![(name.dead_letter_topic(), From::Earliest)];
+        wanted.extend(next.written_topics().map(|(_, topic)| (topic.clone(), From::Earliest)));
+        for (input, from) in next.input_starts() {
+            wanted.extend(histories.contains_key(input).then(|| (input.clone(), from)));
+        }
+        let mut found = BTreeMap::new();
+        for (topic, from) in wanted {
+            if let Some(offsets) = self.offsets_of(&topic, from).await {
+                found.insert(topic, offsets);
+            }
+        }
+        found
+    }
+
+    /// `None` if a leader does not answer. That must not prevent a deployment.
+    async fn offsets_of(&self, topic: &TopicName, from: From) -> Option<TopicOffsets> {
+        let (client, context) = (&self.plugins.client, self.context);
+        let partitions = partitions_of(&topics::find(self, topic).await.ok()??);
+        let bounds = bounds(client, context, &partitions).await.ok()?;
+        let at_time = match from {
+            From::Time(time) => offsets(client, context, &partitions, OffsetSpec::Time(time))
+                .await
+                .ok()?,
+            _ => BTreeMap::new(),
+        };
+        let both = bounds.iter().map(|(partition, log)| match from {
+            From::Earliest => (log.start, log.end),
+            From::Offset(offset) => (offset.get().max(log.start), log.end),
+            From::Latest | From::Time(_) => (at_time.get(partition).copied().unwrap_or(log.end), log.end),
+        });
+        let (starts, ends) = both.unzip();
+        Some(TopicOffsets { starts, ends })
+    }
+}

@@ -1,0 +1,100 @@
+//! Reads the ends of the modules and deployments topics, and appends to them conditionally.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::admin::OffsetSpec;
+use client::conditional::{Append, ConditionalBatch};
+use client::{CallContext, Client, Isolation};
+use model::record_batch::{BatchBuilder, BatchOptions};
+use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+
+use crate::clock::now;
+use crate::error::{Error, Refusal};
+use crate::plugins::Plugins;
+
+/// Maximum wait for this node to apply a written record.
+const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// A key and its value, or `None` for a tombstone.
+pub(crate) type Entry = (Bytes, Option<Bytes>);
+
+/// The modules topic or the deployments topic.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum InternalTopic {
+    Modules,
+    Deployments,
+}
+
+impl InternalTopic {
+    /// Both topics have one partition.
+    pub(super) fn partition(self) -> TopicPartition {
+        let name = match self {
+            InternalTopic::Modules => PLUGINS_TOPIC,
+            InternalTopic::Deployments => DEPLOYMENTS_TOPIC,
+        };
+        TopicPartition {
+            topic: TopicName::new(name).expect("internal topic names are valid"),
+            partition: PartitionIndex::new(0),
+        }
+    }
+
+    /// The offset after the last committed record. Zero if the topic does not exist yet.
+    pub(super) async fn end(self, client: &Client, context: &CallContext) -> Result<Offset, Error> {
+        let specs = [(self.partition(), OffsetSpec::Latest)].into();
+        let listed = client.list_offsets(context, &specs, Isolation::default()).await;
+        match listed.into_values().next() {
+            Some(Ok(Some(end))) => Ok(end.offset),
+            Some(Err(error)) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error.into()),
+            _ => Ok(Offset::ZERO),
+        }
+    }
+
+    /// Appends one batch if the topic ends at `end`, and then advances `end`.
+    pub(super) async fn append(
+        self,
+        client: &Client,
+        context: &CallContext,
+        end: &mut Offset,
+        entries: &[Entry],
+    ) -> Result<Append, Error> {
+        let now = now();
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        let mut next = *end;
+        for (key, value) in entries {
+            builder
+                .append(now, Some(key), value.as_deref(), &[])
+                .expect("the size of an entry is bounded");
+            next = next.plus(1);
+        }
+        let partition = self.partition();
+        let batch = ConditionalBatch {
+            topic_id: client.describe_topic(context, &partition.topic).await?.id,
+            partition,
+            offset: *end,
+            batch: builder.build().expect("a change has at least one entry"),
+        };
+        let outcome = client.append_at(context, &batch).await?;
+        if outcome == Append::Committed {
+            *end = next;
+        }
+        Ok(outcome)
+    }
+
+    /// Waits until this node has applied the records below `end`.
+    pub(super) async fn await_followed(self, plugins: &Plugins, end: Offset) -> Result<(), Error> {
+        let is_followed = || match self {
+            InternalTopic::Modules => plugins.modules.followed_to() >= end,
+            InternalTopic::Deployments => plugins.deployments.followed_to() >= end,
+        };
+        if plugins.await_progress(FOLLOW_WAIT_MAX, is_followed).await {
+            return Ok(());
+        }
+        let detail = format!(
+            "this node has not read offset {end} of {} yet; the change may still take effect",
+            self.partition().topic
+        );
+        Err(Error::new(Refusal::Timeout, "not_followed", detail))
+    }
+}

@@ -1,0 +1,378 @@
+//! Creates missing topics for modules, deployments and processors.
+//!
+//! Concurrent creation of the same topic is not an error.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::admin::{ConfigResource, NewTopic};
+use client::log_bounds::partitions_of;
+use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
+use model::{ErrorCode, Offset, TopicName};
+use plugin::deployment::{CHANGELOG_SUFFIX, StateSettings};
+use plugin::operation::TimeSource;
+use plugin::running::DeploymentError;
+use plugin::{Deployment, ProcessorName};
+use streams::changelog::ChangelogKey;
+
+use super::Writer;
+use crate::error::{Error, Refusal};
+
+/// Maximum batch size in the modules and deployments topics. It fits a module chunk plus overhead.
+const INTERNAL_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
+/// Maximum batch size in a changelog. It fits the largest commit plus overhead.
+const CHANGELOG_MESSAGE_BYTES_MAX: usize =
+    (*StateSettings::COMMIT_BYTES.end() + StateSettings::BATCH_OVERHEAD_BYTES) as usize;
+/// A few records are enough to recognize a changelog.
+const FIRST_RECORDS: FetchLimits = FetchLimits {
+    records_max: 10,
+    bytes_max: 1 << 20,
+    wait: Duration::ZERO,
+    isolation: Isolation::ReadUncommitted,
+    wants_arrivals: false,
+};
+/// Each look back into a changelog goes this many times as far as the last.
+const KEPT_STATE_STRIDE: i64 = 16;
+const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
+const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
+/// Room for the headers of a dead letter or a late record.
+const ADDED_HEADER_BYTES: i32 = 64 << 10;
+const CLEANUP_KEY: &str = "cleanup.policy";
+const COMPACTED: &str = "compact";
+const TIMESTAMP_TYPE_KEY: &str = "message.timestamp.type";
+const APPEND_TIME: &str = "LogAppendTime";
+/// The key that sets the replication factor of internal topics.
+const REPLICATION_KEY: &str = "offsets.topic.replication.factor";
+
+/// Creates the modules or deployments topic if it is missing.
+pub(super) async fn ensure_internal_topic(writer: &Writer<'_>, name: &TopicName) -> Result<(), Error> {
+    let known = writer.plugins.client.topic(writer.context, name).await;
+    match known {
+        Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
+        known => return known.map(drop).map_err(Error::from),
+    }
+    let mut topic = NewTopic::named(name.clone());
+    topic.partitions = Some(1);
+    topic.replication_factor = Some(internal_replication(writer).await);
+    topic.configs = compacted(INTERNAL_MESSAGE_BYTES_MAX);
+    create(writer, &topic).await
+}
+
+/// The brokers' replication factor for internal topics, at most one replica per broker. The controller adds replicas
+/// when more brokers join.
+async fn internal_replication(writer: &Writer<'_>) -> u16 {
+    let client = &writer.plugins.client;
+    let cluster = client.describe_cluster(writer.context).await;
+    let brokers = cluster.map(|cluster| cluster.brokers).unwrap_or_default();
+    let Some(broker) = client.local_id().or(brokers.first().map(|broker| broker.id)) else {
+        return 1;
+    };
+    let keys = [REPLICATION_KEY.to_owned()];
+    let resource = ConfigResource::Broker(broker);
+    let described = client.describe_configs(writer.context, &resource, Some(&keys)).await;
+    let factor = described.unwrap_or_default().into_iter();
+    let mut factor = factor.filter(|entry| entry.name == REPLICATION_KEY);
+    let factor: u16 = factor.next().and_then(|entry| entry.value?.parse().ok()).unwrap_or(1);
+    factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX))
+}
+
+/// Ensures that a processor's topics exist. Returns the number of partitions of its input.
+///
+/// `is_first` means that no processor has this name yet, so an existing topic with the changelog's name may hold
+/// unrelated data.
+///
+/// # Errors
+/// If the input topic does not exist, or another topic cannot be created or is unsuitable.
+pub(crate) async fn prepare_topics(
+    writer: &Writer<'_>,
+    name: &ProcessorName,
+    deployment: &Deployment,
+    is_first: bool,
+) -> Result<Option<u32>, Error> {
+    for topic in [name.changelog_topic(), name.dead_letter_topic()] {
+        let plugins = writer.plugins.topic_plugins(&topic);
+        if plugins.is_some_and(|plugins| plugins.validator.is_some()) {
+            let reason =
+                format!("topic {topic} has a validator, which would refuse the processor's own records; unbind it");
+            return Err(Error::field("name", reason));
+        }
+    }
+    let input = find_input(writer, deployment, "input", &deployment.input).await?;
+    if let Some((field, name)) = deployment.read_topics().nth(1) {
+        let (lefts, rights) = (
+            input.partitions.len(),
+            find_input(writer, deployment, field, name).await?.partitions.len(),
+        );
+        if lefts != rights {
+            let reason = format!(
+                "both sides need the same number of partitions, but {} has {lefts} and {name} has {rights}; copy one of \
+                 them with a rekey processor whose field is empty (`--repartition`)",
+                input.name
+            );
+            return Err(Error::field(field, reason));
+        }
+    }
+    // A moving partition lists both its old and its new replicas.
+    let factor = input.partitions.iter().map(|partition| partition.replicas.len()).min();
+    let partitions = u32::try_from(input.partitions.len()).ok();
+    let new = |name: TopicName, configs| NewTopic {
+        partitions,
+        replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
+        configs,
+        ..NewTopic::named(name)
+    };
+    let changelog = new(name.changelog_topic(), compacted(CHANGELOG_MESSAGE_BYTES_MAX));
+    for (field, output) in deployment.written_topics() {
+        check_not_changelog(writer, field, output).await?;
+    }
+    match find(writer, &changelog.name).await? {
+        // The changelog of a join never grows, so it tells for how many partitions its state was built.
+        Some(there) if deployment.operation.join.is_some() => {
+            check_changelog(writer, name, &there, is_first).await?;
+            let (kept, count) = (there.partitions.len(), input.partitions.len());
+            if is_first && kept != count {
+                let reason =
+                    format!("the kept state is for {kept} partitions, but the topics of the join have {count}");
+                return Err(DeploymentError::OrphansState(reason).into());
+            }
+            if is_first {
+                check_kept_state(writer, deployment, &there).await?;
+            }
+        }
+        Some(there) => {
+            check_changelog(writer, name, &there, is_first).await?;
+            if is_first {
+                check_kept_state(writer, deployment, &there).await?;
+            }
+            ensure_partitions(writer, &changelog).await?;
+        }
+        None => create(writer, &changelog).await?,
+    }
+    let configs = output_configs(writer, deployment).await?;
+    ensure_partitions(writer, &new(name.dead_letter_topic(), configs.clone())).await?;
+    for (_, output) in deployment.written_topics() {
+        if find(writer, output).await?.is_none() {
+            create(writer, &new(output.clone(), configs.clone())).await?;
+        }
+    }
+    Ok(partitions)
+}
+
+/// If an input accepts unusually large records, so do the topics that may receive their copies.
+async fn output_configs(writer: &Writer<'_>, deployment: &Deployment) -> Result<BTreeMap<String, String>, Error> {
+    let (mut configs, mut largest) = (unlimited_retention(), 0);
+    for input in deployment.inputs() {
+        largest = largest.max(
+            setting(&writer.plugins.client, writer.context, input, MESSAGE_BYTES_KEY)
+                .await?
+                .parse()
+                .unwrap_or(0),
+        );
+    }
+    if largest > MESSAGE_BYTES_DEFAULT {
+        let limit = i32::saturating_add(largest, ADDED_HEADER_BYTES);
+        configs.insert(MESSAGE_BYTES_KEY.to_owned(), limit.to_string());
+    }
+    Ok(configs)
+}
+
+/// Finds the input that `field` names, and checks it.
+async fn find_input(
+    writer: &Writer<'_>,
+    deployment: &Deployment,
+    field: &'static str,
+    name: &TopicName,
+) -> Result<Topic, Error> {
+    let input = find(writer, name).await?.ok_or_else(|| {
+        let detail = format!("`{field}`: topic {name} does not exist");
+        Error::new(Refusal::Invalid, "unknown_topic", detail).of_field(field)
+    })?;
+    check_time(&writer.plugins.client, writer.context, deployment, name).await?;
+    Ok(input)
+}
+
+/// Checks that an input has the timestamps that the processor wants.
+pub async fn check_time(
+    client: &Client,
+    context: &CallContext,
+    deployment: &Deployment,
+    input: &TopicName,
+) -> Result<(), Error> {
+    if deployment.operation.time == TimeSource::Append
+        && setting(client, context, input, TIMESTAMP_TYPE_KEY).await? != APPEND_TIME
+    {
+        let reason =
+            format!("topic {input} keeps the producers' timestamps; set {TIMESTAMP_TYPE_KEY}={APPEND_TIME} on it");
+        return Err(Error::field("time", reason));
+    }
+    Ok(())
+}
+
+async fn setting(client: &Client, context: &CallContext, topic: &TopicName, key: &str) -> Result<String, Error> {
+    let (resource, keys) = (ConfigResource::Topic(topic.clone()), [key.to_owned()]);
+    let described = client.describe_configs(context, &resource, Some(&keys)).await?;
+    let entry = described.into_iter().find(|entry| entry.name == key);
+    Ok(entry.and_then(|entry| entry.value).unwrap_or_default())
+}
+
+/// Checks that an existing topic can be the changelog. It must be compacted. On the first deployment it must also hold
+/// only processor state, because deleting the processor deletes the topic.
+async fn check_changelog(
+    writer: &Writer<'_>,
+    name: &ProcessorName,
+    there: &Topic,
+    is_first: bool,
+) -> Result<(), Error> {
+    let client = &writer.plugins.client;
+    let policy = setting(client, writer.context, &there.name, CLEANUP_KEY).await?;
+    if policy != COMPACTED {
+        let detail = format!(
+            "topic {} already exists with {CLEANUP_KEY}={policy}; the changelog of processor {name} requires \
+             {CLEANUP_KEY}={COMPACTED}",
+            there.name
+        );
+        return Err(Error::new(Refusal::Conflict, "changelog_exists", detail));
+    }
+    if is_first && first_keys_are_state(writer, there).await?.contains(&false) {
+        let detail = format!(
+            "topic {} already exists and contains records that are not processor state; deploy under another name, or \
+             delete the topic first",
+            there.name
+        );
+        return Err(Error::new(Refusal::Conflict, "changelog_exists", detail));
+    }
+    Ok(())
+}
+
+/// With a new changelog, a processor would lose its state and its position without a sign.
+pub(crate) async fn check_changelog_exists(writer: &Writer<'_>, name: &ProcessorName) -> Result<(), Error> {
+    let changelog = name.changelog_topic();
+    if find(writer, &changelog).await?.is_some() {
+        return Ok(());
+    }
+    let detail =
+        format!("topic {changelog} was deleted, and with it the state of processor {name}; replay the processor first");
+    Err(Error::new(Refusal::Conflict, "changelog_missing", detail))
+}
+
+/// All tasks have written the same kind of state, so one commit is enough to check it.
+async fn check_kept_state(writer: &Writer<'_>, deployment: &Deployment, changelog: &Topic) -> Result<(), Error> {
+    let (client, context) = (&writer.plugins.client, writer.context);
+    let limits = FetchLimits {
+        records_max: usize::MAX,
+        ..FIRST_RECORDS
+    };
+    for partition in partitions_of(changelog) {
+        let bound = |start| client.position(context, &partition, start, Isolation::ReadUncommitted);
+        let (start, end) = (bound(Start::Earliest).await?, bound(Start::Latest).await?);
+        // The record that tells is the first of the last commit. Compaction removes those of earlier ones.
+        let (mut until, mut distance) = (end, 1);
+        while start < until {
+            let from = Offset::new(until.get().saturating_sub(distance).max(start.get()));
+            let mut position = from;
+            while position < until {
+                let found = client
+                    .fetch(context, &partition, Start::Offset(position), &limits)
+                    .await?;
+                let mut records = found.records.iter();
+                if let Some(checked) = records.find_map(|it| writer.plugins.check_kept_state(deployment, it)) {
+                    return Ok(checked?);
+                }
+                position = found.next.max(position.plus(1));
+            }
+            (until, distance) = (from, distance.saturating_mul(KEPT_STATE_STRIDE));
+        }
+    }
+    Ok(())
+}
+
+/// Results would make the kept state of a deleted processor unreadable.
+async fn check_not_changelog(writer: &Writer<'_>, field: &'static str, output: &TopicName) -> Result<(), Error> {
+    if output.as_str().ends_with(CHANGELOG_SUFFIX)
+        && let Some(there) = find(writer, output).await?
+        && first_keys_are_state(writer, &there).await? == BTreeSet::from([true])
+    {
+        return Err(Error::field(
+            field,
+            format!("topic {output} holds the kept state of a processor"),
+        ));
+    }
+    Ok(())
+}
+
+/// Whether the first records of each partition are processor state. Empty if the topic is.
+async fn first_keys_are_state(writer: &Writer<'_>, topic: &Topic) -> Result<BTreeSet<bool>, Error> {
+    let mut verdicts = BTreeSet::new();
+    for partition in partitions_of(topic) {
+        let client = &writer.plugins.client;
+        let found = client
+            .fetch(writer.context, &partition, Start::Earliest, &FIRST_RECORDS)
+            .await?;
+        let is_state = |key: Option<Bytes>| key.is_some_and(|key| ChangelogKey::decode(key).is_ok());
+        verdicts.extend(found.records.iter().map(|record| is_state(record.key.clone())));
+    }
+    Ok(verdicts)
+}
+
+/// Ensures that the topic has a partition for each input partition.
+async fn ensure_partitions(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Error> {
+    let Some(there) = find(writer, &topic.name).await? else {
+        return create(writer, topic).await;
+    };
+    let wanted = topic.partitions.unwrap_or_default();
+    if there.partitions.len() >= usize::try_from(wanted).unwrap_or(usize::MAX) {
+        return Ok(());
+    }
+    let client = &writer.plugins.client;
+    let grown = client
+        .create_partitions(writer.context, &topic.name, wanted, false)
+        .await;
+    match grown {
+        // Another request has already added the partitions.
+        Err(error) if error.code() == ErrorCode::InvalidPartitions => Ok(()),
+        grown => grown.map_err(Error::from),
+    }
+}
+
+pub(super) async fn find(writer: &Writer<'_>, name: &TopicName) -> Result<Option<Topic>, Error> {
+    match writer.plugins.client.describe_topic(writer.context, name).await {
+        Ok(topic) => Ok(Some(topic)),
+        Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Error> {
+    match writer.plugins.client.create_topic(writer.context, topic, false).await {
+        Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Deletes a processor's changelog topic.
+pub(crate) async fn delete_changelog(writer: &Writer<'_>, name: &ProcessorName) -> Result<(), Error> {
+    let deleted = writer
+        .plugins
+        .client
+        .delete_topic(writer.context, &name.changelog_topic())
+        .await;
+    match deleted {
+        Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Turns off time-based retention. Results and dead letters carry event timestamps, which may be old enough to expire
+/// at once. The user chooses the retention.
+pub(super) fn unlimited_retention() -> BTreeMap<String, String> {
+    [("retention.ms".to_owned(), "-1".to_owned())].into()
+}
+
+fn compacted(message_bytes_max: usize) -> BTreeMap<String, String> {
+    [
+        (CLEANUP_KEY.to_owned(), COMPACTED.to_owned()),
+        (MESSAGE_BYTES_KEY.to_owned(), message_bytes_max.to_string()),
+    ]
+    .into()
+}

@@ -1,0 +1,324 @@
+//! The contents of the deployments topic: processors by name, and plugins by topic.
+//!
+//! Logs and metrics are stored by processor name. They are kept across versions and removed when the processor is
+//! deleted.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use model::record_batch::Record;
+use model::{Offset, TopicId, TopicName};
+use plugin::dead_letter::RedriveProgress;
+use plugin::deployment::{
+    CHANGELOG_SUFFIX, DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins,
+    decode_value,
+};
+use plugin::placement::{NextChange, Placement};
+use plugin::repeats::StoredHistory;
+use plugin::running::{Deployed, ModuleUser};
+use plugin::validator::{Binding, WriteRules};
+use plugin::{Digest, Logs, Measurements};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use crate::follower::Follower;
+use crate::modules::Modules;
+use crate::reports::Reports;
+use crate::tasks::TaskBoard;
+use crate::validator_pool::ValidatorPool;
+
+/// The maximum wait for the tasks of a new deployment to resolve their start offsets. The deployment then counts as
+/// applied anyway.
+const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A processor with its logs and measurements.
+#[derive(Clone)]
+pub(crate) struct Processor {
+    pub(crate) deployed: Deployed,
+    /// The offset of its latest record.
+    pub(crate) offset: Offset,
+    pub(crate) logs: Arc<Logs>,
+    /// The codes of its current faults that are in `logs`.
+    pub(crate) logged_faults: Arc<std::sync::Mutex<Vec<&'static str>>>,
+    pub(crate) measurements: Arc<Measurements>,
+}
+
+#[derive(Default)]
+struct State {
+    processors: BTreeMap<ProcessorName, Processor>,
+    topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
+    validators: BTreeMap<TopicName, Arc<ValidatorPool>>,
+    redrives: BTreeMap<ProcessorName, RedriveProgress>,
+    outputs: BTreeMap<TopicName, StoredHistory>,
+    /// The topic has been read to its end, so the state is complete.
+    complete: bool,
+}
+
+pub(crate) struct Deployments {
+    state: RwLock<State>,
+    /// The state is complete and has no validator. Produce requests read this instead of taking the lock.
+    has_no_validators: AtomicBool,
+    followed: AtomicI64,
+    /// Counts the changes.
+    generation: watch::Sender<u64>,
+    /// The last generation whose tasks were awaited.
+    settled: AtomicU64,
+    placement: Arc<dyn Placement>,
+    modules: Arc<Modules>,
+    board: Arc<TaskBoard>,
+    reports: Arc<Reports>,
+}
+
+impl Deployments {
+    pub(crate) fn new(
+        placement: Arc<dyn Placement>,
+        modules: Arc<Modules>,
+        board: Arc<TaskBoard>,
+        reports: Arc<Reports>,
+    ) -> Self {
+        Deployments {
+            state: RwLock::default(),
+            has_no_validators: AtomicBool::new(false),
+            followed: AtomicI64::new(0),
+            generation: watch::Sender::new(0),
+            settled: AtomicU64::new(0),
+            placement,
+            modules,
+            board,
+            reports,
+        }
+    }
+
+    pub(crate) fn followed_to(&self) -> Offset {
+        Offset::new(self.followed.load(Ordering::Acquire))
+    }
+
+    /// Subscribes to changes of the deployments.
+    pub(crate) fn generations(&self) -> watch::Receiver<u64> {
+        self.generation.subscribe()
+    }
+
+    /// Every processor; `None` while the topic has not been read to its end.
+    pub(crate) fn all(&self) -> Option<Vec<Processor>> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.complete.then(|| state.processors.values().cloned().collect())
+    }
+
+    pub(crate) fn processors(&self) -> Vec<Processor> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.processors.values().cloned().collect()
+    }
+
+    pub(crate) fn processor(&self, name: &ProcessorName) -> Option<Processor> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.processors.get(name).cloned()
+    }
+
+    pub(crate) fn output_history(&self, topic: &TopicName) -> Option<StoredHistory> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.outputs.get(topic).cloned()
+    }
+
+    pub(crate) fn topics_with_history(&self) -> Vec<TopicName> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.outputs.keys().cloned().collect()
+    }
+
+    pub(crate) fn topic(&self, topic: &TopicName) -> Option<Arc<TopicPlugins>> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.topics.get(topic).cloned()
+    }
+
+    /// The topics that have or had a validator.
+    pub(crate) fn validated_topics(&self) -> Vec<TopicName> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.validators.keys().cloned().collect()
+    }
+
+    pub(crate) fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.redrives.get(name).cloned()
+    }
+
+    /// Lists each use of a module. Topic plugins are included only if `is_bound` returns true.
+    pub(crate) fn users(
+        &self,
+        digest: &Digest,
+        is_bound: impl Fn(&TopicName, &TopicPlugins) -> bool,
+    ) -> Vec<ModuleUser> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let processors = state.processors.values().filter_map(|processor| {
+            let Deployed { name, deployment, .. } = &processor.deployed;
+            (deployment.module == Some(*digest)).then(|| ModuleUser::Processor(name.clone()))
+        });
+        let bound = state.topics.iter().filter(|(topic, plugins)| is_bound(topic, plugins));
+        let topics = bound.flat_map(|(topic, plugins)| {
+            let roles = [
+                ("key serde", plugins.key_serde),
+                ("value serde", plugins.value_serde),
+                ("partitioner", plugins.partitioner),
+                ("validator", plugins.validator),
+            ];
+            let used = roles.into_iter().filter(|(_, module)| *module == Some(*digest));
+            used.map(move |(role, _)| ModuleUser::Topic {
+                name: topic.clone(),
+                role,
+            })
+        });
+        processors.chain(topics).collect()
+    }
+}
+
+impl WriteRules for Deployments {
+    fn validator(&self, topic: &TopicName, id: TopicId) -> Binding {
+        if self.has_no_validators.load(Ordering::Acquire) {
+            return Binding::Absent;
+        }
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        match state.validators.get(topic) {
+            _ if !state.complete => Binding::Unknown,
+            Some(pool) if pool.is_for(id) => Binding::Bound(pool.clone()),
+            _ => Binding::Absent,
+        }
+    }
+
+    fn is_changelog(&self, topic: &TopicName) -> bool {
+        let name = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
+        name.and_then(|name| self.processor(&ProcessorName::new(name).ok()?))
+            .is_some()
+    }
+
+    fn next_change(&self) -> NextChange {
+        let (mut generations, mut modules) = (self.generations(), self.modules.changes());
+        Box::pin(async move {
+            tokio::select! {
+                Ok(()) = generations.changed() => {}
+                Ok(()) = modules.changed() => {}
+                else => std::future::pending().await,
+            }
+        })
+    }
+}
+
+impl State {
+    fn apply(&mut self, record: &Record, modules: &Arc<Modules>) -> Result<(), plugin::deployment::RecordError> {
+        let key = DeploymentsKey::decode(record.key.as_deref().unwrap_or_default())?;
+        match (key, &record.value) {
+            (DeploymentsKey::Processor(name), None) => {
+                info!(plugin = %name, "processor deleted");
+                self.processors.remove(&name);
+            }
+            (DeploymentsKey::Processor(name), Some(value)) => {
+                let deployment: Arc<Deployment> = Arc::new(decode_value(value)?);
+                info!(plugin = %name, version = deployment.version, paused = deployment.paused, "processor deployed");
+                let deployed = Deployed {
+                    name: name.clone(),
+                    deployment,
+                    since: record.timestamp,
+                };
+                match self.processors.entry(name) {
+                    std::collections::btree_map::Entry::Occupied(mut known) => {
+                        let known = known.get_mut();
+                        (known.deployed, known.offset) = (deployed, record.offset);
+                    }
+                    std::collections::btree_map::Entry::Vacant(place) => {
+                        place.insert(Processor {
+                            deployed,
+                            offset: record.offset,
+                            logs: Arc::default(),
+                            logged_faults: Arc::default(),
+                            measurements: Arc::default(),
+                        });
+                    }
+                }
+            }
+            (DeploymentsKey::Redrive(name), None) => {
+                self.redrives.remove(&name);
+            }
+            (DeploymentsKey::Redrive(name), Some(value)) => {
+                self.redrives.insert(name, decode_value(value)?);
+            }
+            (DeploymentsKey::Output(topic), None) => {
+                self.outputs.remove(&topic);
+            }
+            (DeploymentsKey::Output(topic), Some(value)) => {
+                self.outputs.insert(topic, decode_value(value)?);
+            }
+            (DeploymentsKey::Topic(topic), None) => {
+                self.topics.remove(&topic);
+                self.validators.remove(&topic);
+            }
+            (DeploymentsKey::Topic(topic), Some(value)) => {
+                let plugins: TopicPlugins = decode_value(value)?;
+                match ValidatorPool::new(&topic, &plugins, modules) {
+                    Some(pool) => self.validators.insert(topic.clone(), Arc::new(pool)),
+                    None => self.validators.remove(&topic),
+                };
+                self.topics.insert(topic, Arc::new(plugins));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Follower for Deployments {
+    fn reset(&self) {
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        // Without the topic nothing is deployed, so the empty state is complete.
+        *state = State {
+            complete: true,
+            ..State::default()
+        };
+        self.has_no_validators.store(true, Ordering::Release);
+        drop(state);
+        self.generation.send_modify(|generation| *generation += 1);
+    }
+
+    fn take(&self, mut records: Vec<Record>, at_end: bool) {
+        records.retain(|record| record.key.as_deref() != Some(LOCK_KEY));
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let changed = !records.is_empty() || (at_end && !state.complete);
+        for record in &records {
+            if let Err(error) = state.apply(record, &self.modules) {
+                warn!(topic = DEPLOYMENTS_TOPIC, offset = %record.offset, %error, "skipping an invalid record");
+            }
+        }
+        state.complete |= at_end;
+        let has_no_validators = state.complete && state.validators.is_empty();
+        self.has_no_validators.store(has_no_validators, Ordering::Release);
+        drop(state);
+        if changed {
+            self.generation.send_modify(|generation| *generation += 1);
+        }
+    }
+
+    /// Waits for tasks to start on all brokers. A processor that starts at the end of its input must resolve that offset
+    /// before the deploying client produces more records.
+    async fn settled(&self) {
+        let Some(processors) = self.all() else { return };
+        let generation = *self.generation.borrow();
+        if self.settled.swap(generation, Ordering::Relaxed) == generation {
+            return;
+        }
+        let settled = async {
+            self.board.settled(generation).await;
+            let layout = self.placement.layout();
+            for Processor { deployed, offset, .. } in &processors {
+                if *offset >= self.followed_to() {
+                    self.reports
+                        .settled(&*layout, deployed, *offset, self.placement.node())
+                        .await;
+                }
+            }
+        };
+        if tokio::time::timeout(SETTLE_WAIT_MAX, settled).await.is_err() {
+            info!("some tasks are slow to start");
+        }
+    }
+
+    fn followed(&self, next: Offset) {
+        self.followed.store(next.get(), Ordering::Release);
+    }
+}

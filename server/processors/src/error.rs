@@ -1,0 +1,107 @@
+//! Why a request about modules, processors or topic plugins fails.
+
+use model::TopicName;
+use plugin::operation::FieldError;
+use plugin::running::DeploymentError;
+use plugin::{Digest, ProcessorName};
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Client(#[from] client::Error),
+    #[error(transparent)]
+    Deployment(#[from] DeploymentError),
+    /// The plugin in a field of a topic's binding does not start.
+    #[error("{cause}")]
+    TopicPlugin {
+        field: &'static str,
+        cause: DeploymentError,
+    },
+    #[error("cannot write to {input}: {cause}; the next redrive sends the missing records")]
+    RedriveIncomplete {
+        input: TopicName,
+        cause: client::RecordError,
+    },
+    #[error("{detail}")]
+    Refused {
+        kind: Refusal,
+        /// Programs rely on it.
+        code: &'static str,
+        /// The part of the request that is the cause.
+        field: Option<&'static str>,
+        detail: String,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    NotFound,
+    Conflict,
+    Invalid,
+    /// The request can be repeated.
+    Unavailable,
+    /// The change may still take effect, and can be repeated.
+    Timeout,
+    Internal,
+}
+
+impl Error {
+    #[must_use]
+    pub fn unknown_processor(name: &ProcessorName) -> Self {
+        Error::new(
+            Refusal::NotFound,
+            "unknown_processor",
+            format!("processor {name} does not exist"),
+        )
+    }
+
+    #[must_use]
+    pub fn unknown_module(digest: &Digest) -> Self {
+        Error::new(
+            Refusal::NotFound,
+            "unknown_module",
+            format!("module {digest} does not exist"),
+        )
+    }
+
+    pub(crate) fn new(kind: Refusal, code: &'static str, detail: impl Into<String>) -> Self {
+        Error::Refused {
+            kind,
+            code,
+            field: None,
+            detail: detail.into(),
+        }
+    }
+
+    pub(crate) fn field(field: &'static str, reason: impl Into<String>) -> Self {
+        FieldError::new(field, reason.into()).into()
+    }
+
+    pub(crate) fn of_field(mut self, name: &'static str) -> Self {
+        if let Error::Refused { field, .. } = &mut self {
+            *field = Some(name);
+        }
+        self
+    }
+}
+
+impl From<FieldError> for Error {
+    fn from(error: FieldError) -> Self {
+        Error::Deployment(error.into())
+    }
+}
+
+impl From<tokio::task::JoinError> for Error {
+    fn from(error: tokio::task::JoinError) -> Self {
+        Error::new(
+            Refusal::Internal,
+            "internal_error",
+            format!("background task failed: {error}"),
+        )
+    }
+}
+
+/// Runs disk-bound or CPU-bound work on a blocking thread.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+    Ok(tokio::task::spawn_blocking(work).await?)
+}

@@ -1,0 +1,103 @@
+//! Reports the faults of processors and validators to the cluster's health.
+
+use std::sync::PoisonError;
+
+use client::admin::{ClusterFault, FaultKind};
+use model::{BrokerId, PartitionIndex, TopicPartition};
+use plugin::faults::{Fault, Impact};
+use plugin::logs::Level;
+use plugin::running::ProcessorStatus;
+use plugin::validator::{Binding, WriteRules};
+use tracing::warn;
+
+use crate::deployments::Processor;
+use crate::plugins::Plugins;
+
+impl Plugins {
+    /// The faults for `cluster health`. A processor's are reported by one broker: the first that is up and has a task of it.
+    #[must_use]
+    pub fn faults(&self) -> Vec<ClusterFault> {
+        let (id, layout, mut found) = (self.placement.node(), self.placement.layout(), Vec::new());
+        let live = Vec::from_iter(layout.nodes().iter().filter(|it| it.is_live).map(|it| it.id));
+        for processor in self.deployments.processors() {
+            let deployed = &processor.deployed;
+            let (status, faults) = self.examine(&processor);
+            // Each broker has an entry of its own for a processor whose input is missing.
+            let reporter = match layout.topic(deployed.deployment.input.as_str()) {
+                Some(_) => status
+                    .tasks
+                    .iter()
+                    .map(|task| task.broker)
+                    .find(|broker| live.contains(broker)),
+                None => live.first().copied(),
+            };
+            let lasting = faults
+                .into_iter()
+                .filter(|it| reporter == Some(id) && it.impact != Impact::Delayed);
+            found.extend(lasting.map(|fault| ClusterFault {
+                kind: FaultKind::Processor,
+                detail: format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail),
+                remedy: fault.remedy,
+                nodes: vec![id],
+                partitions: Vec::new(),
+            }));
+        }
+        found.extend(self.unenforced_validators());
+        found
+    }
+
+    /// The partitions with a validator that a Kafka broker can lead. The first Millstream broker that is up reports them.
+    fn unenforced_validators(&self) -> Option<ClusterFault> {
+        let layout = self.placement.layout();
+        let nodes = layout.nodes();
+        let is_kafka = |id: &BrokerId| nodes.iter().any(|it| it.id == *id && !it.runs_plugins);
+        let reporter = nodes.iter().find(|it| it.is_live && it.runs_plugins);
+        reporter.filter(|it| it.id == self.placement.node())?;
+        let mut partitions = Vec::new();
+        for name in self.deployments.validated_topics() {
+            if let Some(topic) = layout.topic(name.as_str())
+                && let Binding::Bound(_) = self.deployments.validator(&name, topic.id)
+            {
+                let exposed = layout
+                    .partitions(name.as_str())
+                    .into_iter()
+                    .filter(|(_, it)| it.replicas.iter().any(is_kafka));
+                partitions.extend(exposed.map(|(partition, _)| TopicPartition {
+                    topic: name.clone(),
+                    partition,
+                }));
+            }
+        }
+        let first = partitions.first()?;
+        Some(ClusterFault {
+            kind: FaultKind::UnenforcedValidator,
+            detail: format!(
+                "{first} has a validator and a replica on an Apache Kafka broker, which accepts any record while it leads."
+            ),
+            remedy: "Move these partitions to Millstream brokers, or unbind the validator.".to_owned(),
+            nodes: vec![self.placement.node()],
+            partitions,
+        })
+    }
+
+    /// Finds a processor's faults, and logs those of its records that are new. No single task can see them.
+    pub(crate) fn examine(&self, processor: &Processor) -> (ProcessorStatus, Vec<Fault>) {
+        let (status, now) = (self.status_of(processor.deployed.clone()), crate::clock::now());
+        let faults = status.faults(now);
+        let mut logged = processor.logged_faults.lock().unwrap_or_else(PoisonError::into_inner);
+        for fault in faults
+            .iter()
+            .filter(|it| it.impact == Impact::Incomplete && !logged.contains(&it.code))
+        {
+            warn!(plugin = %status.deployed.name, fault = fault.code, detail = fault.detail, "processor gives incomplete results");
+            let message = format!("the processor {}. {} {}", fault.condition, fault.detail, fault.remedy);
+            // By this field, the merged log takes the entry from only one broker.
+            let fields = vec![("processor_fault".to_owned(), fault.code.to_owned())];
+            processor
+                .logs
+                .push(now, PartitionIndex::new(0), Level::Warn, message, fields);
+        }
+        *logged = faults.iter().map(|it| it.code).collect();
+        (status, faults)
+    }
+}

@@ -1,0 +1,40 @@
+//! Modules, deployments, the tasks that run them, dead letters and topic plugins.
+//!
+//! The crate reaches its cluster only through [`client`], a [`plugin::placement::Placement`] and a [`Committer`].
+//!
+//! ```text
+//! __millstream_plugins ──► follower ──► modules: files, loaded while in use ──────────────┐
+//! __millstream_deployments ──► follower ──► deployments ──► tasks: supervisor ──► one task per partition
+//! tasks ──► reporter ──► __milltasks ──► follower ──► reports: the status of tasks on other brokers
+//! ```
+//! All state comes from these topics, and nothing else changes it. Until the topics exist, the only cost is a few idle
+//! futures.
+
+mod back_off;
+mod changelog_replicas;
+mod changes;
+mod check;
+mod clock;
+pub mod coders;
+mod committer;
+pub mod dead_letters;
+mod deployments;
+mod error;
+mod follower;
+mod health;
+mod incoming;
+mod modules;
+mod plugins;
+mod recent_lookup;
+mod reporter;
+mod reports;
+mod runtime;
+mod tasks;
+mod trials;
+mod validator_pool;
+
+pub use changes::{Omitted, Shadow, ShadowChanges, Stored, check_time};
+pub use committer::{Committer, Committing};
+pub use error::{Error, Refusal, blocking};
+pub use plugins::Plugins;
+pub use runtime::{Runtime, RuntimeParts};

@@ -1,0 +1,242 @@
+//! The cluster's modules, processors and topic plugins, as this node knows them. [`crate::changes`] has the methods that change them.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use client::{Client, Producer};
+use model::record_batch::Record;
+use model::{PartitionIndex, TopicName};
+use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
+use plugin::placement::Placement;
+use plugin::repeats::OutputHistory;
+use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
+use plugin::state::{QueryError, StatePage, StateQuery};
+use plugin::trial::TrialReport;
+use plugin::validator::WriteRules;
+use plugin::{Batch, Digest, Host, Logs, Measurements, Module, ModuleInfo};
+use streams::Plugin;
+use tokio::sync::{Mutex, watch};
+
+use crate::check::{self, instance_settings};
+use crate::deployments::Deployments;
+use crate::error::Error;
+use crate::modules::Modules;
+use crate::recent_lookup::RecentLookup;
+use crate::reports::Reports;
+use crate::tasks::{TaskBoard, check_kept, input_id};
+
+pub struct Plugins {
+    pub(crate) client: Client,
+    /// Writes the copies of redrives.
+    pub(crate) producer: Producer,
+    pub(crate) placement: Arc<dyn Placement>,
+    pub(crate) host: Arc<dyn Host>,
+    /// The followed topics, and whether each has been read to its end.
+    pub(crate) reached: [(&'static str, Arc<AtomicBool>); 2],
+    pub(crate) progress: watch::Sender<()>,
+    pub(crate) modules: Arc<Modules>,
+    pub(crate) deployments: Arc<Deployments>,
+    pub(crate) board: Arc<TaskBoard>,
+    pub(crate) reports: Arc<Reports>,
+    /// This node makes one change at a time, and one redrive.
+    pub(crate) changes: Arc<Mutex<()>>,
+    pub(crate) redrives: Arc<Mutex<()>>,
+    pub(crate) recent_lookup: RecentLookup,
+}
+
+impl Plugins {
+    /// Whether no other node can have changed a deployment.
+    pub fn is_only_broker(&self) -> bool {
+        !self.placement.layout().has_several_nodes()
+    }
+
+    /// Whether modules and deployments have been read to the end since startup. Until then some may seem to be missing.
+    pub fn is_caught_up(&self) -> bool {
+        let mut topics = self.reached.iter();
+        topics.all(|(topic, reached)| reached.load(Ordering::Acquire) || self.placement.layout().topic(topic).is_none())
+    }
+
+    /// Waits up to `wait_max` until `is_reached`, a condition on how far modules and deployments have been read.
+    pub(crate) async fn await_progress(&self, wait_max: Duration, is_reached: impl Fn() -> bool) -> bool {
+        let waiting = async {
+            loop {
+                // A topic that was deleted counts as caught up.
+                let (mut progress, change) = (self.progress.subscribe(), self.placement.next_change());
+                if is_reached() {
+                    break;
+                }
+                tokio::select! {
+                    _ = progress.changed() => {}
+                    () = change => {}
+                }
+            }
+        };
+        is_reached() || tokio::time::timeout(wait_max, waiting).await.is_ok()
+    }
+
+    pub fn write_rules(&self) -> Arc<dyn WriteRules> {
+        self.deployments.clone()
+    }
+
+    /// All modules, sorted by digest.
+    pub fn modules(&self) -> Vec<ModuleInfo> {
+        self.modules.infos()
+    }
+
+    pub fn module(&self, digest: &Digest) -> Option<ModuleInfo> {
+        self.modules.info(digest)
+    }
+
+    /// Validates a deployment against the current ones. Blocks on the disk and may compile the module.
+    ///
+    /// # Errors
+    /// If the processor cannot run under this name.
+    pub(crate) fn check(&self, name: &ProcessorName, deployment: &Deployment) -> Result<(), DeploymentError> {
+        let module = deployment.module.map(|digest| self.modules.load(&digest)).transpose()?;
+        let others: Vec<_> = self.processors();
+        check::check(name, deployment, module.as_deref().map(Module::info), &others)?;
+        // Start an instance to validate the configuration. Its log output is discarded.
+        let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
+        let started = Plugin::start(&check::options(deployment)?.definition, module.as_deref(), settings);
+        started.map(drop).map_err(check::start_refusal)
+    }
+
+    /// Runs a deployment on a batch of each input, without writing anything. Blocks for some seconds at most.
+    ///
+    /// # Errors
+    /// If the processor cannot run.
+    pub fn trial(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        rows: &[Batch],
+    ) -> Result<TrialReport, DeploymentError> {
+        let module = deployment.module.map(|digest| self.modules.load(&digest)).transpose()?;
+        check::check(name, deployment, module.as_deref().map(Module::info), &[])?;
+        crate::trials::run(name, deployment, module.as_deref(), rows, crate::clock::now())
+    }
+
+    /// Reads the state of a task that runs on this node.
+    pub async fn query(
+        &self,
+        name: &ProcessorName,
+        partition: PartitionIndex,
+        query: StateQuery,
+    ) -> Result<StatePage, QueryError> {
+        self.board.query(name, partition, query).await
+    }
+
+    /// All processors, sorted by name.
+    pub fn processors(&self) -> Vec<Deployed> {
+        let processors = self.deployments.processors().into_iter();
+        processors.map(|processor| processor.deployed).collect()
+    }
+
+    pub fn processor(&self, name: &ProcessorName) -> Option<Deployed> {
+        self.deployments.processor(name).map(|processor| processor.deployed)
+    }
+
+    /// Like [`Plugins::processor`], for a request that names it.
+    pub fn find(&self, name: &ProcessorName) -> Result<Deployed, Error> {
+        self.processor(name).ok_or_else(|| Error::unknown_processor(name))
+    }
+
+    /// Like `status`, with that of the processors upstream.
+    pub fn pipeline_status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
+        let (mut status, mut others) = (self.status(name)?, self.processors());
+        others.retain(|it| it.name != *name);
+        let mut readers = std::collections::VecDeque::from([status.deployed.deployment.clone()]);
+        while let Some(reader) = readers.pop_front() {
+            for source in others.extract_if(.., |it| reader.inputs().any(|input| it.deployment.writes_to(input))) {
+                status.upstream.extend(self.status(&source.name));
+                readers.push_back(source.deployment);
+            }
+        }
+        Some(status)
+    }
+
+    /// The status of every processor, sorted by name.
+    pub fn statuses(&self) -> Vec<ProcessorStatus> {
+        self.processors().into_iter().map(|it| self.status_of(it)).collect()
+    }
+
+    pub fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
+        Some(self.status_of(self.processor(name)?))
+    }
+
+    /// The stored histories by topic. `None` for a topic that has been deleted since.
+    pub(crate) fn output_histories(&self) -> Vec<(TopicName, Option<OutputHistory>)> {
+        let topics = self.deployments.topics_with_history().into_iter();
+        topics
+            .map(|topic| (topic.clone(), self.output_history(&topic)))
+            .collect()
+    }
+
+    pub fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {
+        let processor = self.deployments.processor(name)?;
+        self.examine(&processor);
+        Some(processor.logs)
+    }
+
+    pub fn measurements(&self, name: &ProcessorName) -> Option<Arc<Measurements>> {
+        self.deployments.processor(name).map(|processor| processor.measurements)
+    }
+
+    /// The plugins that are bound to a topic.
+    pub fn topic_plugins(&self, topic: &TopicName) -> Option<Arc<TopicPlugins>> {
+        self.deployments
+            .topic(topic)
+            .filter(|plugins| self.is_bound_still(topic, plugins))
+    }
+
+    /// Whether a deployment can take over the kept state that `record` belongs to. `None` if the record does not tell: only the
+    /// first record of each commit does.
+    pub(crate) fn check_kept_state(
+        &self,
+        deployment: &Deployment,
+        record: &Record,
+    ) -> Option<Result<(), DeploymentError>> {
+        let layout = self.placement.layout();
+        let mut ids = deployment.inputs().map(|name| Some(layout.topic(name.as_str())?.id));
+        let input = input_id(ids.next()??, ids.next().map_or(Some(None), |id| id.map(Some))?);
+        let checked = check_kept(record.clone(), &check::options(deployment).ok()?, input)?;
+        Some(checked.map_err(|reason| DeploymentError::OrphansState(reason.to_owned())))
+    }
+
+    /// The processors and topics that use a module.
+    pub fn users(&self, digest: &Digest) -> Vec<ModuleUser> {
+        self.deployments
+            .users(digest, |topic, plugins| self.is_bound_still(topic, plugins))
+    }
+
+    pub(crate) fn status_of(&self, deployed: Deployed) -> ProcessorStatus {
+        let local = self.board.of(&deployed.name);
+        let tasks = self
+            .reports
+            .all_tasks(&*self.placement.layout(), &deployed, self.placement.node(), local);
+        let topics = deployed
+            .deployment
+            .read_topics()
+            .chain(deployed.deployment.written_topics());
+        let histories = topics.filter_map(|(_, topic)| Some((topic.clone(), self.output_history(topic)?)));
+        ProcessorStatus {
+            histories: histories.collect(),
+            upstream: Vec::new(),
+            deployed,
+            tasks,
+        }
+    }
+
+    fn output_history(&self, topic: &TopicName) -> Option<OutputHistory> {
+        let (stored, layout) = (self.deployments.output_history(topic)?, self.placement.layout());
+        (layout.topic(topic.as_str())?.id == stored.topic_id).then_some(stored.history)
+    }
+
+    /// Whether the topic is the one that the plugins were bound to.
+    fn is_bound_still(&self, topic: &TopicName, plugins: &TopicPlugins) -> bool {
+        let layout = self.placement.layout();
+        let known = layout.topic(topic.as_str());
+        known.is_some_and(|known| plugins.topic_id.is_none_or(|id| id == known.id))
+    }
+}

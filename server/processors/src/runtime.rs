@@ -1,0 +1,139 @@
+//! Starts and stops the followers of the internal topics, and the supervisor of tasks.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use client::{CallContext, Client, Producer, ProducerOptions};
+use plugin::Host;
+use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use plugin::placement::Placement;
+use plugin::report::TASKS_TOPIC;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::changelog_replicas;
+use crate::committer::Committer;
+use crate::deployments::Deployments;
+use crate::follower::{Source, follow};
+use crate::modules::Modules;
+use crate::plugins::Plugins;
+use crate::reporter::Reporter;
+use crate::reports::Reports;
+use crate::tasks::{Stores, StoresSettings, Supervisor, TaskBoard, TaskParts};
+
+/// How long tasks may take to finish their step when the node stops.
+const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The subdirectory of the data directory for uploaded modules.
+const MODULES_FOLDER: &str = "modules";
+/// The subdirectory of the data directory for the local stores of tasks.
+const STORES_FOLDER: &str = "stores";
+
+/// The dependencies of the plugin runtime.
+pub struct RuntimeParts {
+    pub client: Client,
+    pub placement: Arc<dyn Placement>,
+    pub committer: Arc<dyn Committer>,
+    pub host: Arc<dyn Host>,
+    /// The node's data directory, which contains the modules and local stores.
+    pub data_directory: PathBuf,
+}
+
+/// The plugin runtime of a running node.
+pub struct Runtime {
+    plugins: Arc<Plugins>,
+    followers: JoinSet<()>,
+    supervisor: Supervisor,
+}
+
+impl Runtime {
+    /// Starts following the module and deployment topics.
+    #[must_use]
+    pub fn start(parts: RuntimeParts) -> Self {
+        let RuntimeParts {
+            client,
+            placement,
+            committer,
+            host,
+            data_directory,
+        } = parts;
+        let context = CallContext::anonymous();
+        let board = Arc::new(TaskBoard::new(placement.node()));
+        let modules = Arc::new(Modules::new(data_directory.join(MODULES_FOLDER), host.clone()));
+        let reports = Arc::new(Reports::default());
+        let deployments = Arc::new(Deployments::new(
+            placement.clone(),
+            modules.clone(),
+            board.clone(),
+            reports.clone(),
+        ));
+        let stores = Stores::new(data_directory.join(STORES_FOLDER), StoresSettings::default());
+        let reached = [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC].map(|topic| (topic, Arc::new(AtomicBool::new(false))));
+        let progress = watch::Sender::new(());
+        let source = |(topic, reached)| Source {
+            placement: placement.clone(),
+            client: client.clone(),
+            context: context.clone(),
+            topic,
+            reached,
+            progress: progress.clone(),
+        };
+        let [of_modules, of_deployments] = reached.clone().map(source);
+        let mut followers = JoinSet::new();
+        followers.spawn(follow(of_modules, modules.clone()));
+        followers.spawn(follow(of_deployments, deployments.clone()));
+        followers.spawn(follow(source((TASKS_TOPIC, Arc::default())), reports.clone()));
+        let reporter = Reporter {
+            placement: placement.clone(),
+            client: client.clone(),
+            context: context.clone(),
+            board: board.clone(),
+            reports: reports.clone(),
+        };
+        followers.spawn(reporter.run());
+        let growing = changelog_replicas::grow(placement.clone(), client.clone(), context.clone(), deployments.clone());
+        followers.spawn(growing);
+        let supervisor = Supervisor::start(TaskParts::new(
+            placement.clone(),
+            client.clone(),
+            committer,
+            modules.clone(),
+            deployments.clone(),
+            board.clone(),
+            Arc::new(stores),
+        ));
+        let plugins = Arc::new(Plugins {
+            producer: Producer::new(client.clone(), context, ProducerOptions::default()),
+            client,
+            placement,
+            host,
+            reached,
+            progress,
+            changes: Arc::default(),
+            redrives: Arc::default(),
+            recent_lookup: Default::default(),
+            modules,
+            deployments,
+            board,
+            reports,
+        });
+        Runtime {
+            plugins,
+            followers,
+            supervisor,
+        }
+    }
+
+    #[must_use]
+    pub fn plugins(&self) -> Arc<Plugins> {
+        self.plugins.clone()
+    }
+
+    /// Lets every task finish its step. A task that takes too long is aborted and resumes from its last commit at the
+    /// next startup.
+    pub async fn stop(mut self) {
+        self.followers.shutdown().await;
+        self.supervisor.stop(STOP_WAIT_MAX).await;
+    }
+}

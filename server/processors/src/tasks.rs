@@ -1,0 +1,34 @@
+//! The tasks of processors. There is one task for each input partition that this node leads.
+//!
+//! ```text
+//! supervisor: deployments × partitions led by this node ──► starts, pauses and stops runs
+//! run:        restore ──► fetch ──► rows ──► streams::Task (off the async threads) ──► effects
+//!                ▲                                                                       │
+//!                └────── any failure ◄────── results, dead letters ──► changelog batch ──┘
+//! ```
+//! Invariants:
+//! - Each partition of a processor has at most one run on a node. The next starts after the previous one has ended.
+//! - A deposed leader may still have a run. It cannot damage the state: see `changelog`.
+//! - The commits of a step are executed in order, each with the results first and the changelog last. If a commit
+//!   fails, the task is discarded and restored.
+//! - A plugin failure stops only its own task.
+
+mod board;
+mod changelog;
+mod commit;
+mod dead_letters;
+mod inputs;
+mod local_store;
+mod queries;
+mod restore;
+mod rows;
+mod run;
+mod step_size;
+mod supervisor;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub(crate) use board::TaskBoard;
+pub(crate) use changelog::{check_kept, input_id};
+pub(crate) use local_store::{Stores, StoresSettings};
+pub(crate) use supervisor::{Supervisor, TaskParts};

@@ -1,0 +1,324 @@
+//! Writes the results, dead letters and changelog batches of a task.
+//!
+//! A result that the output topic rejects permanently (too large or invalid) becomes a dead letter, so that it cannot
+//! block its partition. A permanently rejected dead letter is retried without its content, and finally dropped and
+//! logged. A changelog that is too small for a commit stops the task. The task waits for a missing topic. After any
+//! other error, it is restored and repeats the step.
+
+use std::time::Duration;
+
+use client::conditional::{Append, ConditionalBatch};
+use client::{Outcome, ProduceRecord, RecordError};
+use model::causes::describe;
+use model::record_batch::RecordHeader;
+use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::Window;
+use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
+use plugin::logs::Level;
+use plugin::running::TaskPhase;
+use streams::emit::window_headers;
+use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
+use tracing::warn;
+
+use super::changelog;
+use super::dead_letters::{self, own_headers};
+use super::restore::COMMIT_BYTES_MIN;
+use super::run::{Halt, Job};
+
+/// The maximum number of dropped rows logged individually per step.
+const REFUSALS_LOGGED_MAX: usize = 10;
+/// The maximum attempts to write a dead letter. It is reduced after each rejection.
+const LETTER_ATTEMPTS_MAX: usize = 3;
+/// A larger commit is encoded on the blocking pool, so that it does not delay clients.
+const INLINE_RECORDS_MAX: usize = 10_000;
+const MISSING_TOPIC_PAUSE: Duration = Duration::from_millis(500);
+
+impl Job {
+    /// Returns when all records are acknowledged. Counts the results that the output topic rejects.
+    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<(), Halt> {
+        let Delivery {
+            results,
+            dead_letters,
+            late,
+            refusals,
+        } = delivery;
+        let sender = self.sender();
+        let mut letters: Vec<ProduceRecord> = dead_letters.iter().map(|letter| sender.letter(letter)).collect();
+        for letter in &dead_letters {
+            let fields = match letter.source {
+                DeadLetterSource::Row(offset) => vec![("offset".to_owned(), offset.to_string())],
+                DeadLetterSource::Result(offset) => {
+                    self.place.results().reject(&letter.reason);
+                    Vec::from_iter(offset.map(|offset| ("offset".to_owned(), offset.to_string())))
+                }
+                DeadLetterSource::Window(window) => {
+                    self.place.results().reject(&letter.reason);
+                    vec![("window".to_owned(), window.start.millis().to_string())]
+                }
+            };
+            self.log(Level::Warn, format!("dead letter: {}", letter.reason), fields);
+        }
+        let before = letters.len();
+        for (output, results) in self.by_output(results) {
+            self.deliver_results(output, results, emit, &mut letters).await?;
+        }
+        let refused = letters.len() - before;
+        self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
+        if let Some(topic) = &self.deployment.late_topic {
+            self.deliver_letters(topic, late.iter().map(|row| sender.late(row)).collect())
+                .await?;
+        }
+        self.refused += refused as u64;
+        self.log_refusals(&refusals);
+        self.place.note_skipped(&refusals);
+        Ok(())
+    }
+
+    /// Appends to the changelog as one batch and returns its new end offset.
+    pub(super) async fn append(&mut self, records: Vec<ChangelogRecord>) -> Result<Offset, Halt> {
+        let count = i64::try_from(records.len()).expect("a batch's records are bounded");
+        let (input, epochs, now) = (self.ids.input, self.input_epochs, crate::clock::now());
+        let is_large = records.len() > INLINE_RECORDS_MAX;
+        let encode = move || changelog::batch(input, epochs, now, &records);
+        let encoded = if is_large {
+            self.on_pool(encode).await?
+        } else {
+            encode()
+        };
+        let parts = &self.parts;
+        let batch = ConditionalBatch {
+            partition: self.changelog.clone(),
+            topic_id: self.ids.changelog,
+            offset: self.changelog_end,
+            batch: encoded.map_err(|error| Halt::Again(describe(&error)))?,
+        };
+        // The append is in this epoch or a later one. One that is too low only makes a later restore rebuild the store.
+        let layout = parts.placement.layout();
+        let epoch = layout.partition(self.changelog.topic.as_str(), self.partition());
+        let epoch = epoch.map(|partition| partition.leader_epoch);
+        let reason = match parts.committer.commit(&parts.context, &batch).await {
+            Ok(Append::Committed) => {
+                self.changelog_epoch.raise(epoch);
+                self.changelog_end = batch.offset.plus(count);
+                return Ok(self.changelog_end);
+            }
+            Ok(Append::Conflict) => format!("it no longer ends at offset {}", batch.offset),
+            // A retry would write the same results again, and fail again.
+            Err(error) if is_too_large(error.code()) && self.commit_bytes_max() < COMMIT_BYTES_MIN => {
+                return Err(Halt::Stop(format!(
+                    "{} does not accept a commit of {} bytes: set its max.message.bytes and segment.bytes to at least \
+                     1048576, then resume the processor",
+                    self.changelog,
+                    batch.batch.len()
+                )));
+            }
+            Err(error) => describe(&error),
+        };
+        Err(Halt::Again(format!("cannot append to {}: {reason}", self.changelog)))
+    }
+
+    /// Groups results by topic, keeping their order.
+    fn by_output(&self, results: Vec<ResultRow>) -> Vec<(&TopicName, Vec<ResultRow>)> {
+        if self.deployment.extra_outputs.is_empty() {
+            return vec![(&self.deployment.output, results)];
+        }
+        let mut groups: Vec<_> = self.deployment.outputs().map(|output| (output, Vec::new())).collect();
+        for result in results {
+            groups[result.output as usize].1.push(result);
+        }
+        groups
+    }
+
+    /// Writes results to an output topic. Permanently rejected results become dead letters.
+    async fn deliver_results(
+        &self,
+        output: &TopicName,
+        mut results: Vec<ResultRow>,
+        emit: Option<Emit>,
+        letters: &mut Vec<ProduceRecord>,
+    ) -> Result<(), Halt> {
+        if results.is_empty() {
+            return Ok(());
+        }
+        let mut encoder = ResultEncoder { emit, last: None };
+        let partitions = self.partitions(output).await?;
+        let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
+        for result in results.extract_if(.., is_astray) {
+            let partition = result.partition.map_or(-1, PartitionIndex::get);
+            let reason = format!("topic {output} has no partition {partition}");
+            letters.push(self.refuse(&result, encoder.record(&result), output, &reason));
+        }
+        let records = results.iter().map(|result| encoder.record(result)).collect();
+        let outcomes = self.send(output, records).await?;
+        // Only the outcomes after the last accepted result count as consecutive rejections.
+        let last_accepted = outcomes.iter().rposition(Result::is_ok);
+        for (index, (outcome, result)) in outcomes.iter().zip(&results).enumerate() {
+            match outcome {
+                Ok(_) if Some(index) == last_accepted => self.place.results().accept(),
+                Ok(_) => {}
+                Err(error) if is_caused_by_record(error) => {
+                    let reason = format!("topic {output} rejected the record: {error}");
+                    letters.push(self.refuse(result, encoder.record(result), output, &reason));
+                }
+                Err(error) => return Err(cannot_write(output, error.code, error)),
+            }
+        }
+        Ok(())
+    }
+
+    fn refuse(&self, result: &ResultRow, record: ProduceRecord, output: &TopicName, reason: &str) -> ProduceRecord {
+        self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
+        self.place.results().reject(reason);
+        self.sender().refused_result(result, record, output, reason)
+    }
+
+    async fn deliver_letters(&self, topic: &TopicName, mut letters: Vec<ProduceRecord>) -> Result<(), Halt> {
+        for _ in 0..LETTER_ATTEMPTS_MAX {
+            if letters.is_empty() {
+                return Ok(());
+            }
+            let partitions = self.partitions(topic).await?;
+            let partition = self.partition().get().checked_rem(partitions).unwrap_or(0);
+            for letter in &mut letters {
+                letter.partition = Some(PartitionIndex::new(partition));
+            }
+            let outcomes = self.send(topic, letters.clone()).await?;
+            let mut again = Vec::new();
+            for (outcome, letter) in outcomes.into_iter().zip(letters) {
+                match outcome {
+                    Ok(_) => {}
+                    Err(error) if is_caused_by_record(&error) => again.push(dead_letters::reduced(letter, error.code)),
+                    Err(error) => return Err(cannot_write(topic, error.code, error)),
+                }
+            }
+            letters = again;
+        }
+        for letter in letters {
+            let fields = dead_letters::fields(&letter);
+            self.log(
+                Level::Error,
+                format!("topic {topic} rejected a dead letter; the record is lost"),
+                fields,
+            );
+        }
+        Ok(())
+    }
+
+    async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Halt> {
+        let sent = self.parts.producer.send(topic, records).await;
+        sent.map_err(|error| cannot_write(topic, error.code(), describe(&error)))
+    }
+
+    /// Waits while the topic is missing. A restore would write the uncommitted results again at each retry.
+    async fn partitions(&self, topic: &TopicName) -> Result<i32, Halt> {
+        let (parts, mut commands, mut has_waited) = (&self.parts, self.commands.clone(), false);
+        loop {
+            commands.mark_unchanged();
+            let error = match parts.client.topic(&parts.context, topic).await {
+                Ok(found) => {
+                    if has_waited {
+                        self.place.set_phase(TaskPhase::Running);
+                    }
+                    return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
+                }
+                Err(error) => error,
+            };
+            let reason = write_failure(topic, error.code(), describe(&error));
+            if error.code() != ErrorCode::UnknownTopicOrPartition || !self.may_run() {
+                return Err(Halt::Again(reason));
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                warn!(plugin = %self.name, partition = %self.partition(), reason, "task waits for a topic");
+                self.log(Level::Warn, reason.clone(), Vec::new());
+                self.place.set_phase(TaskPhase::BackingOff { reason });
+            }
+            // The next round handles both the end of the pause and a command.
+            drop(tokio::time::timeout(MISSING_TOPIC_PAUSE, commands.changed()).await);
+        }
+    }
+
+    fn sender(&self) -> dead_letters::Sender<'_> {
+        dead_letters::Sender {
+            processor: &self.name,
+            deployment: &self.deployment,
+            partition: self.partition(),
+        }
+    }
+
+    fn log_refusals(&self, refusals: &[Refusal]) {
+        for refusal in refusals.iter().take(REFUSALS_LOGGED_MAX) {
+            let message = match refusal.why {
+                Refused::NullKey => "skipped a row without a key".to_owned(),
+                Refused::NullValue => "skipped a row without a value".to_owned(),
+                Refused::Late { .. } if self.deployment.operation.window.is_none() => {
+                    "skipped a late record".to_owned()
+                }
+                Refused::Late { windows, of } => format!("late record: {windows} of its {of} windows already closed"),
+            };
+            let fields = vec![("offset".to_owned(), refusal.offset.to_string())];
+            self.log(Level::Warn, message, fields);
+        }
+        if let Some(more) = refusals.len().checked_sub(REFUSALS_LOGGED_MAX).filter(|more| *more > 0) {
+            self.log(
+                Level::Warn,
+                format!("{more} more rows were late or had no key or value"),
+                Vec::new(),
+            );
+        }
+    }
+}
+
+/// Converts results to records. Consecutive results of a window share its headers.
+struct ResultEncoder {
+    emit: Option<Emit>,
+    last: Option<(Window, Vec<RecordHeader>)>,
+}
+
+impl ResultEncoder {
+    fn record(&mut self, result: &ResultRow) -> ProduceRecord {
+        let mut headers = Vec::new();
+        if let Some((window, emit)) = result.window.zip(self.emit) {
+            self.last.take_if(|(last, _)| *last != window);
+            let new = || (window, own_headers(&window_headers(window, emit)));
+            headers.clone_from(&self.last.get_or_insert_with(new).1);
+        }
+        // The marks of a redriven record mean nothing in another topic.
+        let is_mark = |header: &RecordHeader| header.key == REDRIVE_TARGET || header.key == REDRIVE_OFFSET;
+        headers.extend(
+            own_headers(&result.headers)
+                .into_iter()
+                .filter(|header| !is_mark(header)),
+        );
+        ProduceRecord {
+            partition: result.partition,
+            // A transform passes on records that have no timestamp.
+            timestamp: Timestamp::from_wire(result.timestamp.millis()),
+            key: result.key.clone(),
+            value: result.value.clone(),
+            headers,
+        }
+    }
+}
+
+fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {
+    Halt::Again(write_failure(topic, code, error))
+}
+
+fn write_failure(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> String {
+    match code {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+            format!("cannot write to {topic}: the topic does not exist; create it, or deploy the processor again")
+        }
+        _ => format!("cannot write to {topic}: {error}"),
+    }
+}
+
+/// Whether the record itself caused the error, so that a retry would fail again.
+fn is_caused_by_record(error: &RecordError) -> bool {
+    let is_invalid = matches!(error.code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp);
+    (is_invalid || is_too_large(error.code)) && !error.outcome_open
+}
+
+fn is_too_large(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
+}

@@ -1,0 +1,256 @@
+//! Fetches the rows of a task's inputs.
+//!
+//! A join merges two inputs by event time. It goes on with one alone only if the other was found at its end after those
+//! rows had been fetched. A record therefore never overtakes an earlier one that was acknowledged before it was sent.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use client::{FetchLimits, Fetched, Isolation, Start};
+use model::causes::describe;
+use model::{LeaderEpoch, Monotonic, Offset, TopicPartition};
+use plugin::logs::Level;
+use plugin::operation::TimeSource;
+use streams::Task;
+use tracing::warn;
+
+use super::changelog::Epochs;
+use super::queries::Query;
+use super::rows::{Step, Steps};
+use super::run::{Halt, Job};
+use super::step_size::StepSize;
+
+/// How long one fetch waits for new rows.
+const FETCH_WAIT: Duration = Duration::from_secs(5);
+/// A fetch and its decoded records fit into a core's cache.
+const FETCH_BYTES_MAX: usize = 256 << 10;
+/// The maximum records per fetch. It only matters for large or compressed batches.
+const FETCH_RECORDS_MAX: usize = 65_536;
+
+/// What a task has fetched and not yet processed.
+pub(super) struct Inputs(Vec<Reader>);
+
+struct Reader {
+    steps: Steps,
+    step: Option<Step>,
+    epoch: Option<LeaderEpoch>,
+    /// Its last fetch found nothing, and no input has had new rows since.
+    is_at_end: bool,
+    /// The offsets that were deleted unread, of which the task does not know yet.
+    gaps: Vec<Range<Offset>>,
+}
+
+pub(super) enum Read {
+    /// A step of each input that has rows.
+    Rows(Vec<Step>),
+    /// All inputs were at their end when the wait was over.
+    Idle,
+    Query(Query),
+    /// A command has arrived.
+    Interrupted,
+}
+
+impl Inputs {
+    pub(super) fn at(task: &Task, epochs: Epochs) -> Self {
+        let reader = |(input, position): (u32, &Offset)| Reader {
+            steps: Steps::new(input, task.options().partition, *position),
+            step: None,
+            epoch: epochs[input as usize],
+            is_at_end: false,
+            gaps: Vec::new(),
+        };
+        let mut readers: Vec<_> = (0..).zip(task.positions()).map(reader).collect();
+        if readers.len() > 1 && matches!(task.options().time, TimeSource::Field(_)) {
+            readers.iter_mut().for_each(|it| it.steps.look_past_tombstones());
+        }
+        Inputs(readers)
+    }
+
+    pub(super) fn epochs(&self) -> Epochs {
+        [0, 1].map(|input| self.0.get(input)?.epoch)
+    }
+
+    pub(super) fn report_gaps(&mut self, task: &mut Task) {
+        for (input, reader) in self.0.iter_mut().enumerate() {
+            reader.gaps.drain(..).for_each(|gap| task.note_deleted(input, gap));
+        }
+    }
+
+    /// Keeps the steps that the task has not finished.
+    pub(super) fn put_back(&mut self, steps: Vec<Step>, task: &Task) {
+        for step in steps {
+            let input = step.batch.input() as usize;
+            self.0[input].step = (task.positions()[input] < step.next).then_some(step);
+        }
+    }
+}
+
+impl Job {
+    /// Waits for rows, at most until the task's deadline.
+    pub(super) async fn read(
+        &self,
+        inputs: &mut Inputs,
+        deadline: Option<Monotonic>,
+        size: &StepSize,
+    ) -> Result<Read, Halt> {
+        let mut commands = self.commands.clone();
+        commands.mark_unchanged();
+        if !self.may_run() {
+            return Ok(Read::Interrupted);
+        }
+        tokio::select! {
+            biased;
+            read = self.fill(&mut inputs.0, deadline, size) => read,
+            query = self.place.queries.next() => Ok(Read::Query(query)),
+            changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
+        }
+    }
+
+    async fn fill(&self, readers: &mut [Reader], deadline: Option<Monotonic>, size: &StepSize) -> Result<Read, Halt> {
+        let mut has_waited = false;
+        // Each round adds rows to a step or finds an input at its end.
+        loop {
+            for reader in readers.iter_mut().filter(|reader| reader.step.is_none()) {
+                reader.step = reader.steps.next(size.rows(), size.bytes());
+            }
+            let unknown = readers
+                .iter()
+                .position(|reader| reader.step.is_none() && !reader.is_at_end);
+            let has_rows = readers.iter().any(|reader| reader.step.is_some());
+            let (input, fetched) = match (unknown, &*readers) {
+                (None, _) if has_rows => {
+                    return Ok(Read::Rows(
+                        readers.iter_mut().filter_map(|reader| reader.step.take()).collect(),
+                    ));
+                }
+                (None, _) if has_waited => return Ok(Read::Idle),
+                (Some(input), [_, _]) => (input, self.fetch(input, &readers[input], Duration::ZERO).await),
+                (_, waiting) => {
+                    has_waited = true;
+                    self.wait_for_rows(waiting, deadline).await
+                }
+            };
+            self.take(readers, input, fetched)?;
+        }
+    }
+
+    async fn wait_for_rows(
+        &self,
+        readers: &[Reader],
+        deadline: Option<Monotonic>,
+    ) -> (usize, Result<Fetched, client::Error>) {
+        let now = crate::clock::monotonic();
+        // A fetch waits whole milliseconds, and must not return before the deadline.
+        let wait = deadline
+            .map_or(FETCH_WAIT, |deadline| deadline.since(now) + Duration::from_micros(999))
+            .min(FETCH_WAIT);
+        let fetch = |input: usize| async move { (input, self.fetch(input, &readers[input], wait).await) };
+        tokio::select! {
+            fetched = fetch(0) => fetched,
+            fetched = fetch(1), if readers.len() > 1 => fetched,
+        }
+    }
+
+    async fn fetch(&self, input: usize, reader: &Reader, wait: Duration) -> Result<Fetched, client::Error> {
+        let limits = FetchLimits {
+            records_max: FETCH_RECORDS_MAX,
+            bytes_max: FETCH_BYTES_MAX,
+            wait,
+            isolation: Isolation::ReadCommitted,
+            wants_arrivals: true,
+        };
+        let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
+        parts
+            .client
+            .fetch(&parts.context, &self.inputs[input], start, &limits)
+            .await
+    }
+
+    fn take(&self, readers: &mut [Reader], input: usize, fetched: Result<Fetched, client::Error>) -> Result<(), Halt> {
+        let position = readers[input].steps.fetch_position();
+        let (records, next, end) = match fetched {
+            Ok(Fetched {
+                mut records,
+                next,
+                epoch,
+                end,
+                arrivals,
+                ..
+            }) => {
+                readers[input].steps.add_arrivals(&arrivals);
+                readers[input].epoch = epoch;
+                self.place.set_end(input, end);
+                records.retain(|record| !self.redrive_targets[input].ignores(record));
+                (records, next, end)
+            }
+            // The state includes the lost records, so the task cannot just go back and read the new ones.
+            Err(client::Error::OutOfRange {
+                truncated_to: Some(end),
+                log_end,
+                ..
+            }) => {
+                self.place.set_end(input, log_end);
+                return Err(Halt::Stop(format!(
+                    "{} has lost its records from offset {end} on, and the task has read up to offset {position}; it would \
+                     skip new records, so replay the processor, best into a new output topic",
+                    self.inputs[input]
+                )));
+            }
+            Err(client::Error::OutOfRange { log_start, .. }) if position < log_start => {
+                readers[input].epoch = None;
+                readers[input].gaps.push(position..log_start);
+                self.report_deleted(&self.inputs[input], position, log_start);
+                (Vec::new(), log_start, log_start)
+            }
+            Err(client::Error::OutOfRange { log_end, .. }) => {
+                self.place.set_end(input, log_end);
+                let input = &self.inputs[input];
+                return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
+            }
+            Err(error) => return Err(Halt::Again(describe(&error))),
+        };
+        readers[input].steps.add(records, next, end);
+        if next > position {
+            readers.iter_mut().for_each(|reader| reader.is_at_end = false);
+        } else {
+            readers[input].is_at_end = true;
+        }
+        Ok(())
+    }
+
+    fn report_deleted(&self, input: &TopicPartition, position: Offset, log_start: Offset) {
+        let lost = log_start.since(position);
+        warn!(plugin = %self.name, topic = %input.topic, partition = %input.partition, offset = %position, lost, "rows were deleted before they were read");
+        let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
+        self.log(Level::Error, text, vec![("topic".to_owned(), input.topic.to_string())]);
+    }
+
+    /// Takes the current epoch of each input that has none yet, because it may be long until its next record. That is so after a
+    /// start at a given offset, and after an upgrade.
+    pub(super) async fn learn_epochs(&mut self, positions: Vec<Offset>) {
+        let parts = &self.parts;
+        for ((partition, position), known) in self.inputs.iter().zip(positions).zip(&mut self.input_epochs) {
+            let end = parts
+                .client
+                .locate(&parts.context, partition, Start::Latest, Isolation::ReadUncommitted);
+            if known.is_none()
+                && let Ok((end, epoch)) = end.await
+            {
+                *known = epoch.filter(|_| position <= end);
+            }
+        }
+    }
+
+    /// Updates the end offsets in the status of a task that does not fetch.
+    pub(super) async fn refresh_ends(&self) {
+        let parts = &self.parts;
+        for (input, partition) in self.inputs.iter().enumerate() {
+            let end = parts
+                .client
+                .position(&parts.context, partition, Start::Latest, Isolation::ReadCommitted);
+            if let Ok(end) = end.await {
+                self.place.set_end(input, end);
+            }
+        }
+    }
+}

@@ -1,0 +1,476 @@
+//! Restores a task from its changelog. Records missing from the local store are read from the topic.
+//!
+//! An empty changelog means a new task. Its start offset is resolved once and written as the first changelog record,
+//! before any row is read. A crash therefore does not change the start offset, and `latest` means the end of the input
+//! at deployment time.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+
+use client::{FetchLimits, Isolation, Start};
+use model::causes::describe;
+use model::record_batch::Record;
+use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use plugin::Deployment;
+use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
+use plugin::logs::Level;
+use plugin::running::DeploymentError;
+use sha2::{Digest as _, Sha256};
+use streams::changelog::{ChangelogError, ChangelogKey, Progress};
+use streams::{
+    ChangelogRecord, Limits, Plugin, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions,
+};
+use tokio::time::{Instant, timeout_at};
+use tracing::warn;
+
+use super::changelog;
+use super::local_store::LocalStore;
+use super::run::{Halt, Job};
+use crate::check::{instance_settings, options as task_options};
+
+/// The maximum wait for a task's module to become available before the task backs off.
+const MODULE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The maximum wait for the supervisor to stop a task whose deployment has changed.
+const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The maximum bytes per changelog fetch.
+const FETCH_BYTES_MAX: usize = 4 << 20;
+/// A commit must hold the largest pane. With a lower limit, valid rows would become dead letters.
+pub(super) const COMMIT_BYTES_MIN: usize = Limits::PANE_BYTES;
+
+/// The state of a changelog replay.
+struct Replay {
+    restoration: Restoration,
+    /// A progress record was found in the changelog or the store.
+    begun: bool,
+    /// The input topic that the state must belong to.
+    input: TopicId,
+}
+
+/// The reason why changelog records cannot be applied.
+#[derive(Debug, thiserror::Error)]
+enum TakeError {
+    #[error("the state belongs to a different input topic")]
+    OtherInput,
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+}
+
+impl std::convert::From<ChangelogError> for TakeError {
+    fn from(error: ChangelogError) -> Self {
+        TakeError::Restore(error.into())
+    }
+}
+
+impl Job {
+    /// Restores the task from its changelog. Writes the first record if the changelog is empty.
+    pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
+        self.check_join()?;
+        self.changelog_topic().await?;
+        let options = self.options()?;
+        let (store, from, end) = self.store().await?;
+        self.changelog_epoch = store.epoch.clone();
+        let replay = self.replay(options.clone(), store, from, end).await?;
+        let Replay {
+            mut restoration, begun, ..
+        } = replay;
+        if begun {
+            self.input_epochs = self.last_epochs().await?;
+        } else {
+            let (record, end) = self.begin(&options).await?;
+            restoration.begin(record).map_err(halt)?;
+            restoration.committed(end).map_err(halt)?;
+        }
+        // The module comes last, so that compiling it does not delay the choice of the start offset.
+        let plugin = self.plugin(&options).await?;
+        self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)
+    }
+
+    /// Reads the epochs of the last commit. The local store does not keep them.
+    async fn last_epochs(&self) -> Result<changelog::Epochs, Halt> {
+        let Some(last) = Offset::from_wire(self.changelog_end.get() - 1) else {
+            return Ok([None; 2]);
+        };
+        let (parts, limits) = (&self.parts, FetchLimits::default());
+        let fetched = parts
+            .client
+            .fetch(&parts.context, &self.changelog, Start::Offset(last), &limits);
+        let fetched = match fetched.await {
+            // That commit has been deleted, and only the local store has it.
+            Err(client::Error::OutOfRange { log_start, .. }) if last < log_start => return Ok([None; 2]),
+            fetched => fetched.map_err(|error| Halt::Again(describe(&error)))?,
+        };
+        let last = fetched.records.first().filter(|record| record.offset == last);
+        Ok(last.and_then(changelog::epochs).unwrap_or_default())
+    }
+
+    /// Records with the same key meet in one task only if both sides have the same number of partitions, and keep it.
+    fn check_join(&self) -> Result<(), Halt> {
+        let [left, right] = &self.inputs[..] else { return Ok(()) };
+        let layout = self.parts.placement.layout();
+        let count = |input: &TopicPartition| Some(layout.topic(input.topic.as_str())?.partitions);
+        let first_count = self.deployment.first_partitions.map(|count| count as usize);
+        match (count(left), count(right)) {
+            (_, None) => Err(Halt::Stop(format!("topic {} does not exist", right.topic))),
+            (Some(lefts), Some(rights)) if lefts != rights => Err(Halt::Stop(format!(
+                "a join needs the same number of partitions on both sides, but {} has {lefts} and {} has {rights}",
+                left.topic, right.topic
+            ))),
+            (Some(count), _) if let Some(first) = first_count.filter(|first| *first != count) => {
+                Err(Halt::Stop(format!(
+                    "{} and {} had {first} partitions and now have {count}, so keys have moved away from their state and their \
+                 partners: copy both topics with rekey processors, and join the copies",
+                    left.topic, right.topic
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Gives the changelog topic as many partitions as the input has.
+    async fn changelog_topic(&self) -> Result<(), Halt> {
+        let layout = self.parts.placement.layout();
+        let name = self.changelog.topic.as_str();
+        let topic = layout.topic(name);
+        // A changelog topic created in the meantime belongs to a different task.
+        let topic = topic.filter(|topic| topic.id == self.ids.changelog);
+        let missing = || format!("topic {name} does not exist; if it was deleted, replay the processor");
+        let topic = topic.ok_or_else(|| Halt::Again(missing()))?;
+        if (self.partition().get() as usize) < topic.partitions {
+            return Ok(());
+        }
+        let input = layout.topic(self.deployment.input.as_str());
+        let count = input.map_or(0, |input| input.partitions);
+        let count = u32::try_from(count).expect("partition counts fit in an int32");
+        let parts = &self.parts;
+        let created = parts
+            .client
+            .create_partitions(&parts.context, &self.changelog.topic, count, false)
+            .await;
+        match created {
+            Ok(()) => self.log(
+                Level::Info,
+                format!("topic {name} now has {count} partitions, to match the input topic"),
+                Vec::new(),
+            ),
+            // Another task of the processor was faster.
+            Err(error) if error.code() == ErrorCode::InvalidPartitions => {}
+            Err(error) => return Err(Halt::Again(describe(&error))),
+        }
+        Ok(())
+    }
+
+    async fn plugin(&self, options: &TaskOptions) -> Result<Plugin, Halt> {
+        let modules = self.parts.modules.clone();
+        let digest = self.deployment.module;
+        let settings = instance_settings(
+            &self.name,
+            &self.deployment,
+            self.partition(),
+            self.logs.clone(),
+            self.measurements.clone(),
+        );
+        let mut changes = self.parts.modules.changes();
+        let until = Instant::now() + MODULE_WAIT_MAX;
+        loop {
+            let (modules, settings, definition) = (modules.clone(), settings.clone(), options.definition.clone());
+            let made = self.on_pool(move || {
+                let module = digest.map(|digest| modules.load(&digest)).transpose()?;
+                Ok::<_, DeploymentError>(Plugin::start(&definition, module.as_deref(), settings)?)
+            });
+            match made.await? {
+                Ok(plugin) => return Ok(plugin),
+                // The follower of the module topic may lag behind that of the deployments topic.
+                Err(error @ DeploymentError::UnknownModule(_)) => {
+                    let changed = timeout_at(until, changes.changed()).await;
+                    self.check_commands()?;
+                    if !matches!(changed, Ok(Ok(()))) {
+                        return Err(Halt::Again(error.to_string()));
+                    }
+                }
+                Err(other) => return Err(Halt::Stop(describe(&other))),
+            }
+        }
+    }
+
+    fn options(&self) -> Result<TaskOptions, Halt> {
+        let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
+        options.epoch = TaskEpoch::new(self.assignment.leader_epoch.get().unsigned_abs());
+        options.partition = self.partition();
+        options.revision = revision(&self.deployment);
+        let random = RandomState::new();
+        options.hash_key = [0, 1].map(|part| random.hash_one(part));
+        options.limits.commit_bytes = self.commit_bytes_max().max(COMMIT_BYTES_MIN);
+        options.limits.result_bytes = self.result_bytes;
+        options.limits.pane_bytes = self.result_bytes.min(options.limits.commit_bytes);
+        Ok(options)
+    }
+
+    /// The largest commit that the changelog accepts. Those of release 0.1.0 take about 1 MiB.
+    pub(super) fn commit_bytes_max(&self) -> usize {
+        let topic = self.parts.placement.layout().limits(self.changelog.topic.as_str());
+        let batch_bytes = u64::from(topic.max_message_bytes.min(topic.segment_bytes));
+        let state_bytes = batch_bytes.saturating_sub(StateSettings::BATCH_OVERHEAD_BYTES);
+        usize::try_from(state_bytes.min(*StateSettings::COMMIT_BYTES.end())).expect("a commit fits into memory")
+    }
+
+    /// Returns the local store and the start and end offsets of the changelog range to replay.
+    async fn store(&self) -> Result<(LocalStore, Offset, Offset), Halt> {
+        let ids = self.ids;
+        let start = self.bound(&self.changelog, Start::Earliest).await?;
+        let (end, epoch) = self.locate(&self.changelog, Start::Latest).await?;
+        let (stores, name, partition) = (self.parts.stores.clone(), self.name.clone(), self.partition());
+        let opened = self.on_pool(move || {
+            match stores.open(&name, partition, ids) {
+                Ok(store) => match store.end() {
+                    // The store is ahead of the changelog.
+                    Some(at) if at > end => {
+                        warn!(plugin = %name, %partition, offset = %at, log_start = %start, log_end = %end, "the local store does not match its changelog; rebuilding it");
+                    }
+                    _ => return Ok(store),
+                },
+                Err(error) => {
+                    let error = describe(&error);
+                    warn!(plugin = %name, %partition, error, "cannot open the local store; rebuilding it");
+                }
+            }
+            stores.recreate(&name, partition, ids).inspect_err(|_| stores.give_up())
+        });
+        let store = opened
+            .await?
+            .map_err(|error: StoreError| Halt::Again(describe(&error)))?;
+        let from = store.end().unwrap_or(Offset::ZERO);
+        // Only retention and DeleteRecords move the log start offset. Compaction does not.
+        if from < start {
+            return Err(Halt::Stop(format!(
+                "cannot restore the state because the records of {} before offset {start} were deleted: delete the \
+                 processor with its state, deploy it again, and keep cleanup.policy=compact on its changelog",
+                self.changelog
+            )));
+        }
+        if let Some(stored) = store.epoch.get().filter(|stored| Some(*stored) < epoch) {
+            let (client, context) = (&self.parts.client, &self.parts.context);
+            match client.check_position(context, &self.changelog, from, stored).await {
+                Ok(()) => {}
+                Err(client::Error::OutOfRange { .. }) => {
+                    return Err(Halt::Store(format!(
+                        "{} may have lost commits that the local store has",
+                        self.changelog
+                    )));
+                }
+                Err(error) => return Err(Halt::Again(describe(&error))),
+            }
+        }
+        store.epoch.raise(epoch);
+        Ok((store, from, end))
+    }
+
+    async fn bound(&self, partition: &TopicPartition, bound: Start) -> Result<Offset, Halt> {
+        Ok(self.locate(partition, bound).await?.0)
+    }
+
+    async fn locate(&self, partition: &TopicPartition, start: Start) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
+        let parts = &self.parts;
+        let found = parts
+            .client
+            .locate(&parts.context, partition, start, Isolation::ReadUncommitted)
+            .await;
+        found.map_err(|error| Halt::Again(describe(&error)))
+    }
+
+    async fn replay(
+        &mut self,
+        options: TaskOptions,
+        store: LocalStore,
+        from: Offset,
+        end: Offset,
+    ) -> Result<Replay, Halt> {
+        let input = self.ids.input;
+        let mut replay = self
+            .on_pool(move || {
+                let begun = store.get(&ChangelogKey::Progress.encode())?.is_some();
+                let restoration = Restoration::new(options, Box::new(store))?;
+                Ok(Replay {
+                    restoration,
+                    begun,
+                    input,
+                })
+            })
+            .await?
+            .map_err(halt)?;
+        let limits = FetchLimits {
+            // Fetch whole batches, so that no commit is applied partially.
+            records_max: usize::MAX,
+            bytes_max: FETCH_BYTES_MAX,
+            isolation: Isolation::ReadCommitted,
+            ..FetchLimits::default()
+        };
+        let mut position = from;
+        while position < end {
+            self.check_commands()?;
+            self.place.set_restored(Some((position, end)));
+            let parts = &self.parts;
+            let start = Start::Offset(position);
+            let fetched = parts
+                .client
+                .fetch(&parts.context, &self.changelog, start, &limits)
+                .await;
+            let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
+            if fetched.next == position {
+                return Err(Halt::Again(format!(
+                    "{} ends at offset {position}, expected {end}",
+                    self.changelog
+                )));
+            }
+            // Compaction may have removed tombstones that the store has not seen. Closed windows would then stay in it.
+            if from > Offset::ZERO && usize::try_from(fetched.next.since(position)) != Ok(fetched.records.len()) {
+                return Err(Halt::Store(format!(
+                    "{} was compacted beyond the local store",
+                    self.changelog
+                )));
+            }
+            position = fetched.next;
+            let taken = self.on_pool(move || {
+                replay.take(fetched.records, position)?;
+                Ok(replay)
+            });
+            replay = taken.await?.map_err(|error| self.refusal(error))?;
+        }
+        self.changelog_end = position;
+        Ok(replay)
+    }
+
+    fn refusal(&self, error: TakeError) -> Halt {
+        match error {
+            TakeError::OtherInput => Halt::Stop(format!(
+                "the state belongs to another input, or topic {} was deleted and recreated: replay the processor, or \
+                 delete it and deploy it again",
+                self.deployment
+                    .inputs()
+                    .map(TopicName::as_str)
+                    .collect::<Vec<_>>()
+                    .join(" or ")
+            )),
+            TakeError::Restore(error) => halt(error),
+        }
+    }
+
+    /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end
+    /// offset.
+    async fn begin(&mut self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
+        let from = self.deployment.start_of(self.partition());
+        let (position, epoch) = self.start(&self.inputs[0], from).await?;
+        let mut positions = vec![position];
+        self.input_epochs = [epoch, None];
+        if let Some(right) = self.inputs.get(1) {
+            let from = if self.deployment.operation.joins_table() {
+                From::Earliest
+            } else {
+                from
+            };
+            let (position, epoch) = self.start(right, from).await?;
+            positions.push(position);
+            self.input_epochs[1] = epoch;
+        }
+        self.check_still_deployed().await?;
+        let progress = Progress::initial(options, positions);
+        let record = ChangelogRecord {
+            key: ChangelogKey::Progress.encode(),
+            value: Some(progress.encode()),
+        };
+        let end = self.append(vec![record.clone()]).await?;
+        self.log(
+            Level::Info,
+            format!("starting at offset {position} ({from})"),
+            Vec::new(),
+        );
+        Ok((record, end))
+    }
+
+    /// This node may see the empty changelog of a new processor before it sees that the old one of the same name was
+    /// deleted. The old task must not start that changelog with its own input and windows.
+    async fn check_still_deployed(&mut self) -> Result<(), Halt> {
+        let deployments = TopicPartition {
+            topic: TopicName::new(DEPLOYMENTS_TOPIC).expect("internal topic names are valid"),
+            partition: PartitionIndex::new(0),
+        };
+        let key = Some(DeploymentsKey::Processor(self.name.clone()).encode());
+        let end = self.bound(&deployments, Start::Latest).await?;
+        let (parts, limits) = (&self.parts, FetchLimits::default());
+        let (mut position, mut latest) = (self.assignment.deployment_offset, None);
+        while position < end {
+            let fetched = parts
+                .client
+                .fetch(&parts.context, &deployments, Start::Offset(position), &limits)
+                .await;
+            let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
+            if fetched.next == position {
+                return Err(Halt::Again(format!(
+                    "{deployments} ends at offset {position}, expected {end}"
+                )));
+            }
+            position = fetched.next;
+            for record in fetched.records.into_iter().filter(|record| record.key == key) {
+                // An invalid record changes no deployment.
+                latest = record.value.and_then(|value| decode_value(&value).ok().or(latest));
+            }
+        }
+        match latest {
+            Some(latest) if revision(&latest) == revision(&self.deployment) => Ok(()),
+            _ => {
+                // This is no failure if the supervisor is about to replace the task.
+                self.pause_for(REPLACEMENT_WAIT_MAX).await?;
+                Err(Halt::Again("the deployment has changed".to_owned()))
+            }
+        }
+    }
+
+    async fn start(&self, input: &TopicPartition, from: From) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
+        let start = match from {
+            From::Earliest => Start::Earliest,
+            From::Latest => Start::Latest,
+            From::Time(time) => Start::Time(time),
+            From::Offset(offset) => {
+                let earliest = self.bound(input, Start::Earliest).await?;
+                Start::Offset(offset.max(earliest))
+            }
+        };
+        self.locate(input, start).await
+    }
+}
+
+impl Replay {
+    /// Commits none of the records if any belongs to a different input topic. Otherwise the store would hold that state
+    /// under this task's ids, and the next restore would skip the only record that reveals the mismatch.
+    fn take(&mut self, records: Vec<Record>, next: Offset) -> Result<(), TakeError> {
+        for record in records {
+            let (record, named) = changelog::read(record)?;
+            if named.is_some_and(|named| !changelog::is_of(&named, self.input)) {
+                return Err(TakeError::OtherInput);
+            }
+            self.begun |= record.key == ChangelogKey::Progress.encode();
+            self.restoration.apply(record)?;
+        }
+        Ok(self.restoration.committed(next)?)
+    }
+}
+
+/// A checksum of the deployment. The version alone is not enough, because it returns to 1 when a processor is deleted
+/// and deployed again with its state kept.
+fn revision(deployment: &Deployment) -> u64 {
+    let unpaused = Deployment {
+        paused: false,
+        ..deployment.clone()
+    };
+    let digest = Sha256::digest(encode_value(&unpaused));
+    u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"))
+}
+
+fn halt(error: RestoreError) -> Halt {
+    let reason = describe(&error);
+    match error {
+        RestoreError::Changelog(_) | RestoreError::OtherWindows | RestoreError::OtherPlugin => Halt::Stop(reason),
+        // The partition's new owner writes with a higher epoch. This node will see the change shortly.
+        RestoreError::Fenced { .. } => Halt::Again(reason),
+        RestoreError::Store(_) => Halt::Store(reason),
+    }
+}

@@ -1,0 +1,481 @@
+//! One run of a task: restores its state, then reads, processes and commits until it is stopped or fails.
+//!
+//! ```text
+//! restoring ──► running ◄──► paused
+//!     ▲            │
+//!     └ backing off┘         stopped: final for this run
+//! ```
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use model::causes::describe;
+use model::{Offset, PartitionIndex, TopicPartition};
+use plugin::dead_letter::RedriveTarget;
+use plugin::logs::Level;
+use plugin::operation::WindowSpec;
+use plugin::report::TaskAssignment;
+use plugin::running::TaskPhase;
+use plugin::{Deployment, Logs, Measurements, ProcessorName};
+use streams::{Calendar, Definition, Effect, Task};
+use tokio::sync::watch;
+use tracing::{error, info, warn};
+
+use super::board::TaskEntry;
+use super::changelog::{Epochs, Ids};
+use super::inputs::{Inputs, Read};
+use super::local_store::ChangelogEpoch;
+use super::rows::Step;
+use super::step_size::StepSize;
+use super::supervisor::TaskParts;
+use crate::back_off::BackOff;
+
+/// The interval at which a paused task refreshes the end offset of its input.
+const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
+const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// A command from the supervisor to a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Command {
+    Run,
+    Pause,
+    /// If a reason is given, the task's status becomes stopped.
+    Stop(Option<String>),
+}
+
+/// The reason why a run is interrupted.
+#[derive(Debug)]
+pub(super) enum Halt {
+    /// The supervisor requested a stop.
+    Asked(Option<String>),
+    /// A transient error. The task is restored and retries.
+    Again(String),
+    /// The local store failed. It is wiped and restored from the changelog.
+    Store(String),
+    /// A permanent error.
+    Stop(String),
+}
+
+/// A call into a task.
+enum Call {
+    Rows(Arc<Vec<Step>>),
+    Idle,
+    Resume,
+    Claim,
+    Commit,
+    Flush,
+}
+
+/// What a call leaves to do once its records are written.
+enum Next {
+    Proceed,
+    Repeat,
+    BackOff(Duration, String),
+    Halt(Halt),
+}
+
+/// The dependencies of one run.
+pub(super) struct Job {
+    pub(super) parts: Arc<TaskParts>,
+    pub(super) name: ProcessorName,
+    pub(super) deployment: Arc<Deployment>,
+    /// The input, then the right side of a join.
+    pub(super) inputs: Vec<TopicPartition>,
+    /// By input: the redriven copies that are meant for this task.
+    pub(super) redrive_targets: [RedriveTarget; 2],
+    pub(super) changelog: TopicPartition,
+    /// The offset up to which the task has read or written its changelog.
+    pub(super) changelog_end: Offset,
+    pub(super) changelog_epoch: ChangelogEpoch,
+    pub(super) input_epochs: Epochs,
+    pub(super) ids: Ids,
+    pub(super) assignment: TaskAssignment,
+    pub(super) logs: Arc<Logs>,
+    pub(super) measurements: Arc<Measurements>,
+    pub(super) place: Arc<TaskEntry>,
+    pub(super) commands: watch::Receiver<Command>,
+    /// The results that the output topic has rejected since the last restore.
+    pub(super) refused: u64,
+    pub(super) append_wait_max: Option<Duration>,
+    /// See [`Limits::result_bytes`](streams::Limits::result_bytes).
+    pub(super) result_bytes: usize,
+    pub(super) has_warned_of_partial_results: bool,
+    pub(super) has_warned_of_full_cache: bool,
+}
+
+impl Job {
+    pub(super) fn partition(&self) -> PartitionIndex {
+        self.changelog.partition
+    }
+
+    /// Returns when the run has ended. The outcome is published on the task board.
+    pub(super) async fn run(mut self) {
+        let mut back_off = BackOff::default();
+        let version = self.deployment.version;
+        self.log(Level::Info, format!("starting version {version}"), Vec::new());
+        self.log_time_zone_rules();
+        loop {
+            let halt = match self.go(&mut back_off).await {
+                Halt::Store(reason) => self.wipe(reason).await,
+                halt => halt,
+            };
+            let halt = match halt {
+                Halt::Again(reason) => {
+                    let wait = back_off.next();
+                    // A replay and the removal of a shadow pause the task and then delete its changelog.
+                    if self.may_run() {
+                        warn!(plugin = %self.name, partition = %self.partition(), reason, wait_ms = wait.as_millis(), "task failed; retrying after a backoff");
+                        let message = format!("retrying in {} ms: {reason}", wait.as_millis());
+                        self.log(Level::Warn, message, Vec::new());
+                    }
+                    self.place.set_phase(TaskPhase::BackingOff { reason });
+                    match self.pause_for(wait).await {
+                        Ok(()) => continue,
+                        Err(halt) => halt,
+                    }
+                }
+                halt => halt,
+            };
+            match halt {
+                Halt::Asked(None) => {
+                    info!(plugin = %self.name, partition = %self.partition(), "task ended");
+                    self.log(Level::Info, format!("version {version} ended"), Vec::new());
+                }
+                Halt::Asked(Some(reason)) | Halt::Stop(reason) | Halt::Again(reason) | Halt::Store(reason) => {
+                    self.stop(reason);
+                }
+            }
+            return;
+        }
+    }
+
+    /// Restores the task and runs it until it is interrupted.
+    async fn go(&mut self, back_off: &mut BackOff) -> Halt {
+        self.place.set_phase(TaskPhase::Restoring);
+        let restored = self.restore().await;
+        self.place.set_restored(None);
+        let task = match restored {
+            Ok(task) => task,
+            Err(halt) => return halt,
+        };
+        let position = task.position();
+        info!(plugin = %self.name, partition = %self.partition(), offset = %position, "task restored");
+        self.log(
+            Level::Info,
+            format!("restored, resuming at offset {position}"),
+            Vec::new(),
+        );
+        if !task.tally().is_flushed && task.tally().repeated_from.first() == Some(&position.get()) {
+            let message =
+                format!("the last run did not end cleanly; results from offset {position} on may be repeated");
+            self.log(Level::Info, message, Vec::new());
+        }
+        match self.work(task, back_off).await {
+            Ok(never) => match never {},
+            Err(halt) => halt,
+        }
+    }
+
+    /// Wipes a failed local store, which is only a cache of the changelog. The task retries after a backoff that grows
+    /// until it makes progress. If the store cannot be wiped, its database is reopened.
+    async fn wipe(&self, reason: String) -> Halt {
+        warn!(plugin = %self.name, partition = %self.partition(), reason, "the local store failed; rebuilding it");
+        let (stores, name) = (self.parts.stores.clone(), self.name.clone());
+        let (partition, ids) = (self.partition(), self.ids);
+        let wiped = self.on_pool(move || {
+            let wiped = stores.recreate(&name, partition, ids).inspect_err(|_| stores.give_up());
+            wiped.map(drop)
+        });
+        match wiped.await {
+            Err(halt) => halt,
+            Ok(Err(error)) => Halt::Again(describe(&error)),
+            Ok(Ok(())) => Halt::Again(reason),
+        }
+    }
+
+    async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
+        self.refused = 0;
+        self.place.show(&task, self.refused);
+        let task = self.wait_while_paused(task).await?;
+        self.learn_epochs(task.positions().to_vec()).await;
+        let mut size = StepSize::new(task.options().definition.folds_per_row());
+        let task = self.advance(task, Call::Claim, &mut size).await?;
+        self.place.set_phase(TaskPhase::Running);
+        let mut task = self.advance(task, Call::Resume, &mut size).await?;
+        let (restored_end, mut inputs) = (self.changelog_end, Inputs::at(&task, self.input_epochs));
+        loop {
+            if self.changelog_end > restored_end {
+                back_off.reset();
+            }
+            if !self.may_run() {
+                task = self.flush(task, &mut size).await?;
+                // A paused task holds no records.
+                inputs = Inputs::at(&task, self.input_epochs);
+                task = self.wait_while_paused(task).await?;
+                task = self.advance(task, Call::Resume, &mut size).await?;
+                continue;
+            }
+            let read = self.read(&mut inputs, task.deadline(), &size).await?;
+            self.input_epochs = inputs.epochs();
+            inputs.report_gaps(&mut task);
+            match read {
+                Read::Rows(steps) => {
+                    let steps = Arc::new(steps);
+                    task = self.advance(task, Call::Rows(steps.clone()), &mut size).await?;
+                    inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
+                }
+                Read::Idle => task = self.advance(task, Call::Idle, &mut size).await?,
+                Read::Query(query) => task = self.answer(task, query).await?,
+                Read::Interrupted => {}
+            }
+            // With a backlog, a read never waits. Steps and queries then take turns.
+            if let Some(query) = self.place.queries.waiting() {
+                task = self.answer(task, query).await?;
+            }
+        }
+    }
+
+    /// Commits before a pause or a stop, so that no result is repeated afterwards.
+    async fn flush(&mut self, task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+        let has_changes = !task.is_committed();
+        self.append_wait_max = (!has_changes && self.check_commands().is_err()).then_some(LAST_COMMIT_WAIT_MAX);
+        let flushed = self.advance(task, Call::Flush, size).await;
+        if let (Err(Halt::Again(reason)), Err(stop)) = (&flushed, self.check_commands()) {
+            let deployed = self.parts.deployments.all().unwrap_or_default();
+            if has_changes && deployed.iter().any(|it| it.deployed.name == self.name) {
+                warn!(plugin = %self.name, partition = %self.partition(), reason, "cannot commit before stopping; the latest results will be repeated");
+            }
+            return Err(stop);
+        }
+        flushed
+    }
+
+    /// Calls the task on the blocking pool and executes its effects. Returns early if a command arrives.
+    async fn advance(&mut self, mut task: Task, mut call: Call, size: &mut StepSize) -> Result<Task, Halt> {
+        loop {
+            let (effects, next);
+            (task, call, effects) = self.call(task, call, size).await?;
+            self.warn_of_partial_results(&task);
+            (task, next) = self.execute(task, effects).await?;
+            // The status never runs ahead of the changelog, so a crash does not move it back.
+            if task.is_committed() {
+                self.place.show(&task, self.refused);
+            }
+            match next {
+                Next::Repeat if self.may_run() || matches!(call, Call::Flush) => {}
+                // An operator should not have to wait a commit interval to see that a task rejects its input.
+                Next::Proceed if !task.is_committed() && self.place.hides_change_of_rejecting(&task) => {
+                    call = Call::Commit;
+                }
+                Next::Proceed | Next::Repeat => return Ok(task),
+                Next::Halt(halt) => return Err(halt),
+                Next::BackOff(wait, reason) => {
+                    warn!(plugin = %self.name, partition = %self.partition(), reason, "plugin call failed; retrying after a backoff");
+                    let message = format!("retrying in {} ms: {reason}", wait.as_millis());
+                    self.log(Level::Warn, message, Vec::new());
+                    self.place.set_phase(TaskPhase::BackingOff { reason });
+                    self.pause_for(wait).await?;
+                    self.place.set_phase(TaskPhase::Running);
+                    call = Call::Resume;
+                }
+            }
+        }
+    }
+
+    /// Rows are not repartitioned, so a key that the module assigns can occur in several tasks. Warns once per run.
+    fn warn_of_partial_results(&mut self, task: &Task) {
+        if self.has_warned_of_partial_results || !task.has_changed_keys() {
+            return;
+        }
+        let (count, input) = (self.partition_count(), &self.deployment.input);
+        if count > 1 {
+            self.has_warned_of_partial_results = true;
+            let message = format!(
+                "results may be partial: the grouping key differs from the record key, and each of the {count} \
+                 partitions of {input} is processed separately; put a processor with --rekey before this one"
+            );
+            self.log(Level::Warn, message, Vec::new());
+        }
+    }
+
+    fn partition_count(&self) -> u32 {
+        let layout = self.parts.placement.layout();
+        let input = layout.topic(self.deployment.input.as_str());
+        input.map_or(0, |topic| u32::try_from(topic.partitions).unwrap_or(u32::MAX))
+    }
+
+    fn log_time_zone_rules(&self) {
+        if let Some(WindowSpec::Calendar { .. }) = self.deployment.operation.window {
+            let (level, advice) = match Calendar::has_old_rules(crate::clock::now()) {
+                true => (Level::Warn, ", which are over a year old; upgrade Millstream"),
+                false => (Level::Info, ""),
+            };
+            let message = format!("using the time zone rules of {}{advice}", Calendar::rules_version());
+            self.log(level, message, Vec::new());
+        }
+    }
+
+    async fn call(&self, mut task: Task, call: Call, size: &mut StepSize) -> Result<(Task, Call, Vec<Effect>), Halt> {
+        task.set_wall_clock(crate::clock::now());
+        task.set_clock(crate::clock::monotonic());
+        task.set_partition_count(self.partition_count());
+        let (before, traps) = (task.counters().processed, task.calls().traps);
+        let called = self.on_pool(move || {
+            let (mut effects, start) = (Vec::new(), Instant::now());
+            match &call {
+                Call::Rows(steps) => {
+                    let inputs: Vec<_> = steps.iter().map(|step| (&step.batch, step.next)).collect();
+                    task.on_inputs(&inputs, &mut effects);
+                }
+                Call::Idle => task.on_idle(&mut effects),
+                Call::Resume => task.resume(&mut effects),
+                Call::Claim => task.claim(&mut effects),
+                Call::Commit => task.commit_now(&mut effects),
+                Call::Flush => task.flush(&mut effects),
+            }
+            (task, call, effects, start.elapsed())
+        });
+        let (task, call, effects, elapsed) = called.await?;
+        match &call {
+            _ if task.calls().traps > traps => size.reset(),
+            Call::Rows(steps) if before < task.counters().processed => {
+                size.on_step(steps.iter().map(|step| step.batch.len()).sum(), elapsed);
+            }
+            _ => {}
+        }
+        Ok((task, call, effects))
+    }
+
+    async fn execute(&mut self, mut task: Task, effects: Vec<Effect>) -> Result<(Task, Next), Halt> {
+        let (mut next, emit, refused) = (Next::Proceed, task.options().definition.emit(), self.refused);
+        for effect in effects {
+            match effect {
+                Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
+                Effect::Commit(commit) => {
+                    // Deleting a processor also deletes its changelog.
+                    let layout = self.parts.placement.layout();
+                    if layout
+                        .topic(self.changelog.topic.as_str())
+                        .is_none_or(|it| it.id != self.ids.changelog)
+                    {
+                        self.check_commands()?;
+                    }
+                    let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
+                    let appended = tokio::time::timeout(wait_max, self.append(commit.changelog)).await;
+                    appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
+                }
+                Effect::Checkpoint => task = self.checkpoint(task).await?,
+                Effect::Yield => next = Next::Repeat,
+                Effect::BackOff { wait, reason, .. } => next = Next::BackOff(wait, reason),
+                Effect::Stop { reason } => next = Next::Halt(Halt::Stop(reason)),
+                Effect::StoreFailed { reason } => next = Next::Halt(Halt::Store(reason)),
+            }
+        }
+        task.note_rejected_results(self.refused - refused);
+        Ok((task, next))
+    }
+
+    async fn checkpoint(&mut self, mut task: Task) -> Result<Task, Halt> {
+        // Other operators buffer only their changes, so a full cache is normal for them.
+        let keeps_windows = matches!(task.options().definition, Definition::Aligned(_));
+        if task.is_cache_full() && keeps_windows && !std::mem::replace(&mut self.has_warned_of_full_cache, true) {
+            let message = format!(
+                "the open windows need more than cache_bytes ({}); processing is slower, and commits and interval \
+                 updates come early",
+                task.options().cache_bytes
+            );
+            self.log(Level::Warn, message, Vec::new());
+        }
+        let (stores, end) = (self.parts.stores.clone(), self.changelog_end);
+        let written = self.on_pool(move || {
+            let written = task.checkpoint(end).inspect_err(|_| stores.give_up());
+            written.map(|()| task)
+        });
+        written.await?.map_err(|error| Halt::Again(describe(&error)))
+    }
+
+    pub(super) fn may_run(&self) -> bool {
+        self.commands.has_changed().is_ok() && *self.commands.borrow() == Command::Run
+    }
+
+    async fn wait_while_paused(&mut self, mut task: Task) -> Result<Task, Halt> {
+        self.check_commands()?;
+        if *self.commands.borrow_and_update() != Command::Pause {
+            return Ok(task);
+        }
+        let position = task.position();
+        info!(plugin = %self.name, partition = %self.partition(), offset = %position, "task paused");
+        self.log(Level::Info, format!("paused at offset {position}"), Vec::new());
+        self.place.set_phase(TaskPhase::Paused);
+        while *self.commands.borrow_and_update() == Command::Pause {
+            self.refresh_ends().await;
+            // The loop condition handles both a timeout and a new command.
+            tokio::select! {
+                _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()) => {}
+                query = self.place.queries.next() => task = self.answer(task, query).await?,
+            }
+            self.check_commands()?;
+        }
+        self.log(Level::Info, "resumed".to_owned(), Vec::new());
+        self.place.set_phase(TaskPhase::Running);
+        Ok(task)
+    }
+
+    pub(super) async fn pause_for(&mut self, wait: Duration) -> Result<(), Halt> {
+        let until = tokio::time::Instant::now() + wait;
+        loop {
+            self.check_commands()?;
+            tokio::select! {
+                () = tokio::time::sleep_until(until) => return Ok(()),
+                changed = self.commands.changed() => changed.map_err(|_| Halt::Asked(None))?,
+            }
+        }
+    }
+
+    pub(super) fn check_commands(&self) -> Result<(), Halt> {
+        match (&*self.commands.borrow(), self.commands.has_changed()) {
+            (Command::Stop(reason), _) => Err(Halt::Asked(reason.clone())),
+            (_, Err(_)) => Err(Halt::Asked(None)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs CPU-bound or blocking work on the blocking pool, at most one job per core.
+    ///
+    /// # Errors
+    /// If the work panics. Only this task stops.
+    pub(super) async fn on_pool<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Halt> {
+        let permit = self.parts.cores.clone().acquire_owned().await;
+        let worked = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        worked.await.map_err(|error| match error.try_into_panic() {
+            Ok(panic) => Halt::Stop(format!("the task panicked: {}", panic_text(&*panic))),
+            Err(_) => Halt::Asked(None),
+        })
+    }
+
+    fn stop(&self, reason: String) {
+        error!(plugin = %self.name, partition = %self.partition(), reason, "task stopped");
+        self.log(Level::Error, format!("stopped: {reason}"), Vec::new());
+        self.place.set_phase(TaskPhase::Stopped { reason });
+    }
+
+    pub(super) fn log(&self, level: Level, message: String, fields: Vec<(String, String)>) {
+        let now = crate::clock::now();
+        self.logs.push(now, self.partition(), level, message, fields);
+    }
+}
+
+/// Returns the message of a panic.
+pub(super) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("no panic message")
+}
