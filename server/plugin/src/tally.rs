@@ -82,7 +82,7 @@ pub struct Tally {
     pub behind_ms: u64,
     /// A record came after the grace period, so a session that it belongs to may have closed.
     pub may_have_split_sessions: bool,
-    /// The most by which the clock of a join's right side was steadily behind that of its left side. Negative if it was ahead.
+    /// The most by which one clock of a join was steadily behind another. Positive if it is on the right side.
     pub skew_ms: i64,
     /// By input: a time that a record had in its value while the task went by timestamps.
     pub unused_times: [Option<TimeField>; 2],

@@ -76,9 +76,11 @@ impl ProcessorStatus {
         let (_, history) = self.histories.iter().find(|(topic, _)| topic == output)?;
         let detail = match history.mixture? {
             Mixture::Settings => {
-                format!("Its `rekey` or `time` has changed, and {output} still has the earlier results.")
+                format!("Its key field or its source of time has changed, and {output} still has the earlier results.")
             }
-            Mixture::Start => "Its `from` has changed, which has no effect while it keeps its state.".to_owned(),
+            Mixture::Start => {
+                "Its start position has changed, which has no effect while it keeps its state.".to_owned()
+            }
             Mixture::Runs => {
                 format!("It now writes to {output}, which has the results of an earlier run and not those of this one.")
             }

@@ -91,9 +91,9 @@ impl ProcessorStatus {
     pub(super) fn clock_skew(&self) -> Option<Fault> {
         let skews = self.tasks.iter().map(|task| task.tally.skew_ms).filter(|it| *it != 0);
         let skew_ms = skews.max_by_key(|it| it.unsigned_abs())?;
-        let [behind, ahead] = [skew_ms > 0, skew_ms < 0].map(|it| self.deployed.deployment.input_at(it.into()));
+        let behind = self.deployed.deployment.input_at((skew_ms > 0).into());
         let detail = format!(
-            "Records of {behind} had event times about {} before those of {ahead} that arrived at the same moment. If a \
+            "Records of {behind} had event times about {} before those of other records that arrived at the same moment. If a \
              producer's clock is wrong, records have met the wrong partners.",
             rounded_up(skew_ms.unsigned_abs())
         );
@@ -101,7 +101,7 @@ impl ProcessorStatus {
                       results. A topic that is merely delivered later needs no correction.";
         Some(incomplete(
             "clock_skew",
-            "joins topics whose clocks may differ",
+            "joins records whose clocks may differ",
             detail,
             remedy,
         ))

@@ -372,7 +372,9 @@ impl Job {
             self.input_epochs[1] = epoch;
         }
         self.check_still_deployed().await?;
-        let progress = Progress::initial(options, positions);
+        let mut progress = Progress::initial(options, positions);
+        // A task can end before its first step, as in a replay. Its successor must not take that for a crash.
+        progress.tally.get_or_insert_default().is_flushed = true;
         let record = ChangelogRecord {
             key: ChangelogKey::Progress.encode(),
             value: Some(progress.encode()),

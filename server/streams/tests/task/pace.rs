@@ -297,6 +297,19 @@ fn a_slow_clock_on_one_side_of_a_join_is_noticed_live_and_in_a_backlog() {
 }
 
 #[test]
+fn two_clocks_within_one_topic_are_told_from_disorder() {
+    let join = r#""type":"stream-table","history_ms":600000"#;
+    let skew_ms = |side, delays_s: &[i64]| {
+        let delay_ms = |at: i64| 1000 * delays_s[(at / 400) as usize % delays_s.len()];
+        joined(join, 200, |input, at| at - delay_ms(at) * i64::from(input == side), 0).skew_ms / 1000
+    };
+    assert_eq!(
+        [skew_ms(0, &[0, 60]), skew_ms(1, &[0, 60]), skew_ms(1, &[0, 60, 25])],
+        [-60, 60, 0]
+    );
+}
+
+#[test]
 fn one_update_of_a_loaded_table_is_enough_to_compare_the_clocks() {
     let join = r#"{"join":{"type":"stream-table","with":"t","kind":"left","history_ms":7200000}}"#;
     let options = TaskOptions::of(&serde_json::from_str(join).unwrap()).unwrap();

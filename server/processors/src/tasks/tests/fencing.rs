@@ -11,17 +11,17 @@ use super::node::{TestNode, partition_of};
 use super::{await_status, counted, row, run};
 use crate::tasks::changelog;
 
-/// After `counted`, the changelog holds the start offset and one commit of two records.
-const END: i64 = 3;
+/// After `counted`, the changelog holds the start offset, the record that precedes the first result, and a commit of two.
+const END: i64 = 4;
 
 /// Tries to repeat the task's first commit at `offset`, with a count of 70.
 async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Append {
     let stored = node.records("p-changelog").await;
-    let mut progress = Progress::decode(stored[1].value.clone().unwrap()).unwrap();
+    let mut progress = Progress::decode(stored[2].value.clone().unwrap()).unwrap();
     progress.epoch = TaskEpoch::new(epoch);
-    let mut pane = PaneState::decode(stored[2].value.as_ref().unwrap()).unwrap();
+    let mut pane = PaneState::decode(stored[3].value.as_ref().unwrap()).unwrap();
     pane.accumulator = b"70";
-    let records = [(1, progress.encode()), (2, pane.encode())].map(|(at, value)| ChangelogRecord {
+    let records = [(2, progress.encode()), (3, pane.encode())].map(|(at, value)| ChangelogRecord {
         key: stored[at].key.clone().unwrap(),
         value: Some(value),
     });

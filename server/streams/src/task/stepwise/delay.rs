@@ -13,6 +13,8 @@ const SPAN_MS: i64 = 3_000;
 const ROUNDING_MS: i64 = 1_000;
 /// Batching and the network vary a delay by this much, so clocks that differ by less look equal.
 const JITTER_MS: i64 = 250;
+/// Disorder can look like two clocks by chance, but hardly in this many spans in a row.
+const TWO_CLOCKS_SPANS_MIN: u32 = 3;
 /// The greatest error of [`Delay::steady_ms`].
 pub(super) const DELAY_ERROR_MS: i64 = 1_500;
 
@@ -29,6 +31,10 @@ pub(in crate::task) struct Delay {
     /// The input had no row for a while before the current span.
     is_sparse: bool,
     latest_time: i64,
+    /// Whether the current span has a row that is far from both its fastest and its slowest one.
+    is_scattered: bool,
+    /// The distance between two steady clocks within this input, and the number of spans in a row that have shown it.
+    two_clocks: (i64, u32),
 }
 
 #[derive(Clone, Copy)]
@@ -53,11 +59,15 @@ impl Core {
             self.tally.behind_ms = self.tally.behind_ms.max(behind_ms);
         }
         let [left, right] = &self.delays;
-        if let Some((left, right)) = left.beside(right).zip(right.beside(left))
-            && left.is_apart_from(right)
-            && (right.most_ms - left.most_ms).unsigned_abs() > self.tally.skew_ms.unsigned_abs()
-        {
-            self.tally.skew_ms = right.most_ms - left.most_ms;
+        let sides = left
+            .beside(right)
+            .zip(right.beside(left))
+            .filter(|(left, right)| left.is_apart_from(*right));
+        let between_ms = sides.map_or(0, |(left, right)| right.most_ms - left.most_ms);
+        for skew_ms in [between_ms, -left.inner_skew_ms(), right.inner_skew_ms()] {
+            if skew_ms.unsigned_abs() > self.tally.skew_ms.unsigned_abs() {
+                self.tally.skew_ms = skew_ms;
+            }
         }
     }
 }
@@ -66,6 +76,30 @@ impl Delay {
     /// `None` for a fast clock, whose rows are ordered by their arrival.
     pub(super) fn steady_ms(&self) -> Option<i64> {
         self.steady().map(|it| it.most_ms).filter(|it| *it >= 0)
+    }
+
+    fn inner_skew_ms(&self) -> i64 {
+        let (distance_ms, spans) = self.two_clocks;
+        if spans >= TWO_CLOCKS_SPANS_MIN { distance_ms } else { 0 }
+    }
+
+    /// Two producers with different clocks give two narrow groups of delays. Disorder fills the range between them.
+    fn look_for_two_clocks(&mut self, rows: Bounds) {
+        let (distance_ms, (before_ms, spans)) = (rows.most_ms - rows.least_ms, self.two_clocks);
+        let has_two_groups = !std::mem::take(&mut self.is_scattered) && distance_ms > 3 * DELAY_ERROR_MS;
+        let spans = if (distance_ms - before_ms).abs() <= DELAY_ERROR_MS {
+            spans
+        } else {
+            0
+        };
+        self.two_clocks = (
+            distance_ms,
+            if has_two_groups && self.is_steady {
+                spans.saturating_add(1)
+            } else {
+                0
+            },
+        );
     }
 
     fn steady(&self) -> Option<Bounds> {
@@ -88,7 +122,9 @@ impl Delay {
         if let Some((start_ms, rows)) = &mut self.span
             && arrival_ms - *start_ms < SPAN_MS
         {
+            let middle_ms = delay_ms.clamp(rows.least_ms, rows.most_ms);
             *rows = Bounds::new(rows.least_ms.min(delay_ms), rows.most_ms.max(delay_ms));
+            self.is_scattered |= (middle_ms - rows.least_ms).min(rows.most_ms - middle_ms) > DELAY_ERROR_MS;
             return;
         }
         self.is_sparse = self
@@ -103,6 +139,7 @@ impl Delay {
         let span = Bounds::new(slowest_ms - ROUNDING_MS, rows.least_ms);
         let earlier = self.agreed.filter(|it| !it.is_apart_from(span));
         self.is_steady = earlier.is_some();
+        self.look_for_two_clocks(rows);
         if !self.is_steady {
             self.agreed_since_ms = start_ms;
         }
