@@ -625,10 +625,7 @@ impl PageBuilder {
 
 /// At least 1, so that empty records count.
 pub(crate) fn size_bytes(record: &Record) -> usize {
-    let length = |field: &Option<bytes::Bytes>| field.as_ref().map_or(0, bytes::Bytes::len);
-    let headers = record.headers.iter();
-    let headers: usize = headers.map(|header| header.key.len() + length(&header.value)).sum();
-    1 + length(&record.key) + length(&record.value) + headers
+    1 + record.size_bytes()
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@
 //! Partitions are merged by timestamp, and the order within a partition is kept. The cursor is the only state between
 //! pages. Every page moves it, and no record is returned or counted twice.
 
-mod filter;
 mod matcher;
 mod scan;
 

@@ -47,6 +47,7 @@ const LAYERS: &[Layer] = &[
     deterministic("metadata", &["model", "protocol", "config"]),
     deterministic("replication", &["model", "protocol", "storage", "config", "metadata"]),
     deterministic("coordinator", &["model", "protocol", "metadata"]),
+    deterministic("expression", &["model"]),
     deterministic("streams", &["model", "plugin"]),
     shell("schema-attributes", &[]),
     shell("wasm", &["model", "plugin"]),
@@ -78,6 +79,7 @@ const LAYERS: &[Layer] = &[
         &[
             "model",
             "plugin",
+            "expression",
             "processors",
             "registry",
             "client",

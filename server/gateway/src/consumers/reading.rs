@@ -108,16 +108,8 @@ impl Page {
 }
 
 fn payload_bytes(record: &Record) -> usize {
-    let headers = record.headers.iter();
     // Empty headers take memory too.
-    let headers = headers.map(|it| size_of_val(it) + it.key.len() + it.value.as_ref().map_or(0, bytes::Bytes::len));
-    record
-        .key
-        .iter()
-        .chain(&record.value)
-        .map(bytes::Bytes::len)
-        .chain(headers)
-        .sum()
+    record.size_bytes() + size_of_val(&record.headers[..])
 }
 
 impl Consumer {

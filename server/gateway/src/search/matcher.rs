@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use bytes::Bytes;
+use expression::{Filter, FilterError, Subject};
 use model::record_batch::Record;
 use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::serde::Part;
 use regex::bytes::{Regex, RegexBuilder};
 
-use super::filter::{Filter, FilterError, Subject};
 use crate::decoded::{serde_for, show_part};
 use crate::format::{ReadFormat, plain_text};
 use crate::gateway::Shared;

@@ -87,6 +87,17 @@ pub struct Record {
     pub headers: Vec<RecordHeader>,
 }
 
+impl Record {
+    /// The size of the key, the value and the headers.
+    #[inline]
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
+        let headers: usize = self.headers.iter().map(|it| it.key.len() + length(&it.value)).sum();
+        length(&self.key) + length(&self.value) + headers
+    }
+}
+
 /// One header of a [`Record`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecordHeader {

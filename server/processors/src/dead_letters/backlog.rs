@@ -107,16 +107,7 @@ impl<'a> Scan<'a> {
             tokio::task::yield_now().await;
         }
         let record = self.fetched.next().filter(|it| it.offset.get() < self.unfetched.end);
-        self.size_bytes += record.as_ref().map_or(0, size_bytes);
+        self.size_bytes += record.as_ref().map_or(0, Record::size_bytes);
         Ok(record)
     }
-}
-
-fn size_bytes(record: &Record) -> usize {
-    let headers = record.headers.iter().flat_map(|it| it.value.iter().chain([&it.key]));
-    headers
-        .chain(&record.key)
-        .chain(&record.value)
-        .map(|bytes| bytes.len())
-        .sum()
 }

@@ -1,5 +1,7 @@
 //! The variables of a filter. Only the variables and top-level JSON fields that it names are converted.
 
+#![allow(clippy::disallowed_types, reason = "the interpreter takes its maps as `HashMap`")]
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -14,8 +16,6 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::read::size_bytes;
-
 /// JSON that is nested deeper counts as text.
 const JSON_DEPTH_MAX: usize = 32;
 
@@ -24,11 +24,11 @@ pub(super) type Uses = BTreeMap<Variable, Fields>;
 
 /// A record, with its key and value as the reader sees them.
 #[derive(Clone, Copy)]
-pub(in crate::search) struct Subject<'a> {
-    pub(in crate::search) partition: model::PartitionIndex,
-    pub(in crate::search) record: &'a Record,
-    pub(in crate::search) key: Option<&'a [u8]>,
-    pub(in crate::search) value: Option<&'a [u8]>,
+pub struct Subject<'a> {
+    pub partition: model::PartitionIndex,
+    pub record: &'a Record,
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,7 +119,7 @@ impl Variable {
                 ))
             }
             Self::TimestampMs => integer(record.timestamp.millis()),
-            Self::Size => integer(size_bytes(record) as i64 - 1),
+            Self::Size => integer(record.size_bytes() as i64),
         })
     }
 }

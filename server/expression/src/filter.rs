@@ -19,7 +19,7 @@ use cel::{Context, Env, ExecutionError, FunctionContext, IdedExpr, Value};
 use regex::Regex;
 
 use rewrite::Rewriter;
-pub(super) use variables::Subject;
+pub use variables::Subject;
 use variables::Uses;
 
 const SOURCE_BYTES_MAX: usize = 4096;
@@ -41,14 +41,14 @@ type Function =
 
 /// Why a filter cannot tell whether a record matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FilterError {
-    pub(crate) text: String,
+pub struct FilterError {
+    pub text: String,
     /// The record lacks a field that the filter uses, or the field is null. Nobody expects such a record to match.
-    pub(crate) is_absent_field: bool,
+    pub is_absent_field: bool,
 }
 
 /// A compiled filter. It evaluates one record at a time.
-pub(super) struct Filter {
+pub struct Filter {
     expression: IdedExpr,
     uses: Uses,
     functions: Context<'static, 'static>,
@@ -56,7 +56,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    pub(super) fn compile(source: &str) -> Result<Self, String> {
+    pub fn compile(source: &str) -> Result<Self, String> {
         if source.len() > SOURCE_BYTES_MAX {
             return Err(format!("a filter must be at most {SOURCE_BYTES_MAX} bytes"));
         }
@@ -91,7 +91,7 @@ impl Filter {
         })
     }
 
-    pub(super) fn matches(&self, subject: Subject<'_>) -> Result<bool, FilterError> {
+    pub fn matches(&self, subject: Subject<'_>) -> Result<bool, FilterError> {
         self.budget.store(BUDGET, Ordering::Relaxed);
         let mut scope = self.functions.new_inner_scope();
         for (variable, fields) in &self.uses {

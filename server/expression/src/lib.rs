@@ -1,0 +1,5 @@
+//! Expressions on records, in the Common Expression Language.
+
+mod filter;
+
+pub use filter::{Filter, FilterError, Subject};
