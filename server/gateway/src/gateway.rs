@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use model::Timestamp;
+use monitor::Monitor;
 use processors::Plugins;
 use processors::coders::Coders;
 use tokio::sync::{Mutex, Semaphore, watch};
@@ -16,7 +17,6 @@ use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::merged_logs::MergedLogs;
 use crate::metrics::{Figure, Metrics};
-use crate::monitor::Monitor;
 use crate::search::Searches;
 
 /// Resource limits of the HTTP API.
@@ -149,10 +149,12 @@ impl Shared {
     pub(crate) fn new(parts: GatewayParts, stop: watch::Receiver<bool>) -> Self {
         let options = ProducerOptions::default();
         let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
+        let plugins = parts.plugins.clone();
+        let processors = Box::new(move || plugins.is_caught_up().then(|| plugins.statuses()));
         Shared {
             producer: Producer::new(parts.client.clone(), CallContext::anonymous(), options),
             consumers: Consumers::new(parts.client.clone(), stop.clone()),
-            monitor: Monitor::new(parts.client.clone(), parts.plugins.clone(), parts.history_file),
+            monitor: Monitor::new(parts.client.clone(), processors, parts.history_file),
             client: parts.client,
             coders: Coders::new(parts.plugins.clone()),
             plugins: parts.plugins,

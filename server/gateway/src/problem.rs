@@ -239,8 +239,25 @@ impl IntoResponse for Problem {
     }
 }
 
+impl From<monitor::Error> for Problem {
+    fn from(error: monitor::Error) -> Self {
+        match &error {
+            monitor::Error::Client(error) => Problem::from(&**error),
+            monitor::Error::Unavailable(_) => {
+                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stats_unavailable", error.to_string()).retryable()
+            }
+        }
+    }
+}
+
 impl From<client::Error> for Problem {
     fn from(error: client::Error) -> Self {
+        Problem::from(&error)
+    }
+}
+
+impl From<&client::Error> for Problem {
+    fn from(error: &client::Error) -> Self {
         let code = error.code();
         let status = match &error {
             client::Error::OutOfRange { offset, log_start, .. } if offset < log_start => StatusCode::GONE,
@@ -248,10 +265,10 @@ impl From<client::Error> for Problem {
             client::Error::MalformedAnswer { .. } => StatusCode::BAD_GATEWAY,
             _ => status_of(code),
         };
-        let mut problem = Problem::new(status, "", model::causes::describe(&error));
+        let mut problem = Problem::new(status, "", model::causes::describe(error));
         problem.0.code = Code::Kafka(code);
         problem.0.kafka_error = Some(code.name());
-        problem.0.retryable = Some(is_retryable(&error));
+        problem.0.retryable = Some(is_retryable(error));
         if let client::Error::OutOfRange {
             log_start,
             log_end,

@@ -73,6 +73,7 @@ const LAYERS: &[Layer] = &[
         &["model", "protocol", "storage", "raft", "config", "metadata", "network"],
     ),
     shell("processors", &["model", "plugin", "streams", "client"]),
+    shell("monitor", &["model", "plugin", "client", "schema-attributes"]),
     shell("registry", &["model", "client"]),
     shell(
         "gateway",
@@ -81,6 +82,7 @@ const LAYERS: &[Layer] = &[
             "plugin",
             "expression",
             "processors",
+            "monitor",
             "registry",
             "client",
             "schema-attributes",

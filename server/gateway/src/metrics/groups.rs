@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use monitor::stats::Stats;
+use monitor::stats::groups::GroupFigures;
+use monitor::stats::meter::MINUTE_MS;
+
 use super::{Figure, OTHER};
-use crate::stats::Stats;
-use crate::stats::groups::GroupFigures;
-use crate::stats::meter::MINUTE_MS;
 
 /// Maximum pairs of group and topic. Those with the least lag are summed.
 const LAGS_MAX: usize = 5000;
@@ -120,8 +121,8 @@ impl Lag {
 mod tests {
     use super::*;
     use crate::metrics::tests::lines;
-    use crate::stats::groups::Group;
-    use crate::stats::tests::Script;
+    use monitor::stats::groups::Group;
+    use monitor::stats::script::Script;
 
     fn values(stats: &Stats, age_ms: i64) -> Vec<String> {
         let lines = lines(figures(stats, stats.sampled_at + age_ms));

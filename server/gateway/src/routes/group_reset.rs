@@ -12,6 +12,7 @@ use client::admin::OffsetSpec;
 use client::log_bounds::{bounds, offsets, partitions_of};
 use client::{CallContext, Client};
 use model::{ErrorCode, Gather, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
+use monitor::lookups::records_at;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -22,7 +23,6 @@ use super::parameters::{Caller, NamedGroup, topic_name};
 use super::time_field;
 use crate::bodies::RecordsBody;
 use crate::gateway::Gateway;
-use crate::monitor::lookups::records_at;
 use crate::problem::{Document, Problem};
 
 /// Where a group is to continue.

@@ -9,6 +9,8 @@ use axum::extract::State;
 use client::{CallContext, Client};
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
+use monitor::lookups::records_at;
+use monitor::stats::processors::total;
 use plugin::running::{ProcessorStatus, TaskStatus};
 use processors::dead_letters::{self, Backlog, LETTERS_MAX, Letter, RedriveOptions, Scan};
 use serde::{Deserialize, Serialize};
@@ -18,9 +20,7 @@ use super::parameters::{Caller, NamedProcessor};
 use super::processors::unknown;
 use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
-use crate::monitor::lookups::records_at;
 use crate::problem::{Document, Problem};
-use crate::stats::processors::total;
 
 /// The most dead letters that are grouped, and their size. The partitions share both.
 const SCANNED_MAX: usize = 10_000;

@@ -6,6 +6,9 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use model::{BrokerId, Gather};
+use monitor::stats::Stats;
+use monitor::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
+use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -14,9 +17,6 @@ use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::routes::groups::{Member, members, readers};
 use crate::routes::parameters::{NamedGroup, Parameters};
-use crate::stats::Stats;
-use crate::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
-use crate::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 
 const TOPICS_NAMED_MAX: usize = 10;
 

@@ -1,11 +1,11 @@
 //! What the lists and histories share: searching, sorting, paging and the range.
 
+use monitor::stats::series::HistoryRange;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::problem::Problem;
 use crate::routes::parameters::checked_limit;
-use crate::stats::series::HistoryRange;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 20_000;

@@ -6,6 +6,12 @@ use std::collections::BTreeSet;
 use axum::Json;
 use axum::extract::State;
 use model::Gather;
+use monitor::stats::Stats;
+use monitor::stats::brokers::{Broker, Condition};
+use monitor::stats::events::{ClusterEvent, EventCode, SubjectKind};
+use monitor::stats::faults::{Fault, Severity, lagging_groups};
+use monitor::stats::meter::{DAY_MS, known_sum};
+use monitor::stats::series::{FINE, HistoryRange, Points, TimeAxis};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -13,12 +19,6 @@ use super::listing::HistoryParameters;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::Parameters;
-use crate::stats::Stats;
-use crate::stats::brokers::{Broker, Condition};
-use crate::stats::events::{ClusterEvent, EventCode, SubjectKind};
-use crate::stats::faults::{Fault, Severity, lagging_groups};
-use crate::stats::meter::{DAY_MS, known_sum};
-use crate::stats::series::{FINE, HistoryRange, Points, TimeAxis};
 
 const WARNINGS_MAX: usize = 50;
 const WARNING_AGE_MS_MAX: i64 = 7 * DAY_MS;

@@ -2,6 +2,9 @@
 
 use axum::Json;
 use axum::extract::State;
+use monitor::stats::meter::complete_sum;
+use monitor::stats::processors::{self, total};
+use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -9,9 +12,6 @@ use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::routes::processor_status::{ProcessorStatus, lag};
 use crate::routes::processors::Processor;
-use crate::stats::meter::complete_sum;
-use crate::stats::processors::{self, total};
-use crate::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 
 /// All processors with their statistics, sorted by name.
 #[derive(Serialize, ToSchema)]

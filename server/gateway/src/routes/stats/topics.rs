@@ -3,6 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use monitor::stats::meter::DAY_MS;
+use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
+use monitor::stats::topics::Topic;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -10,9 +13,6 @@ use super::listing::{Direction, HistoryParameters, Listing, SortKey};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::{Caller, NamedTopic, Parameters};
-use crate::stats::meter::DAY_MS;
-use crate::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
-use crate::stats::topics::Topic;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

@@ -23,7 +23,7 @@ struct Mark {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Waiting {
+pub struct Waiting {
     next: i64,
     passed: Option<Mark>,
     /// `None` if everything has been read.
@@ -51,7 +51,7 @@ impl Waiting {
     }
 
     /// The offset of the record whose timestamp would improve the estimate.
-    pub(crate) fn wanted(&self) -> Option<i64> {
+    pub fn wanted(&self) -> Option<i64> {
         let ahead = self.ahead?;
         let is_coarse = self
             .passed
@@ -60,7 +60,7 @@ impl Waiting {
     }
 
     /// Takes the result of a lookup. A record that cannot be read is not wanted again.
-    pub(crate) fn learn(&mut self, offset: i64, timestamp: Option<i64>) {
+    pub fn learn(&mut self, offset: i64, timestamp: Option<i64>) {
         if offset == self.next {
             (self.timestamp, self.is_looked_up) = (timestamp, true);
         }

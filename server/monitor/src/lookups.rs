@@ -20,11 +20,11 @@ const RECORDS_WAIT_MAX: Duration = Duration::from_secs(3);
 const DATED_PARTITIONS_MAX: usize = 2000;
 
 /// A partition and an offset in it.
-pub(crate) type RecordAddress = (TopicPartition, i64);
+pub type RecordAddress = (TopicPartition, i64);
 
 /// Applies `extract` to the first record at or after each address. The result is `None` if there is no readable record, and
 /// is missing if the limits did not allow the lookup.
-pub(crate) async fn records_at<T: Send + 'static>(
+pub async fn records_at<T: Send + 'static>(
     client: &Client,
     context: &CallContext,
     addresses: Vec<RecordAddress>,
@@ -59,7 +59,7 @@ pub(crate) async fn records_at<T: Send + 'static>(
 }
 
 /// Looks up the timestamps at the positions of one group or of all. The largest lags come first.
-pub(super) async fn date_positions(client: &Client, stats: &RwLock<Stats>, only: Option<&str>) {
+pub(crate) async fn date_positions(client: &Client, stats: &RwLock<Stats>, only: Option<&str>) {
     let wanted = undated_positions(&*stats.read().await, only);
     if wanted.is_empty() {
         return;
@@ -102,7 +102,7 @@ fn undated_positions(stats: &Stats, only: Option<&str>) -> Vec<(String, RecordAd
 }
 
 /// Takes the largest timestamp as the last write of topics that were written while this node took no samples.
-pub(super) async fn date_topics(client: &Client, stats: &RwLock<Stats>) {
+pub(crate) async fn date_topics(client: &Client, stats: &RwLock<Stats>) {
     let mut specs = BTreeMap::new();
     for (name, topic) in &stats.read().await.topics.by_name {
         if specs.len() < DATED_PARTITIONS_MAX

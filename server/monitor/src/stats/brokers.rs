@@ -20,42 +20,42 @@ const FORECAST_MS_MAX: i64 = 365 * DAY_MS;
 
 /// Rates leave out internal topics. Sizes include them.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Brokers {
-    pub(crate) by_id: BTreeMap<i32, Broker>,
-    pub(crate) in_history: Series,
-    pub(crate) out_history: Series,
-    pub(crate) size_history: Series,
+pub struct Brokers {
+    pub by_id: BTreeMap<i32, Broker>,
+    pub in_history: Series,
+    pub out_history: Series,
+    pub size_history: Series,
     #[serde(skip)]
-    pub(crate) rate_in: Meter,
+    pub rate_in: Meter,
     #[serde(skip)]
-    pub(crate) rate_out: Meter,
+    pub rate_out: Meter,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Broker {
-    pub(crate) started_at: Option<i64>,
+pub struct Broker {
+    pub started_at: Option<i64>,
     /// By path.
-    pub(crate) disks: BTreeMap<String, Disk>,
+    pub disks: BTreeMap<String, Disk>,
     #[serde(skip)]
-    pub(crate) current: BrokerFigures,
+    pub current: BrokerFigures,
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct BrokerFigures {
-    pub(crate) address: String,
-    pub(crate) condition: Condition,
-    pub(crate) is_controller: bool,
-    pub(crate) load: BrokerLoad,
-    pub(crate) rate_in: Meter,
-    pub(crate) rate_out: Meter,
+pub struct BrokerFigures {
+    pub address: String,
+    pub condition: Condition,
+    pub is_controller: bool,
+    pub load: BrokerLoad,
+    pub rate_in: Meter,
+    pub rate_out: Meter,
     /// From its last report. They stay while it is down, because they may tell why.
-    pub(crate) warnings: Vec<ClusterEvent>,
+    pub warnings: Vec<ClusterEvent>,
 }
 
 /// `catching_up`: the broker runs and has replicas that are out of sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Condition {
+pub enum Condition {
     Running,
     CatchingUp,
     Fenced,
@@ -65,12 +65,12 @@ pub(crate) enum Condition {
 
 /// The file system of a log directory.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Disk {
-    pub(crate) used_history: Series,
+pub struct Disk {
+    pub used_history: Series,
     /// Times and exact used bytes, oldest first.
     levels: VecDeque<(i64, u64)>,
     #[serde(skip)]
-    pub(crate) current: LogDirectory,
+    pub current: LogDirectory,
 }
 
 impl Brokers {
@@ -174,11 +174,11 @@ impl Broker {
 }
 
 impl Disk {
-    pub(crate) fn used_bytes(&self) -> Option<u64> {
+    pub fn used_bytes(&self) -> Option<u64> {
         self.current.total_bytes?.checked_sub(self.current.usable_bytes?)
     }
 
-    pub(crate) fn growth_bytes_per_hour(&self, now: i64) -> Option<i64> {
+    pub fn growth_bytes_per_hour(&self, now: i64) -> Option<i64> {
         let &(time, used_bytes) = self
             .levels
             .front()
@@ -186,7 +186,7 @@ impl Disk {
         Some(((self.used_bytes()? as f64 - used_bytes as f64) * HOUR_MS as f64 / (now - time) as f64) as i64)
     }
 
-    pub(crate) fn full_at(&self, now: i64) -> Option<i64> {
+    pub fn full_at(&self, now: i64) -> Option<i64> {
         let growth = self.growth_bytes_per_hour(now).filter(|growth| *growth > 0)?;
         let left_ms = (self.current.usable_bytes? as f64 * HOUR_MS as f64 / growth as f64) as i64;
         (left_ms <= FORECAST_MS_MAX).then(|| now + left_ms)

@@ -28,21 +28,21 @@ const TREND_TOLERANCE: f64 = 0.05;
 type TrendMeter = Meter<150_000>;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Groups {
-    pub(crate) by_name: BTreeMap<String, Group>,
+pub struct Groups {
+    pub by_name: BTreeMap<String, Group>,
     /// Whether all coordinators answered.
     #[serde(skip)]
-    pub(crate) is_complete: bool,
+    pub is_complete: bool,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Group {
-    pub(crate) lag_history: Series,
-    pub(crate) written_history: Series,
-    pub(crate) read_history: Series,
+pub struct Group {
+    pub lag_history: Series,
+    pub written_history: Series,
+    pub read_history: Series,
     /// Newest first.
-    pub(crate) departed: Vec<DepartedMember>,
-    pub(crate) shrinkage: Option<Shrinkage>,
+    pub departed: Vec<DepartedMember>,
+    pub shrinkage: Option<Shrinkage>,
     /// When it last had members or read.
     pub(super) active_at: Option<i64>,
     /// The commits that were beyond the end, by partition. The group would still skip records after the log has grown past them.
@@ -52,31 +52,31 @@ pub(crate) struct Group {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overtaken: Option<(String, i64, i64)>,
     #[serde(skip)]
-    pub(crate) current: GroupFigures,
+    pub current: GroupFigures,
 }
 
 /// A recent loss of members that has not been made up.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Shrinkage {
-    pub(crate) members_before: usize,
-    pub(crate) time: i64,
+pub struct Shrinkage {
+    pub members_before: usize,
+    pub time: i64,
 }
 
 /// What consecutive samples have shown of a group. Empty while its coordinator does not answer.
 #[derive(Clone, Default)]
-pub(crate) struct GroupFigures {
-    pub(crate) description: Option<GroupDescription>,
+pub struct GroupFigures {
+    pub description: Option<GroupDescription>,
     /// The partitions with a committed offset, sorted.
-    pub(crate) positions: Vec<Position>,
+    pub positions: Vec<Position>,
     /// The topics that it has offsets or assignments in, sorted.
-    pub(crate) topics: Vec<TopicName>,
+    pub topics: Vec<TopicName>,
     /// The assigned partitions that have no committed offset and are not empty, with their number of records. Their lag is unknown,
     /// because a consumer may start at either end of the log.
-    pub(crate) uncommitted: Vec<(TopicPartition, Option<i64>)>,
-    pub(crate) lag: Option<i64>,
-    pub(crate) lag_ms: Option<i64>,
-    pub(crate) rate_written: Meter,
-    pub(crate) rate_read: Meter,
+    pub uncommitted: Vec<(TopicPartition, Option<i64>)>,
+    pub lag: Option<i64>,
+    pub lag_ms: Option<i64>,
+    pub rate_written: Meter,
+    pub rate_read: Meter,
     trend_written: TrendMeter,
     trend_read: TrendMeter,
     /// When its offsets last moved without members.
@@ -84,12 +84,12 @@ pub(crate) struct GroupFigures {
 }
 
 #[derive(Clone)]
-pub(crate) struct Position {
-    pub(crate) partition: TopicPartition,
-    pub(crate) committed: i64,
-    pub(crate) lag: Option<i64>,
-    pub(crate) rate_read: Meter,
-    pub(crate) waiting: Waiting,
+pub struct Position {
+    pub partition: TopicPartition,
+    pub committed: i64,
+    pub lag: Option<i64>,
+    pub rate_read: Meter,
+    pub waiting: Waiting,
     /// How far the offset has moved since the previous sample.
     advance: Option<i64>,
     /// The committed offset in the previous sample.
@@ -101,16 +101,16 @@ pub(crate) struct Position {
 
 /// The limits of a group's lag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
-pub(crate) struct LagRange {
+pub struct LagRange {
     /// The lag in the partitions that have a committed offset.
-    pub(crate) min: i64,
+    pub min: i64,
     /// `min` plus all records of the other assigned partitions.
-    pub(crate) max: i64,
+    pub max: i64,
 }
 
 /// A former member of a group.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
-pub(crate) struct DepartedMember {
+pub struct DepartedMember {
     id: String,
     client_id: String,
     client_host: String,
@@ -122,7 +122,7 @@ pub(crate) struct DepartedMember {
 /// behind and reads nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum LagTrend {
+pub enum LagTrend {
     KeepingUp,
     CatchingUp,
     Steady,
@@ -185,7 +185,7 @@ fn lost_commits<'a>(group: &'a GroupSample, sample: &'a ClusterSample) -> impl I
 
 impl Group {
     /// A partition whose records were deleted in the last day before the group committed them.
-    pub(crate) fn missed_records_in(&self, now: i64) -> Option<&String> {
+    pub fn missed_records_in(&self, now: i64) -> Option<&String> {
         let (partition, _, time) = self.overtaken.as_ref()?;
         (now - time < DAY_MS).then_some(partition)
     }
@@ -236,19 +236,19 @@ impl Group {
 }
 
 impl GroupFigures {
-    pub(crate) fn state(&self) -> &str {
+    pub fn state(&self) -> &str {
         self.description.as_ref().map_or("Unknown", |it| &it.state)
     }
 
-    pub(crate) fn members(&self) -> usize {
+    pub fn members(&self) -> usize {
         self.description.as_ref().map_or(0, |it| it.members.len())
     }
 
-    pub(crate) fn is_behind(&self) -> bool {
+    pub fn is_behind(&self) -> bool {
         self.lag_ms >= Some(BEHIND_MS_MIN)
     }
 
-    pub(crate) fn trend(&self) -> LagTrend {
+    pub fn trend(&self) -> LagTrend {
         match self.trend_written.rate().zip(self.trend_read.rate()) {
             _ if self.lag_ms.is_none() => LagTrend::Unknown,
             _ if !self.is_behind() => LagTrend::KeepingUp,
@@ -263,13 +263,13 @@ impl GroupFigures {
         }
     }
 
-    pub(crate) fn catch_up_ms(&self) -> Option<i64> {
+    pub fn catch_up_ms(&self) -> Option<i64> {
         let gain = self.trend_read.rate()? - self.trend_written.rate()?;
         (self.trend() == LagTrend::CatchingUp).then_some((self.lag? as f64 * 1000.0 / gain) as i64)
     }
 
     /// `None` unless the lag is unknown only because of partitions without a committed offset.
-    pub(crate) fn lag_range(&self) -> Option<LagRange> {
+    pub fn lag_range(&self) -> Option<LagRange> {
         self.uncommitted.first()?;
         let min = complete_sum(self.positions.iter().map(|it| it.lag))?;
         let max = min.saturating_add(complete_sum(self.uncommitted.iter().map(|(_, records)| *records))?);
@@ -277,14 +277,14 @@ impl GroupFigures {
     }
 
     /// The lag in one of its topics.
-    pub(crate) fn lag_in(&self, topic: &TopicName) -> Option<i64> {
+    pub fn lag_in(&self, topic: &TopicName) -> Option<i64> {
         let committed = self.positions.iter().filter(|it| it.partition.topic == *topic);
         let is_known = self.uncommitted.iter().all(|(it, _)| it.topic != *topic) && committed.clone().next().is_some();
         complete_sum(committed.map(|it| it.lag)).filter(|_| is_known)
     }
 
     /// Takes the timestamp of a record that [`Waiting::wanted`] named.
-    pub(crate) fn learn(&mut self, partition: &TopicPartition, offset: i64, timestamp: Option<i64>, now: i64) {
+    pub fn learn(&mut self, partition: &TopicPartition, offset: i64, timestamp: Option<i64>, now: i64) {
         if let Ok(index) = self.positions.binary_search_by(|it| it.partition.cmp(partition)) {
             self.positions[index].waiting.learn(offset, timestamp);
             self.update_lag_ms(now);
@@ -415,7 +415,7 @@ impl GroupFigures {
 }
 
 impl Position {
-    pub(crate) fn lag_ms(&self, now: i64) -> Option<i64> {
+    pub fn lag_ms(&self, now: i64) -> Option<i64> {
         self.lag.and(self.waiting.lag_ms(now))
     }
 }

@@ -12,16 +12,16 @@ use utoipa::ToSchema;
 use super::meter::{DAY_MS, HOUR_MS, MINUTE_MS, Tick};
 
 /// The step in milliseconds and the number of points of each ring.
-pub(crate) type Resolution = [(i64, usize); 4];
+pub type Resolution = [(i64, usize); 4];
 /// For the many topics, groups and processors: seven days in 448 bytes.
-pub(crate) const COARSE: &Resolution = &[
+pub const COARSE: &Resolution = &[
     (10_000, 60),
     (3 * MINUTE_MS, 60),
     (30 * MINUTE_MS, 48),
     (3 * HOUR_MS, 56),
 ];
 /// For the cluster and its disks: two weeks, so that a week can be compared with the one before.
-pub(crate) const FINE: &Resolution = &[
+pub const FINE: &Resolution = &[
     (10_000, 360),
     (MINUTE_MS, 180),
     (5 * MINUTE_MS, 288),
@@ -36,7 +36,7 @@ const EXPONENT_BASE: u32 = (127 - 14) << 10;
 
 /// How far a history goes back. `auto` is the shortest range that holds all that the node has recorded, at most a day.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub(crate) enum HistoryRange {
+pub enum HistoryRange {
     #[default]
     #[serde(rename = "auto")]
     Auto,
@@ -74,10 +74,10 @@ impl HistoryRange {
 
 /// The times of a history's points. The last point contains the latest sample.
 #[derive(Clone, Copy, Debug, Serialize, ToSchema)]
-pub(crate) struct TimeAxis {
-    pub(crate) range: HistoryRange,
+pub struct TimeAxis {
+    pub range: HistoryRange,
     /// When the first point begins.
-    pub(crate) start: i64,
+    pub start: i64,
     step_ms: i64,
     points: i64,
     /// The index of the ring to read, and its step.
@@ -101,7 +101,7 @@ impl TimeAxis {
     }
 
     /// The same axis a week earlier, for a [`FINE`] series.
-    pub(crate) fn week_ago(self) -> Self {
+    pub fn week_ago(self) -> Self {
         let last = FINE.len() - 1;
         TimeAxis {
             start: self.start - 7 * DAY_MS,
@@ -113,19 +113,19 @@ impl TimeAxis {
 
 /// The mean of each step of a time axis, to three significant digits. Null where nothing was recorded.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Points(pub(crate) Vec<Option<f32>>);
+pub struct Points(pub Vec<Option<f32>>);
 
 /// Takes no memory until a value is recorded.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Series(Option<Box<[Ring; 4]>>);
+pub struct Series(Option<Box<[Ring; 4]>>);
 
 impl Series {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
     /// Records the value for the time since the previous sample. A series must always get the same resolution.
-    pub(crate) fn record(&mut self, resolution: &Resolution, tick: Tick, value: Option<f64>) {
+    pub fn record(&mut self, resolution: &Resolution, tick: Tick, value: Option<f64>) {
         let Some(value) = value else { return };
         for (ring, &(step_ms, length)) in self.0.get_or_insert_default().iter_mut().zip(resolution) {
             ring.points.resize(length, GAP);
@@ -133,7 +133,7 @@ impl Series {
         }
     }
 
-    pub(crate) fn points(&self, axis: TimeAxis) -> Points {
+    pub fn points(&self, axis: TimeAxis) -> Points {
         let (ring, step_ms) = axis.ring;
         let point = |index| self.0.as_ref()?[ring].point((axis.start + index * axis.step_ms) / step_ms);
         Points((0..axis.points).map(point).collect())

@@ -8,21 +8,21 @@ const EVENTS_PER_CODE_MAX: usize = 50;
 
 /// Something that happened.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct ClusterEvent {
+pub struct ClusterEvent {
     /// When it happened last.
-    pub(crate) time: i64,
+    pub time: i64,
     #[schema(inline)]
-    pub(crate) code: EventCode,
-    pub(crate) subject: Subject,
-    pub(crate) message: String,
+    pub code: EventCode,
+    pub subject: Subject,
+    pub message: String,
     /// How often it happened.
-    pub(crate) count: u32,
+    pub count: u32,
 }
 
 /// `log`: a warning or error in a broker's server log. `fault`: a fault began.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum EventCode {
+pub enum EventCode {
     Log,
     BrokerStarted,
     MembersLeft,
@@ -31,16 +31,16 @@ pub(crate) enum EventCode {
 
 /// What an event or a fault is about.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct Subject {
+pub struct Subject {
     #[schema(inline)]
-    pub(crate) kind: SubjectKind,
+    pub kind: SubjectKind,
     /// The name, or a broker's id. Empty for the cluster.
-    pub(crate) name: String,
+    pub name: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum SubjectKind {
+pub enum SubjectKind {
     Cluster,
     Broker,
     Topic,
@@ -49,7 +49,7 @@ pub(crate) enum SubjectKind {
 }
 
 impl SubjectKind {
-    pub(crate) fn named(self, name: impl ToString) -> Subject {
+    pub fn named(self, name: impl ToString) -> Subject {
         Subject {
             kind: self,
             name: name.to_string(),
@@ -59,10 +59,10 @@ impl SubjectKind {
 
 /// The latest events, oldest first.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Events(Vec<ClusterEvent>);
+pub struct Events(Vec<ClusterEvent>);
 
 impl Events {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &ClusterEvent> {
+    pub fn iter(&self) -> impl Iterator<Item = &ClusterEvent> {
         self.0.iter()
     }
 

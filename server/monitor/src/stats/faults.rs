@@ -24,19 +24,19 @@ const ABANDONED_AFTER_MS: i64 = DAY_MS;
 
 /// Something that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub(crate) struct Fault {
+pub struct Fault {
     /// A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
     /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
-    pub(crate) code: &'static str,
+    pub code: &'static str,
     #[schema(inline)]
-    pub(crate) severity: Severity,
+    pub severity: Severity,
     /// What is wrong.
-    pub(crate) title: String,
+    pub title: String,
     /// The cause, as far as it is known.
-    pub(crate) detail: String,
+    pub detail: String,
     /// What to do.
-    pub(crate) remedy: String,
-    pub(crate) subject: Subject,
+    pub remedy: String,
+    pub subject: Subject,
     /// The first 100 affected partitions, such as `orders-0`.
     partitions: Vec<String>,
 }
@@ -44,7 +44,7 @@ pub(crate) struct Fault {
 /// `critical`: something fails now. `recovering`: the fault is expected to end by itself.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Severity {
+pub enum Severity {
     Critical,
     Warning,
     Recovering,
@@ -52,11 +52,11 @@ pub(crate) enum Severity {
 
 /// The faults of the last sample, except that of groups. Their lag in time is completed after the sample.
 #[derive(Clone, Default)]
-pub(crate) struct Faults(Vec<Fault>);
+pub struct Faults(Vec<Fault>);
 
 impl Faults {
     /// All faults, worst first.
-    pub(crate) fn with_groups(&self, groups: &Groups, now: i64) -> Vec<Fault> {
+    pub fn with_groups(&self, groups: &Groups, now: i64) -> Vec<Fault> {
         let of_groups = [
             of_skipping_groups(groups),
             of_overtaken_groups(groups, now),
@@ -105,7 +105,7 @@ impl Faults {
 }
 
 /// The groups that are in use and behind.
-pub(crate) fn lagging_groups(groups: &Groups, now: i64) -> impl Iterator<Item = (&String, &Group)> {
+pub fn lagging_groups(groups: &Groups, now: i64) -> impl Iterator<Item = (&String, &Group)> {
     let is_used = move |group: &Group| group.active_at.is_some_and(|time| now - time < ABANDONED_AFTER_MS);
     groups
         .by_name

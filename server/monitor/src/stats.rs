@@ -1,19 +1,21 @@
 //! The statistics of a cluster: current rates, sizes and lag, their history, and the faults that follow from them.
 //!
-//! This module is deterministic. [`crate::monitor`] feeds it samples and the time. Rates are differences between two
+//! This module is deterministic. [`crate::Monitor`] feeds it samples and the time. Rates are differences between two
 //! consecutive samples of one process, so a restart or an unreachable broker leaves a gap and no spike. The fields that
 //! serde does not skip survive a restart. All times are milliseconds since 1970.
 
-pub(crate) mod brokers;
-pub(crate) mod events;
-pub(crate) mod faults;
-pub(crate) mod groups;
-pub(crate) mod meter;
-pub(crate) mod processors;
-pub(crate) mod series;
+pub mod brokers;
+pub mod events;
+pub mod faults;
+pub mod groups;
+pub mod meter;
+pub mod processors;
+#[cfg(any(test, feature = "testing"))]
+pub mod script;
+pub mod series;
 #[cfg(test)]
-pub(crate) mod tests;
-pub(crate) mod topics;
+mod tests;
+pub mod topics;
 mod waiting;
 
 use client::admin::ClusterSample;
@@ -35,25 +37,25 @@ const SAMPLE_DISTANCE_MS_MAX: i64 = 3 * MINUTE_MS;
 
 /// Everything that the samples have shown.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Stats {
-    pub(crate) cluster_id: String,
+pub struct Stats {
+    pub cluster_id: String,
     recorded_since: Option<i64>,
-    pub(crate) topics: Topics,
-    pub(crate) groups: Groups,
-    pub(crate) processors: Processors,
-    pub(crate) brokers: Brokers,
-    pub(crate) events: Events,
+    pub topics: Topics,
+    pub groups: Groups,
+    pub processors: Processors,
+    pub brokers: Brokers,
+    pub events: Events,
     #[serde(skip)]
-    pub(crate) faults: Faults,
+    pub faults: Faults,
     #[serde(skip)]
-    pub(crate) sampled_at: i64,
+    pub sampled_at: i64,
     #[serde(skip)]
     previous: Option<Monotonic>,
 }
 
 impl Stats {
     /// Adds a sample. `processors` is `None` while the node has not loaded them.
-    pub(crate) fn observe(
+    pub fn observe(
         &mut self,
         sample: &ClusterSample,
         processors: Option<&[ProcessorStatus]>,
@@ -91,7 +93,7 @@ impl Stats {
     }
 
     /// The axis that ends at the last sample. `auto` becomes at most `longest`.
-    pub(crate) fn axis(&self, resolution: &Resolution, range: HistoryRange, longest: HistoryRange) -> TimeAxis {
+    pub fn axis(&self, resolution: &Resolution, range: HistoryRange, longest: HistoryRange) -> TimeAxis {
         let recorded_ms = self.recorded_since.map_or(0, |since| self.sampled_at - since);
         let range = match range {
             HistoryRange::Auto => HistoryRange::covering(recorded_ms).min(longest),

@@ -30,7 +30,7 @@ const ENTRIES_PER_MINUTE: usize = 2000;
 const FREE_BYTES_MIN: u64 = 256 << 20;
 const CLOSE_WAIT_MAX: Duration = Duration::from_secs(5);
 
-pub(super) struct HistoryFile {
+pub(crate) struct HistoryFile {
     path: Option<PathBuf>,
     stats: Arc<RwLock<Stats>>,
     broker: Option<BrokerId>,
@@ -42,7 +42,7 @@ pub(super) struct HistoryFile {
 }
 
 impl HistoryFile {
-    pub(super) fn new(path: Option<PathBuf>, stats: Arc<RwLock<Stats>>, broker: Option<BrokerId>) -> Self {
+    pub(crate) fn new(path: Option<PathBuf>, stats: Arc<RwLock<Stats>>, broker: Option<BrokerId>) -> Self {
         HistoryFile {
             path,
             stats,
@@ -54,7 +54,7 @@ impl HistoryFile {
         }
     }
 
-    pub(super) async fn load(&self) {
+    pub(crate) async fn load(&self) {
         let (Some(path), stats) = (self.path.clone(), self.stats.clone()) else {
             return;
         };
@@ -68,14 +68,14 @@ impl HistoryFile {
     }
 
     /// Starts a save if one is due. A slow disk does not delay the samples.
-    pub(super) async fn changed(&mut self) {
+    pub(crate) async fn changed(&mut self) {
         self.is_dirty = true;
         if self.saved_at.elapsed() >= self.pause && self.saving.as_ref().is_none_or(JoinHandle::is_finished) {
             self.start_saving().await;
         }
     }
 
-    pub(super) async fn close(mut self) {
+    pub(crate) async fn close(mut self) {
         let closing = async {
             if self.is_dirty {
                 self.start_saving().await;

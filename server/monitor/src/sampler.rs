@@ -3,27 +3,23 @@
 //! One task takes all samples, so their cost does not grow with the number of requests. In a small cluster a request waits
 //! for a new sample. In a large one it gets the last sample at once and brings the next one forward.
 
-mod file;
-pub(crate) mod lookups;
-
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
-use axum::http::StatusCode;
 use client::admin::GroupSample;
 use client::{CallContext, Client};
 use model::{GroupId, Monotonic};
-use processors::Plugins;
+use plugin::running::ProcessorStatus;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::problem::Problem;
+use crate::history_file::HistoryFile;
+use crate::lookups;
 use crate::stats::Stats;
-use file::HistoryFile;
 
 /// The most partitions, groups and committed offsets of a small cluster.
 const SMALL_SIZE_MAX: usize = 2000;
@@ -37,9 +33,21 @@ const IDLE_PAUSE_FACTOR: u32 = 50;
 const WATCHED_PAUSE_FACTOR: u32 = 10;
 const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(30);
 
-pub(crate) struct Monitor {
+/// Returns the status of all processors, or `None` while the node does not know them yet.
+pub type ProcessorSource = Box<dyn Fn() -> Option<Vec<ProcessorStatus>> + Send + Sync>;
+
+/// Why there is no current sample. All requests that wait for it get the same error.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Client(#[from] Arc<client::Error>),
+    #[error("cannot sample the cluster: {0}")]
+    Unavailable(String),
+}
+
+pub struct Monitor {
     client: Client,
-    plugins: Arc<Plugins>,
+    processors: ProcessorSource,
     history_file: Option<PathBuf>,
     started: Instant,
     stats: Arc<RwLock<Stats>>,
@@ -56,14 +64,14 @@ struct Outcome {
     /// It began after this ticket was drawn.
     ticket: u64,
     /// The number of partitions, groups and committed offsets.
-    size: Result<usize, Problem>,
+    size: Result<usize, Error>,
 }
 
 impl Monitor {
-    pub(crate) fn new(client: Client, plugins: Arc<Plugins>, history_file: Option<PathBuf>) -> Self {
+    pub fn new(client: Client, processors: ProcessorSource, history_file: Option<PathBuf>) -> Self {
         Monitor {
             client,
-            plugins,
+            processors,
             history_file,
             started: Instant::now(),
             stats: Arc::default(),
@@ -76,17 +84,17 @@ impl Monitor {
 
     /// Whether every node is known to accept leader epochs and the topic's mark in a cursor. During an upgrade, a load balancer may send the next
     /// request to one that does not.
-    pub(crate) fn all_read_full_cursors(&self) -> bool {
+    pub fn all_read_full_cursors(&self) -> bool {
         self.all_read_full_cursors.load(Ordering::Relaxed)
     }
 
     /// Only a node that knows all to be upgraded writes such a cursor. One that has just started need not wait for a sample then.
-    pub(crate) fn note_full_cursor(&self) {
+    pub fn note_full_cursor(&self) {
         self.all_read_full_cursors.store(true, Ordering::Relaxed);
     }
 
     /// The statistics. With `fresh`, they show every change made before the call.
-    pub(crate) async fn stats(&self, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Problem> {
+    pub async fn stats(&self, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Error> {
         let is_large = matches!(self.outcome.borrow().size, Ok(size) if size > SMALL_SIZE_MAX);
         if is_large && !fresh {
             self.watched.notify_one();
@@ -102,19 +110,19 @@ impl Monitor {
     }
 
     /// The statistics of the last sample, however old. Asks for no new one. For threads that may block.
-    pub(crate) fn blocking_stats(&self) -> RwLockReadGuard<'_, Stats> {
+    pub fn blocking_stats(&self) -> RwLockReadGuard<'_, Stats> {
         self.stats.blocking_read()
     }
 
     /// Like [`Monitor::stats`], and looks up the lag in time of this group before that of others.
-    pub(crate) async fn stats_of_group(&self, name: &str, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Problem> {
+    pub async fn stats_of_group(&self, name: &str, fresh: bool) -> Result<RwLockReadGuard<'_, Stats>, Error> {
         drop(self.stats(fresh).await?);
         lookups::date_positions(&self.client, &self.stats, Some(name)).await;
         Ok(self.stats.read().await)
     }
 
     /// Samples until `stop` resolves, then saves the history.
-    pub(crate) async fn run(&self, stop: impl Future<Output = ()>) {
+    pub async fn run(&self, stop: impl Future<Output = ()>) {
         let mut file = HistoryFile::new(self.history_file.clone(), self.stats.clone(), self.client.local_id());
         tokio::select! {
             () = stop => {}
@@ -162,15 +170,19 @@ impl Monitor {
     }
 
     /// Replaces `groups` with those of the new sample.
-    async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Problem> {
-        let sample = self.client.sample_cluster(&CallContext::anonymous(), groups).await?;
+    async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Error> {
+        let sample = self
+            .client
+            .sample_cluster(&CallContext::anonymous(), groups)
+            .await
+            .map_err(Arc::new)?;
         if !sample.reports.is_empty() {
             self.all_read_full_cursors
                 .store(!sample.has_older_release, Ordering::Relaxed);
         }
         let size =
             sample.state.partitions.len() + sample.groups.values().map(|it| 1 + it.committed.len()).sum::<usize>();
-        let processors = self.plugins.is_caught_up().then(|| self.plugins.statuses());
+        let processors = (self.processors)();
         let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default();
         let (stats, clock) = (self.stats.clone(), Monotonic::from_start(self.started.elapsed()));
         let observed = spawn_blocking(move || {
@@ -184,7 +196,6 @@ impl Monitor {
     }
 }
 
-fn unavailable(reason: &str) -> Problem {
-    let detail = format!("cannot sample the cluster: {reason}");
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stats_unavailable", detail).retryable()
+fn unavailable(reason: &str) -> Error {
+    Error::Unavailable(reason.to_owned())
 }

@@ -13,58 +13,58 @@ use super::series::{COARSE, Series};
 pub(super) const HISTORIES_MAX: usize = 12_000;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Topics {
-    pub(crate) by_name: BTreeMap<String, Topic>,
+pub struct Topics {
+    pub by_name: BTreeMap<String, Topic>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Topic {
-    pub(crate) id: String,
-    pub(crate) last_write: Option<i64>,
+pub struct Topic {
+    pub id: String,
+    pub last_write: Option<i64>,
     /// The sum of the end offsets that `last_write` accounts for.
     dated_end: i64,
-    pub(crate) in_history: Series,
-    pub(crate) out_history: Series,
-    pub(crate) size_history: Series,
+    pub in_history: Series,
+    pub out_history: Series,
+    pub size_history: Series,
     #[serde(skip)]
-    pub(crate) rate_in: Meter,
+    pub rate_in: Meter,
     #[serde(skip)]
-    pub(crate) rate_out: Meter,
+    pub rate_out: Meter,
     /// By index.
     #[serde(skip)]
-    pub(crate) partitions: Vec<Partition>,
+    pub partitions: Vec<Partition>,
     #[serde(skip)]
-    pub(crate) current: TopicFigures,
+    pub current: TopicFigures,
 }
 
 /// What the last sample showed of a topic.
 #[derive(Clone, Default)]
-pub(crate) struct TopicFigures {
-    pub(crate) is_internal: bool,
-    pub(crate) replication_factor: usize,
-    pub(crate) under_replicated: usize,
-    pub(crate) offline: usize,
-    pub(crate) messages: Option<i64>,
-    pub(crate) size_bytes: Option<i64>,
-    pub(crate) disk_bytes: Option<i64>,
-    pub(crate) retention: Retention,
-    pub(crate) groups: usize,
-    pub(crate) processors: usize,
+pub struct TopicFigures {
+    pub is_internal: bool,
+    pub replication_factor: usize,
+    pub under_replicated: usize,
+    pub offline: usize,
+    pub messages: Option<i64>,
+    pub size_bytes: Option<i64>,
+    pub disk_bytes: Option<i64>,
+    pub retention: Retention,
+    pub groups: usize,
+    pub processors: usize,
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Partition {
-    pub(crate) leader: Option<BrokerId>,
-    pub(crate) start: Option<i64>,
-    pub(crate) end: Option<i64>,
-    pub(crate) rate_in: Meter,
+pub struct Partition {
+    pub leader: Option<BrokerId>,
+    pub start: Option<i64>,
+    pub end: Option<i64>,
+    pub rate_in: Meter,
     /// The records written and read since the previous sample.
     pub(super) written: Option<i64>,
     pub(super) read: Option<i64>,
 }
 
 impl Topics {
-    pub(crate) fn partition(&self, name: &TopicPartition) -> Option<&Partition> {
+    pub fn partition(&self, name: &TopicPartition) -> Option<&Partition> {
         self.by_name
             .get(name.topic.as_str())?
             .partitions
@@ -108,12 +108,12 @@ impl Topics {
 
 impl Topic {
     /// Whether records were written that no sample saw arrive.
-    pub(crate) fn is_undated(&self) -> bool {
+    pub fn is_undated(&self) -> bool {
         self.end().is_some_and(|end| end != self.dated_end)
     }
 
     /// Notes the time of the last write.
-    pub(crate) fn date(&mut self, time: Option<i64>) {
+    pub fn date(&mut self, time: Option<i64>) {
         self.last_write = time.or(self.last_write);
         self.dated_end = self.end().unwrap_or(self.dated_end);
     }

@@ -11,29 +11,29 @@ use super::series::{COARSE, Series};
 use super::topics::Topics;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Processors {
-    pub(crate) by_name: BTreeMap<String, Processor>,
+pub struct Processors {
+    pub by_name: BTreeMap<String, Processor>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Processor {
+pub struct Processor {
     /// The counters are part of the state, so they start again with a new changelog.
     changelog_id: Option<String>,
-    pub(crate) in_history: Series,
+    pub in_history: Series,
     /// The totals of each hour of the last day, oldest first.
     tallies: VecDeque<Tally>,
     #[serde(skip)]
-    pub(crate) rate_in: Meter,
+    pub rate_in: Meter,
     #[serde(skip)]
     processed: BTreeMap<PartitionIndex, Option<i64>>,
 }
 
 /// A processor's totals at a time.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct Tally {
+pub struct Tally {
     time: i64,
-    pub(crate) rejected: u64,
-    pub(crate) late: u64,
+    pub rejected: u64,
+    pub late: u64,
 }
 
 impl Processors {
@@ -65,7 +65,7 @@ impl Processors {
 
 impl Processor {
     /// The totals a day ago, or when the recording began.
-    pub(crate) fn day_ago(&self) -> Tally {
+    pub fn day_ago(&self) -> Tally {
         self.tallies.front().copied().unwrap_or_default()
     }
 
@@ -108,6 +108,6 @@ impl Processor {
 }
 
 /// The sum of a counter over all tasks.
-pub(crate) fn total(status: &ProcessorStatus, counter: fn(&TaskStatus) -> u64) -> u64 {
+pub fn total(status: &ProcessorStatus, counter: fn(&TaskStatus) -> u64) -> u64 {
     status.tasks.iter().map(counter).fold(0, u64::saturating_add)
 }

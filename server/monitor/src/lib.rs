@@ -1,0 +1,11 @@
+//! The statistics of a cluster. [`Monitor`] takes samples through [`client`], and [`stats`] turns them into rates, lag and faults.
+
+#[cfg(not(feature = "testing"))]
+extern crate schema_attributes as utoipa;
+
+mod history_file;
+pub mod lookups;
+mod sampler;
+pub mod stats;
+
+pub use sampler::{Error, Monitor, ProcessorSource};
