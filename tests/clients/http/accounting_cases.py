@@ -298,6 +298,15 @@ def windows_that_began_before_the_first_record_that_was_read_are_marked():
 
 
 @case
+def a_record_from_a_fast_clock_is_applied_where_time_decides_nothing():
+    events = source()
+    send(events, ("a", {"shop": 1}, int(time.time() + 1800) * 1000))
+    for fields in ({"table": {}}, {"rekey": {"field": "shop"}}, counting(upload("window-aggregates"), TOTAL)):
+        with Processor(events, **fields) as processor:
+            assert len(processor.results()) == 1
+
+
+@case
 def a_record_from_a_fast_clock_is_rejected_in_a_backlog_also_after_kill_9():
     with own_node() as node:
         events, fast_ms = source(), int(time.time() * 1000) + 8000

@@ -248,3 +248,21 @@ def the_timeline_counts_the_records_of_each_bucket():
     seconds = [row["timestamp"] // 1000 for row in model if row["partition"] == 1]
     expected = [{"start": second * 1000, "offsets": seconds.count(second)} for second in range(12)]
     assert timeline("?partition=1&since=0&until=1970-01-01T00:00:12Z&buckets=12")["buckets"] == expected
+
+
+def finds(name, **query):
+    return len(call("GET", f"/api/v1/topics/{name}/search?{urlencode(query)}", ok=200).json["records"]) == 1
+
+
+@case
+def a_text_is_found_although_a_json_writer_has_escaped_it():
+    name = topic()
+    call("POST", records(name), r'{"records":[{"value":"R\u0026D\/west said \"no\""}]}', ok=200)
+    assert [finds(name, text=text) for text in ("R&D", "D/west", 'said "no"', "R&E")] == [True, True, True, False]
+
+
+@case
+def filters_follow_the_specification_of_cel():
+    name = topic()
+    write(name, [{"value": {"id": "a" * 32, "at": "2026-01-01T01:00:00+02:00"}}])
+    assert finds(name, filter="timestamp(value.at).getHours() == 23") and finds(name, filter=r"value.id.matches(r'^\w{32}$')")
