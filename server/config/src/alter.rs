@@ -3,14 +3,13 @@
 //! The caller first checks that the resource exists and that the change is authorized. It then writes the result as
 //! metadata records, which take effect on replay.
 
-use super::broker_rules::check_local_retention;
-use super::definition::{KeyDefinition, Kind, UpdateMode};
-use super::error::{AlterError, ConfigError};
-use super::group_checks::{MetricsError, check_client_metrics, check_group};
-use super::keys::{Scope, lookup};
-use super::layers::{BrokerConfigs, Configs};
-use super::{BrokerSettings, topic_settings};
-use super::{names, protection};
+use crate::broker_rules::check_local_retention;
+use crate::definition::{KeyDefinition, Kind, UpdateMode};
+use crate::error::{AlterError, ConfigError};
+use crate::group_checks::{MetricsError, check_client_metrics, check_group};
+use crate::keys::{Scope, lookup};
+use crate::layers::{BrokerConfigs, Configs};
+use crate::{BrokerSettings, names, protection, topic_settings};
 use std::collections::BTreeSet;
 
 /// The dynamic keys whose validity depends on the static values of their own node.

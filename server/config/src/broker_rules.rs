@@ -1,13 +1,12 @@
 //! Validation rules that involve several broker keys.
 
-use super::error::ConfigError;
-use super::group_checks;
-use super::layers::{BrokerConfigs, BrokerValues};
-use super::{Scope, Value, lookup};
+use crate::error::ConfigError;
+use crate::layers::{BrokerConfigs, BrokerValues};
+use crate::{Scope, Value, group_checks, lookup};
 
 /// # Errors
 /// The first violated rule.
-pub(super) fn check_rules(configs: &BrokerConfigs, values: &BrokerValues) -> Result<(), ConfigError> {
+pub(crate) fn check_rules(configs: &BrokerConfigs, values: &BrokerValues) -> Result<(), ConfigError> {
     check_ids(configs)?;
     check_log(values)?;
     check_replication(values)?;
@@ -34,7 +33,7 @@ fn check_ids(configs: &BrokerConfigs) -> Result<(), ConfigError> {
 const CLUSTER_ID_LENGTH_MAX: usize = 249;
 
 /// `millstream.cluster.id`, unless it is unset or empty.
-pub(super) fn cluster_id(values: &BrokerValues) -> Result<Option<String>, ConfigError> {
+pub(crate) fn cluster_id(values: &BrokerValues) -> Result<Option<String>, ConfigError> {
     let name = "millstream.cluster.id";
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     match values.text(name)? {
@@ -137,7 +136,7 @@ fn check_cordoned(values: &BrokerValues) -> Result<(), ConfigError> {
 }
 
 /// `log.dirs`, or the older `log.dir` where it is not set.
-pub(super) fn log_directories(values: &BrokerValues) -> Result<Vec<String>, ConfigError> {
+pub(crate) fn log_directories(values: &BrokerValues) -> Result<Vec<String>, ConfigError> {
     match values.get("log.dirs")? {
         Some(Value::List(directories)) => Ok(directories),
         _ => values.list("log.dir"),
@@ -148,7 +147,7 @@ pub(super) fn log_directories(values: &BrokerValues) -> Result<Vec<String>, Conf
 ///
 /// # Errors
 /// If local retention exceeds total retention.
-pub(super) fn check_local_retention(values: &BrokerValues) -> Result<(), ConfigError> {
+pub(crate) fn check_local_retention(values: &BrokerValues) -> Result<(), ConfigError> {
     let key = lookup(Scope::Topic, "retention.ms");
     let retention = key.and_then(|key| values.by_synonyms(key.synonyms));
     let retention = retention.and_then(|text| text.trim().parse().ok()).unwrap_or(-1);

@@ -1,17 +1,18 @@
 //! A node's configuration as typed fields, with one struct per component.
 
-use super::broker_rules::{self, log_directories};
-use super::error::ConfigError;
-use super::layers::{BrokerConfigs, BrokerValues, Configs};
-use super::listeners::{Address, ListenerSettings, parse_voter};
-use super::topic_settings::{self, TopicSettings};
+use crate::address::{Address, parse_voter};
+use crate::broker_rules::{self, log_directories};
+use crate::error::ConfigError;
+use crate::layers::{BrokerConfigs, BrokerValues, Configs};
+use crate::listeners::ListenerSettings;
+use crate::topic_settings::{self, TopicSettings};
 use model::BrokerId;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// The only `replica.selector.class` that has an effect.
-pub(super) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+pub(crate) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 /// `process.roles`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -210,7 +211,7 @@ pub struct BrokerSettings {
     pub http_idle_max: Option<Duration>,
     /// The settings of topics without overrides. For other topics, use [`TopicSettings::resolve`].
     pub topic_defaults: TopicSettings,
-    pub(super) topic_default_texts: Configs,
+    pub(crate) topic_default_texts: Configs,
 }
 
 impl BrokerSettings {

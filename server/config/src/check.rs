@@ -1,8 +1,8 @@
 //! Constraints on configuration values beyond their type. The messages follow Kafka's.
 
-use super::error::ConfigError;
-use super::listeners::{Address, parse_voter};
-use super::value::Value;
+use crate::address::{Address, parse_voter};
+use crate::error::ConfigError;
+use crate::value::Value;
 
 /// The constraint on a key's value.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -36,7 +36,7 @@ pub enum Check {
 impl Check {
     /// # Errors
     /// If `value` of the key `name` breaks the rule.
-    pub(super) fn apply(&self, name: &str, value: &Value) -> Result<(), ConfigError> {
+    pub(crate) fn apply(&self, name: &str, value: &Value) -> Result<(), ConfigError> {
         let invalid = |reason: String| Err(ConfigError::invalid(name, &value.to_text(), reason));
         match (self, value) {
             (Check::AtLeast(least), _) => match value.number() {

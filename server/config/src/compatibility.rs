@@ -1,7 +1,7 @@
 //! Generates the configuration tables of `docs/compatibility.md`.
 
-use super::definition::{KeyDefinition, KeySupport};
-use super::keys::{Scope, all};
+use crate::definition::{KeyDefinition, KeySupport};
+use crate::keys::{Scope, all};
 use std::fmt::Write;
 
 /// Returns Markdown tables of the keys that are not yet in effect or not applicable, by scope.

@@ -1,6 +1,6 @@
 //! The definition of a configuration key, and the builder methods used by the tables in `keys/`.
 
-use super::check::Check;
+use crate::check::Check;
 
 /// The types of Kafka's configuration definitions. The number is the one that DescribeConfigs gives (KIP-569).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -117,15 +117,15 @@ pub struct Synonym {
 }
 
 /// A synonym in the same unit.
-pub(super) const fn same(name: &'static str) -> Synonym {
+pub(crate) const fn same(name: &'static str) -> Synonym {
     Synonym { name, factor: 1 }
 }
 
-pub(super) const fn minutes(name: &'static str) -> Synonym {
+pub(crate) const fn minutes(name: &'static str) -> Synonym {
     Synonym { name, factor: 60_000 }
 }
 
-pub(super) const fn hours(name: &'static str) -> Synonym {
+pub(crate) const fn hours(name: &'static str) -> Synonym {
     Synonym {
         name,
         factor: 3_600_000,
@@ -148,70 +148,70 @@ impl KeyDefinition {
         }
     }
 
-    pub(super) const fn required(mut self) -> Self {
+    pub(crate) const fn required(mut self) -> Self {
         self.default = DefaultValue::Required;
         self
     }
 
-    pub(super) const fn default(mut self, text: &'static str) -> Self {
+    pub(crate) const fn default(mut self, text: &'static str) -> Self {
         self.default = DefaultValue::Text(text);
         self
     }
 
-    pub(super) const fn check(mut self, check: Check) -> Self {
+    pub(crate) const fn check(mut self, check: Check) -> Self {
         self.check = check;
         self
     }
 
-    pub(super) const fn at_least(self, least: i64) -> Self {
+    pub(crate) const fn at_least(self, least: i64) -> Self {
         self.check(Check::AtLeast(least))
     }
 
-    pub(super) const fn between(self, least: i64, most: i64) -> Self {
+    pub(crate) const fn between(self, least: i64, most: i64) -> Self {
         self.check(Check::Between(least, most))
     }
 
-    pub(super) const fn high(mut self) -> Self {
+    pub(crate) const fn high(mut self) -> Self {
         self.importance = Importance::High;
         self
     }
 
-    pub(super) const fn low(mut self) -> Self {
+    pub(crate) const fn low(mut self) -> Self {
         self.importance = Importance::Low;
         self
     }
 
-    pub(super) const fn per_broker(mut self) -> Self {
+    pub(crate) const fn per_broker(mut self) -> Self {
         self.update = UpdateMode::PerBroker;
         self
     }
 
-    pub(super) const fn cluster_wide(mut self) -> Self {
+    pub(crate) const fn cluster_wide(mut self) -> Self {
         self.update = UpdateMode::ClusterWide;
         self
     }
 
-    pub(super) const fn internal(mut self) -> Self {
+    pub(crate) const fn internal(mut self) -> Self {
         self.internal = true;
         self
     }
 
-    pub(super) const fn in_effect(mut self) -> Self {
+    pub(crate) const fn in_effect(mut self) -> Self {
         self.support = KeySupport::InEffect;
         self
     }
 
-    pub(super) const fn not_applicable(mut self) -> Self {
+    pub(crate) const fn not_applicable(mut self) -> Self {
         self.support = KeySupport::NotApplicable;
         self
     }
 
-    pub(super) const fn synonyms(mut self, synonyms: &'static [Synonym]) -> Self {
+    pub(crate) const fn synonyms(mut self, synonyms: &'static [Synonym]) -> Self {
         self.synonyms = synonyms;
         self
     }
 
-    pub(super) const fn doc(mut self, sentence: &'static str) -> Self {
+    pub(crate) const fn doc(mut self, sentence: &'static str) -> Self {
         self.documentation = sentence;
         self
     }
@@ -240,7 +240,7 @@ impl KeyDefinition {
 
 macro_rules! constructors {
     ($($function:ident $kind:ident),*) => {
-        $(pub(super) const fn $function(name: &'static str) -> KeyDefinition {
+        $(pub(crate) const fn $function(name: &'static str) -> KeyDefinition {
             KeyDefinition::new(name, Kind::$kind)
         })*
     };

@@ -1,11 +1,9 @@
 //! Builds DescribeConfigs entries: each key's effective value, source and synonyms (KIP-226, KIP-569).
 
-use super::definition::{DefaultValue, KeyDefinition, Kind};
-use super::group_checks;
-use super::keys::{Scope, all, lookup};
-use super::layers::{BrokerConfigs, BrokerValues, Configs, broker_chain};
-use super::names;
-use super::topic_settings;
+use crate::definition::{DefaultValue, KeyDefinition, Kind};
+use crate::keys::{Scope, all, lookup};
+use crate::layers::{BrokerConfigs, BrokerValues, Configs, broker_chain};
+use crate::{group_checks, names, topic_settings};
 
 /// The source of a configuration value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -304,7 +302,7 @@ fn is_dynamic(name: &str) -> bool {
 }
 
 /// Quotas of replication can only be set dynamically; they have no static value and are not shown unset.
-pub(super) fn is_only_dynamic(name: &str) -> bool {
+pub(crate) fn is_only_dynamic(name: &str) -> bool {
     matches!(
         name,
         "leader.replication.throttled.rate"

@@ -29,7 +29,7 @@ pub enum ConfigError {
 const SHOWN_BYTES_MAX: usize = 256;
 
 impl ConfigError {
-    pub(super) fn invalid(name: &str, value: &str, reason: String) -> Self {
+    pub(crate) fn invalid(name: &str, value: &str, reason: String) -> Self {
         ConfigError::Invalid {
             name: cut(name),
             value: cut(value),
@@ -37,12 +37,12 @@ impl ConfigError {
         }
     }
 
-    pub(super) fn plain(message: String) -> Self {
+    pub(crate) fn plain(message: String) -> Self {
         ConfigError::Rule(message)
     }
 }
 
-pub(super) fn cut(text: &str) -> String {
+pub(crate) fn cut(text: &str) -> String {
     if text.len() <= SHOWN_BYTES_MAX {
         return text.to_owned();
     }

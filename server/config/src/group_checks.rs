@@ -1,11 +1,10 @@
 //! Validates group configurations against the broker's bounds (KIP-848, KIP-932, KIP-1071).
 
-use super::check::Check;
-use super::definition::KeyDefinition;
-use super::error::ConfigError;
-use super::layers::{BrokerValues, Configs};
-use super::lookup;
-use super::{Scope, Value};
+use crate::check::Check;
+use crate::definition::KeyDefinition;
+use crate::error::ConfigError;
+use crate::layers::{BrokerValues, Configs};
+use crate::{Scope, Value, lookup};
 
 /// Each group key with the broker keys for its minimum and maximum.
 const BOUNDS: &[(&str, Option<&str>, &str)] = &[
@@ -86,7 +85,7 @@ const SESSIONS: &[(&str, &str)] = &[
 
 /// # Errors
 /// The first value that is outside the broker's bounds or conflicts with another.
-pub(super) fn check_group(configs: &Configs, broker: &BrokerValues) -> Result<(), ConfigError> {
+pub(crate) fn check_group(configs: &Configs, broker: &BrokerValues) -> Result<(), ConfigError> {
     for (name, text) in configs {
         if let Some(key) = lookup(Scope::Group, name) {
             if matches!(key.check, Check::Entries) && has_repetition(text) {
@@ -186,7 +185,7 @@ fn check_sessions(configs: &Configs, broker: &BrokerValues) -> Result<(), Config
 ///
 /// # Errors
 /// The first violated or inconsistent bound.
-pub(super) fn check_broker_bounds(broker: &BrokerValues) -> Result<(), ConfigError> {
+pub(crate) fn check_broker_bounds(broker: &BrokerValues) -> Result<(), ConfigError> {
     for (name, least, most) in BOUNDS {
         let own = lookup(Scope::Group, name).and_then(|key| key.synonyms.first());
         let Some(own) = own.map(|synonym| synonym.name) else {
@@ -258,7 +257,7 @@ fn check_assignors(broker: &BrokerValues) -> Result<(), ConfigError> {
 }
 
 /// Clamps a stored value to the broker's bounds, which may have changed since it was set.
-pub(super) fn clamped(key: &KeyDefinition, text: &str, broker: &BrokerValues) -> String {
+pub(crate) fn clamped(key: &KeyDefinition, text: &str, broker: &BrokerValues) -> String {
     let Some((_, least, most)) = BOUNDS.iter().find(|(name, ..)| *name == key.name) else {
         return text.to_owned();
     };
@@ -295,14 +294,14 @@ const MATCH_PARAMETERS: &[&str] = &[
 const PUSH_INTERVAL_MS: std::ops::RangeInclusive<i64> = 100..=3_600_000;
 
 /// An invalid client metrics subscription.
-pub(super) enum MetricsError {
+pub(crate) enum MetricsError {
     Request(String),
     Config(String),
 }
 
 /// # Errors
 /// If the interval is out of range, or `match` has an unknown parameter or a malformed pattern.
-pub(super) fn check_client_metrics(configs: &Configs) -> Result<(), MetricsError> {
+pub(crate) fn check_client_metrics(configs: &Configs) -> Result<(), MetricsError> {
     for (name, text) in configs {
         let Some(key) = lookup(Scope::ClientMetrics, name) else {
             return Err(MetricsError::Request(format!(

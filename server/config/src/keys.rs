@@ -13,7 +13,7 @@ mod tiered;
 mod topic;
 mod transactions;
 
-use super::definition::KeyDefinition;
+use crate::definition::KeyDefinition;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -35,7 +35,7 @@ pub enum Scope {
 
 impl Scope {
     /// The name used in messages.
-    pub(super) const fn word(self) -> &'static str {
+    pub(crate) const fn word(self) -> &'static str {
         match self {
             Scope::Broker => "broker",
             Scope::Topic => "topic",

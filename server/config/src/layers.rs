@@ -1,12 +1,12 @@
 //! Resolves broker values and their synonyms. The order of precedence is dynamic per-broker, dynamic cluster-wide,
 //! static, default.
 
-use super::alter::check_broker;
-use super::definition::Synonym;
-use super::error::ConfigError;
-use super::keys::{Scope, all, lookup};
-use super::names;
-use super::value::Value;
+use crate::alter::check_broker;
+use crate::definition::Synonym;
+use crate::error::ConfigError;
+use crate::keys::{Scope, all, lookup};
+use crate::names;
+use crate::value::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -35,7 +35,7 @@ impl fmt::Debug for BrokerConfigs {
 }
 
 /// Redacts values for logging. Unknown keys are also hidden, because they may be secrets.
-pub(super) fn without_secrets(configs: &Configs) -> BTreeMap<&str, &str> {
+pub(crate) fn without_secrets(configs: &Configs) -> BTreeMap<&str, &str> {
     configs
         .iter()
         .map(|(name, text)| {
@@ -118,7 +118,7 @@ impl BrokerConfigs {
 
     /// One snapshot of values to read keys from.
     #[must_use]
-    pub(super) fn values(&self) -> BrokerValues {
+    pub(crate) fn values(&self) -> BrokerValues {
         let mut texts = self.merged();
         for name in ["broker.id", "node.id"] {
             if let Some(text) = self.static_value(name) {
@@ -131,12 +131,12 @@ impl BrokerConfigs {
 
 /// Effective broker values by name, read as types.
 #[derive(Clone, Debug)]
-pub(super) struct BrokerValues {
+pub(crate) struct BrokerValues {
     texts: Configs,
 }
 
 impl BrokerValues {
-    pub(super) fn texts(&self) -> &Configs {
+    pub(crate) fn texts(&self) -> &Configs {
         &self.texts
     }
 
@@ -144,7 +144,7 @@ impl BrokerValues {
     ///
     /// # Errors
     /// If the value is invalid.
-    pub(super) fn get(&self, name: &'static str) -> Result<Option<Value>, ConfigError> {
+    pub(crate) fn get(&self, name: &'static str) -> Result<Option<Value>, ConfigError> {
         let key = lookup(Scope::Broker, name).expect("the key is in the table");
         match self.texts.get(name).map(String::as_str).or(key.default_text()) {
             Some(text) => key.parse(text).map(Some),
@@ -152,7 +152,7 @@ impl BrokerValues {
         }
     }
 
-    pub(super) fn boolean(&self, name: &'static str) -> Result<bool, ConfigError> {
+    pub(crate) fn boolean(&self, name: &'static str) -> Result<bool, ConfigError> {
         match self.get(name)? {
             Some(Value::Boolean(value)) => Ok(value),
             _ => Err(ConfigError::Missing(name)),
@@ -160,28 +160,28 @@ impl BrokerValues {
     }
 
     /// Any of the integer types.
-    pub(super) fn integer(&self, name: &'static str) -> Result<i64, ConfigError> {
+    pub(crate) fn integer(&self, name: &'static str) -> Result<i64, ConfigError> {
         self.integer_if_set(name)?.ok_or(ConfigError::Missing(name))
     }
 
-    pub(super) fn integer_if_set(&self, name: &'static str) -> Result<Option<i64>, ConfigError> {
+    pub(crate) fn integer_if_set(&self, name: &'static str) -> Result<Option<i64>, ConfigError> {
         let number = self.get(name)?.and_then(|value| value.number());
         Ok(number.and_then(|number| i64::try_from(number).ok()))
     }
 
-    pub(super) fn int(&self, name: &'static str) -> Result<i32, ConfigError> {
+    pub(crate) fn int(&self, name: &'static str) -> Result<i32, ConfigError> {
         let value = self.integer(name)?;
         i32::try_from(value).map_err(|_| ConfigError::Missing(name))
     }
 
-    pub(super) fn double(&self, name: &'static str) -> Result<f64, ConfigError> {
+    pub(crate) fn double(&self, name: &'static str) -> Result<f64, ConfigError> {
         match self.get(name)? {
             Some(Value::Double(value)) => Ok(value),
             _ => Err(ConfigError::Missing(name)),
         }
     }
 
-    pub(super) fn text(&self, name: &'static str) -> Result<Option<String>, ConfigError> {
+    pub(crate) fn text(&self, name: &'static str) -> Result<Option<String>, ConfigError> {
         match self.get(name)? {
             Some(Value::Text(text)) => Ok(Some(text)),
             _ => Ok(None),
@@ -189,7 +189,7 @@ impl BrokerValues {
     }
 
     /// The entries, none if the key is not set.
-    pub(super) fn list(&self, name: &'static str) -> Result<Vec<String>, ConfigError> {
+    pub(crate) fn list(&self, name: &'static str) -> Result<Vec<String>, ConfigError> {
         match self.get(name)? {
             Some(Value::List(entries)) => Ok(entries),
             _ => Ok(Vec::new()),
@@ -197,14 +197,14 @@ impl BrokerValues {
     }
 
     /// A non-negative count or size.
-    pub(super) fn size(&self, name: &'static str) -> Result<usize, ConfigError> {
+    pub(crate) fn size(&self, name: &'static str) -> Result<usize, ConfigError> {
         let value = self.integer(name)?;
         usize::try_from(value)
             .map_err(|_| ConfigError::invalid(name, &value.to_string(), "Value must be at least 0".to_owned()))
     }
 
     /// Resolves a topic or group key's default from its broker synonyms, converted to the key's unit.
-    pub(super) fn by_synonyms(&self, synonyms: &[Synonym]) -> Option<String> {
+    pub(crate) fn by_synonyms(&self, synonyms: &[Synonym]) -> Option<String> {
         let set = synonyms
             .iter()
             .find_map(|synonym| self.texts.get(synonym.name).map(|text| (synonym, text.as_str())));
@@ -222,7 +222,7 @@ impl BrokerValues {
     ///
     /// # Errors
     /// The first invalid value in name order, or a missing key.
-    pub(super) fn check_each(&self) -> Result<(), ConfigError> {
+    pub(crate) fn check_each(&self) -> Result<(), ConfigError> {
         for (name, text) in &self.texts {
             if let Some((key, _)) = names::broker_key(name) {
                 key.parse_named(name, text)?;
@@ -251,7 +251,7 @@ fn converted(text: &str, factor: i64) -> String {
 ///
 /// A listener-prefixed key falls back to the key without the prefix.
 #[must_use]
-pub(super) fn broker_chain(name: &str) -> Vec<&str> {
+pub(crate) fn broker_chain(name: &str) -> Vec<&str> {
     match name {
         "log.flush.interval.ms" => vec![name, "log.flush.scheduler.interval.ms"],
         _ => {

@@ -4,6 +4,7 @@
 //! crate turns strings from a properties file, the environment or the metadata log into typed settings. Other crates
 //! use these settings and do not look up keys by name.
 
+mod address;
 mod alter;
 mod broker_rules;
 mod broker_settings;
@@ -22,6 +23,7 @@ mod server_properties;
 mod topic_settings;
 mod value;
 
+pub use address::Address;
 pub use alter::{Change, Changed, Operation, Target, alter, check_broker, check_topic, replace};
 pub use broker_settings::{
     BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, FetchSettings, GroupSettings, InternalTopicSettings,
@@ -34,10 +36,10 @@ pub use describe::{ConfigEntry, ConfigSource, ConfigSynonym, Described, describe
 pub use error::{AlterError, ConfigError};
 pub use keys::{Scope, all, lookup};
 pub use layers::{BrokerConfigs, Configs};
-pub use listeners::{Address, Endpoint, Listener, ListenerSettings, SecurityProtocol};
+pub use listeners::{Endpoint, Listener, ListenerSettings, SecurityProtocol};
 pub use names::{Notice, hint};
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
     AckDurability, CleanupPolicy, CompressionType, ProduceValidation, ThrottledReplicas, TimestampType, TopicSettings,
 };
-pub use value::{Value, parse};
+pub use value::Value;

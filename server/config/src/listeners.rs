@@ -1,9 +1,9 @@
 //! Parses and validates `listeners`, `advertised.listeners` and their security protocols (KIP-103, KIP-500).
 
-use super::error::ConfigError;
-use super::layers::BrokerValues;
+use crate::address::Address;
+use crate::error::ConfigError;
+use crate::layers::BrokerValues;
 use std::collections::BTreeMap;
-use std::fmt;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum SecurityProtocol {
@@ -35,52 +35,6 @@ impl SecurityProtocol {
         ];
         let found = known.iter().find(|(each, _)| each.eq_ignore_ascii_case(name));
         found.map(|(_, protocol)| *protocol)
-    }
-}
-
-/// A host and a port. IPv6 addresses are written in brackets and kept without.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Address {
-    pub host: String,
-    pub port: u16,
-}
-
-impl Address {
-    /// `None` unless `text` is `host:port` with a host.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Address> {
-        let address = Self::parse_with_any_host(text)?;
-        if address.host.is_empty() { None } else { Some(address) }
-    }
-
-    /// The host may be empty, which stands for all interfaces.
-    fn parse_with_any_host(text: &str) -> Option<Address> {
-        let (host, port) = text.rsplit_once(':')?;
-        let port = port.parse().ok()?;
-        let host = match host.strip_prefix('[') {
-            Some(rest) => rest.strip_suffix(']')?,
-            None if host.contains(':') => return None,
-            None => host,
-        };
-        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:%".contains(&byte);
-        if host.bytes().all(allowed) {
-            Some(Address {
-                host: host.to_owned(),
-                port,
-            })
-        } else {
-            None
-        }
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
     }
 }
 
@@ -126,22 +80,12 @@ pub struct ListenerSettings {
     pub early_start_names: Vec<String>,
 }
 
-/// A voter of `controller.quorum.voters`: id and address.
-pub(super) fn parse_voter(text: &str) -> Option<(i32, Address)> {
-    let (id, address) = text.split_once('@')?;
-    let id: i32 = id.parse().ok()?;
-    if id < 0 {
-        return None;
-    }
-    Address::parse(address).map(|address| (id, address))
-}
-
 type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 
 impl ListenerSettings {
     /// # Errors
     /// If an entry is not written as `NAME://host:port`, a name has no protocol, or the rules between the keys fail.
-    pub(super) fn read(values: &BrokerValues, is_broker: bool, is_controller: bool) -> Result<Self, ConfigError> {
+    pub(crate) fn read(values: &BrokerValues, is_broker: bool, is_controller: bool) -> Result<Self, ConfigError> {
         let controller_names = uppercase(values.list("controller.listener.names")?);
         let entries = values.list("listeners")?;
         let protocols = protocol_map(values, &controller_names, &entries)?;

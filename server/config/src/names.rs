@@ -2,10 +2,10 @@
 
 use model::spelling;
 
-use super::definition::{KeyDefinition, KeySupport};
-use super::error::{ConfigError, cut};
-use super::keys::{Scope, all, lookup};
-use super::protection::AUTHORIZER_KEYS;
+use crate::definition::{KeyDefinition, KeySupport};
+use crate::error::{ConfigError, cut};
+use crate::keys::{Scope, all, lookup};
+use crate::protection::AUTHORIZER_KEYS;
 
 /// A warning about an accepted key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -143,7 +143,7 @@ const MECHANISM_KEYS: &[&str] = &[
 
 /// Splits `listener.name.NAME.KEY` into listener and key. The key may be unknown.
 #[must_use]
-pub(super) fn without_listener(name: &str) -> Option<(&str, &str)> {
+pub(crate) fn without_listener(name: &str) -> Option<(&str, &str)> {
     let (listener, key) = name.strip_prefix(LISTENER_PREFIX)?.split_once('.')?;
     if listener.is_empty() || key.is_empty() {
         return None;
@@ -156,7 +156,7 @@ pub(super) fn without_listener(name: &str) -> Option<(&str, &str)> {
 
 /// Resolves a broker key name to its definition and optional listener.
 #[must_use]
-pub(super) fn broker_key(name: &str) -> Option<(&'static KeyDefinition, Option<&str>)> {
+pub(crate) fn broker_key(name: &str) -> Option<(&'static KeyDefinition, Option<&str>)> {
     if let Some(key) = lookup(Scope::Broker, name) {
         return Some((key, None));
     }
@@ -166,7 +166,7 @@ pub(super) fn broker_key(name: &str) -> Option<(&'static KeyDefinition, Option<&
 
 /// The error for a name that is not in the table.
 #[must_use]
-pub(super) fn unknown(scope: Scope, name: &str) -> ConfigError {
+pub(crate) fn unknown(scope: Scope, name: &str) -> ConfigError {
     ConfigError::Unknown {
         scope: scope.word(),
         name: cut(name),
@@ -178,7 +178,7 @@ pub(super) fn unknown(scope: Scope, name: &str) -> ConfigError {
 ///
 /// # Errors
 /// If the key is unknown. The error suggests a similar key where possible.
-pub(super) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
+pub(crate) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
     if let Some((key, listener)) = broker_key(name) {
         return Ok(match key.support {
             // Per-listener values are not supported yet.

@@ -3,15 +3,15 @@
 //! Ignoring such a setting would serve clients that the operator meant to keep out. Settings that have no effect in Kafka
 //! either, such as a key store that no listener uses, are accepted.
 
-use super::error::{ConfigError, cut};
-use super::layers::Configs;
-use super::listeners::SecurityProtocol;
+use crate::error::{ConfigError, cut};
+use crate::layers::Configs;
+use crate::listeners::SecurityProtocol;
 
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// Keys that Kafka's authorizer reads. They are not in the broker's key table.
-pub(super) const AUTHORIZER_KEYS: [&str; 2] = ["super.users", ALLOW_EVERYONE];
+pub(crate) const AUTHORIZER_KEYS: [&str; 2] = ["super.users", ALLOW_EVERYONE];
 
 /// Each key, its harmless value, and the feature that any other value needs.
 const PROTECTING_KEYS: [(&str, &str, &str); 6] = [
@@ -25,7 +25,7 @@ const PROTECTING_KEYS: [(&str, &str, &str); 6] = [
 
 /// # Errors
 /// Names every setting that cannot be enforced.
-pub(super) fn check(values: &Configs) -> Result<(), ConfigError> {
+pub(crate) fn check(values: &Configs) -> Result<(), ConfigError> {
     let value = |key: &str| values.get(key).map_or("", |value| value.trim());
     let mut found = Vec::new();
     for (key, harmless, feature) in PROTECTING_KEYS {
@@ -55,7 +55,7 @@ pub(super) fn check(values: &Configs) -> Result<(), ConfigError> {
 }
 
 /// Whether an unknown key looks like a security setting. Such a key is rejected instead of ignored.
-pub(super) fn looks_protective(name: &str) -> bool {
+pub(crate) fn looks_protective(name: &str) -> bool {
     let is_protective = |word: &str| {
         word.starts_with("auth")
             || word.starts_with("super")

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fmt;
 
-use super::broker_settings::RACK_AWARE_SELECTOR;
-use super::error::{ConfigError, cut};
-use super::layers::{BrokerConfigs, Configs, without_secrets};
-use super::names::{self, Notice};
-use super::protection;
+use crate::broker_settings::RACK_AWARE_SELECTOR;
+use crate::error::{ConfigError, cut};
+use crate::layers::{BrokerConfigs, Configs, without_secrets};
+use crate::names::{self, Notice};
+use crate::protection;
 use environment::Variable;
 use file::parse_properties;
 

@@ -1,10 +1,10 @@
 //! A topic's configuration as typed fields, used by storage, replication and the produce path.
 
-use super::error::ConfigError;
-use super::keys::{Scope, all, lookup};
-use super::layers::{BrokerValues, Configs};
-use super::value::Value;
-use super::{BrokerConfigs, BrokerSettings};
+use crate::error::ConfigError;
+use crate::keys::{Scope, all, lookup};
+use crate::layers::{BrokerValues, Configs};
+use crate::value::Value;
+use crate::{BrokerConfigs, BrokerSettings};
 use model::{BrokerId, PartitionIndex};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl TopicSettings {
     }
 
     /// The settings of topics without overrides.
-    pub(super) fn defaults(texts: &Configs) -> TopicSettings {
+    pub(crate) fn defaults(texts: &Configs) -> TopicSettings {
         Self::read(&TopicValues {
             overrides: &|_| None,
             defaults: texts,
@@ -188,7 +188,7 @@ impl TopicSettings {
 ///
 /// # Errors
 /// If a broker value is invalid for its topic key.
-pub(super) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigError> {
+pub(crate) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigError> {
     let mut texts = Configs::new();
     for key in all(Scope::Topic) {
         let text = broker

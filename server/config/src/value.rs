@@ -1,9 +1,7 @@
 //! Parses and formats configuration values by Java's rules, so that files written for Kafka keep their meaning.
 
-use super::definition::{KeyDefinition, Kind};
-use super::error::ConfigError;
-use super::keys::{Scope, lookup};
-use super::names;
+use crate::definition::{KeyDefinition, Kind};
+use crate::error::ConfigError;
 use std::fmt;
 
 /// A checked value of a key.
@@ -29,17 +27,6 @@ impl fmt::Debug for Value {
     }
 }
 
-/// Parses and validates `text` as the value of the key `name`.
-///
-/// # Errors
-/// If the value is invalid or the key is unknown in `scope`. The error suggests a similar key where possible.
-pub fn parse(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError> {
-    match lookup(scope, name) {
-        Some(key) => key.parse(text),
-        None => Err(names::unknown(scope, name)),
-    }
-}
-
 impl KeyDefinition {
     /// # Errors
     /// If `text` is invalid for this key.
@@ -48,14 +35,14 @@ impl KeyDefinition {
     }
 
     /// Parses the value and uses `name` in errors, for listener-prefixed keys.
-    pub(super) fn parse_named(&self, name: &str, text: &str) -> Result<Value, ConfigError> {
+    pub(crate) fn parse_named(&self, name: &str, text: &str) -> Result<Value, ConfigError> {
         let value = typed(self.kind, name, text)?;
         self.check.apply(name, &value)?;
         Ok(value)
     }
 
     /// Returns the canonical form that DescribeConfigs shows. Invalid text is returned unchanged.
-    pub(super) fn canonical(&self, text: &str) -> String {
+    pub(crate) fn canonical(&self, text: &str) -> String {
         typed(self.kind, self.name, text).map_or_else(|_| text.to_owned(), |value| value.to_text())
     }
 }
@@ -156,7 +143,14 @@ fn java_double_text(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keys::{Scope, lookup};
     use proptest::prelude::*;
+
+    fn parse(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError> {
+        lookup(scope, name)
+            .ok_or_else(|| crate::names::unknown(scope, name))?
+            .parse(text)
+    }
 
     fn text_of(scope: Scope, name: &str, text: &str) -> Result<String, String> {
         parse(scope, name, text)

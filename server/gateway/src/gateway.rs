@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
-use model::Timestamp;
 use monitor::Monitor;
 use processors::Plugins;
 use processors::coders::Coders;
@@ -122,7 +121,7 @@ pub(crate) struct Shared {
     pub(crate) allowed_hosts: AllowedHosts,
     pub(crate) access_log: bool,
     pub(crate) searches: Searches,
-    pub(crate) idempotency_keys: IdempotencyKeys,
+    pub(crate) idempotency_keys: Arc<IdempotencyKeys>,
     pub(crate) metrics: Metrics,
     pub(crate) merged_logs: MergedLogs,
     /// Remaining body memory, one permit per KiB.
@@ -147,12 +146,17 @@ const READS_MAX: usize = 16;
 
 impl Shared {
     pub(crate) fn new(parts: GatewayParts, stop: watch::Receiver<bool>) -> Self {
-        let options = ProducerOptions::default();
+        let producer = Producer::new(
+            parts.client.clone(),
+            CallContext::anonymous(),
+            ProducerOptions::default(),
+        );
         let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let plugins = parts.plugins.clone();
         let processors = Box::new(move || plugins.is_caught_up().then(|| plugins.statuses()));
         Shared {
-            producer: Producer::new(parts.client.clone(), CallContext::anonymous(), options),
+            idempotency_keys: IdempotencyKeys::new(parts.client.clone(), producer.clone()),
+            producer,
             consumers: Consumers::new(parts.client.clone(), stop.clone()),
             monitor: Monitor::new(parts.client.clone(), processors, parts.history_file),
             client: parts.client,
@@ -168,7 +172,6 @@ impl Shared {
             allowed_hosts: parts.allowed_hosts,
             access_log: parts.access_log,
             searches: Searches::default(),
-            idempotency_keys: IdempotencyKeys::default(),
             bodies: Arc::new(Semaphore::new(permits)),
             uploads: Arc::new(Semaphore::new(parts.limits.uploads_max.max(1))),
             streams: Arc::new(Semaphore::new(parts.limits.streams_max)),
@@ -177,9 +180,4 @@ impl Shared {
             stop,
         }
     }
-}
-
-pub(crate) fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

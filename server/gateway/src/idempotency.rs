@@ -9,6 +9,7 @@
 mod table;
 
 use std::io::{Read, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::CONTENT_TYPE;
@@ -16,13 +17,13 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::admin::NewTopic;
-use client::{CallContext, FetchLimits, Isolation, ProduceRecord, Start};
+use client::{CallContext, Client, FetchLimits, Isolation, ProduceRecord, Producer, Start};
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::gateway::{Gateway, now};
+use crate::clock::now;
 use crate::problem::Problem;
 use table::{Entry, Hash, Stage, Table};
 
@@ -38,8 +39,21 @@ const CLAIM_MILLIS_MAX: i64 = 105_000;
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 
 /// What this node has read of the topic. It reads only on behalf of requests with a key.
-#[derive(Default)]
-pub(crate) struct IdempotencyKeys(Mutex<Known>);
+pub(crate) struct IdempotencyKeys {
+    client: Client,
+    producer: Producer,
+    known: Mutex<Known>,
+}
+
+impl IdempotencyKeys {
+    pub(crate) fn new(client: Client, producer: Producer) -> Arc<Self> {
+        Arc::new(IdempotencyKeys {
+            client,
+            producer,
+            known: Mutex::default(),
+        })
+    }
+}
 
 #[derive(Default)]
 struct Known {
@@ -52,7 +66,7 @@ struct Known {
 
 /// A request with a key.
 pub(crate) struct KeyedRequest {
-    gateway: Gateway,
+    keys: Arc<IdempotencyKeys>,
     context: CallContext,
     key: Hash,
     fingerprint: Hash,
@@ -77,16 +91,16 @@ pub(crate) fn key_of(headers: &HeaderMap) -> Result<Option<String>, Problem> {
 impl KeyedRequest {
     /// `content` is everything that determines the records.
     pub(crate) async fn new(
-        gateway: &Gateway,
+        keys: &Arc<IdempotencyKeys>,
         context: CallContext,
         topic: &TopicName,
         key: &str,
         content: &[&[u8]],
     ) -> Result<Self, Problem> {
         // A cached id could be that of a deleted topic, whose responses must not be replayed.
-        let topic_id = gateway.client.describe_topic(&context, topic).await?.id;
+        let topic_id = keys.client.describe_topic(&context, topic).await?.id;
         Ok(KeyedRequest {
-            gateway: gateway.clone(),
+            keys: keys.clone(),
             context,
             key: hash(&[topic_id.as_bytes(), key.as_bytes()]),
             fingerprint: hash(content),
@@ -165,11 +179,11 @@ impl KeyedRequest {
     /// Reads the topic to its end and returns the entry of the key.
     async fn look_up(&self, topic_id: TopicId) -> Result<Option<Entry>, Problem> {
         let reading = async {
-            let (client, partition) = (&self.gateway.client, partition());
+            let (client, partition) = (&self.keys.client, partition());
             let (end, epoch) = client
                 .locate(&self.context, &partition, Start::Latest, Isolation::default())
                 .await?;
-            let mut known = self.gateway.idempotency_keys.0.lock().await;
+            let mut known = self.keys.known.lock().await;
             known.table.expire(now());
             if let Some(seen) = known.epoch.filter(|seen| Some(*seen) < epoch) {
                 match client.check_position(&self.context, &partition, known.next, seen).await {
@@ -205,7 +219,7 @@ impl KeyedRequest {
     }
 
     async fn position(&self, start: Start) -> Result<Offset, client::Error> {
-        self.gateway
+        self.keys
             .client
             .position(&self.context, &partition(), start, Isolation::default())
             .await
@@ -217,10 +231,7 @@ impl KeyedRequest {
             wait: RESPONSE_WAIT_MAX,
             ..FetchLimits::default()
         };
-        self.gateway
-            .client
-            .fetch(&self.context, &partition(), from, &limits)
-            .await
+        self.keys.client.fetch(&self.context, &partition(), from, &limits).await
     }
 
     async fn append(&self, stage: Stage, payload: &[u8]) -> Result<Offset, Problem> {
@@ -231,7 +242,7 @@ impl KeyedRequest {
             value: Some(table::value(stage, self.fingerprint, payload)),
             ..ProduceRecord::default()
         };
-        let outcome = self.gateway.producer.send(&topic, vec![record]).await?.pop();
+        let outcome = self.keys.producer.send(&topic, vec![record]).await?.pop();
         let outcome = outcome.expect("the producer returns an outcome for every record");
         Ok(outcome
             .map_err(|error| unavailable(&format!("cannot write to {TOPIC}: {error}")))?
@@ -240,11 +251,7 @@ impl KeyedRequest {
 
     /// The controller chooses the topic's settings.
     async fn ensure_topic(&self) -> Result<TopicId, Problem> {
-        let (client, name, deadline) = (
-            &self.gateway.client,
-            partition().topic,
-            Instant::now() + RESPONSE_WAIT_MAX,
-        );
+        let (client, name, deadline) = (&self.keys.client, partition().topic, Instant::now() + RESPONSE_WAIT_MAX);
         loop {
             match client.describe_topic(&self.context, &name).await {
                 Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition && Instant::now() < deadline => {}

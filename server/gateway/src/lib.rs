@@ -17,6 +17,7 @@
 extern crate schema_attributes as utoipa;
 
 mod bodies;
+mod clock;
 pub mod cluster_documents;
 mod compaction;
 mod consumers;
@@ -42,8 +43,10 @@ mod rest_proxy_errors;
 mod routes;
 mod search;
 mod server;
+mod shutdown;
 mod stream_permit;
 mod streaming_produce;
+mod task_state;
 mod web_ui;
 
 #[cfg(test)]

@@ -4,6 +4,8 @@
 //! times, so one number is enough to continue reading. A gap in a broker's numbers stays a gap. On a single broker, the numbers
 //! are therefore those of its own log.
 
+mod entries;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -14,10 +16,10 @@ use model::BrokerId;
 use plugin::ProcessorName;
 use plugin::logs::{KEPT_BYTES_MAX, KEPT_ENTRIES_MAX, Logs};
 
-use crate::consumers::Forwarded;
-use crate::gateway::{Shared, now};
+use crate::clock::now;
+use crate::consumers::{Forwarded, Peers};
 use crate::problem::Problem;
-use crate::routes::{LogEntries, ProcessorLogEntry};
+pub(crate) use entries::{LogEntries, LogLevel, ProcessorLogEntry};
 
 /// The merged log that was read least recently makes room. It is built again at its next read.
 const MERGED_LOGS_MAX: usize = 64;
@@ -56,13 +58,15 @@ struct Fetched {
 impl MergedLogs {
     /// Returns up to `limit` entries from `from` on, or without `from` the newest ones. `own` is this node's log.
     pub(crate) async fn read(
-        gateway: &Shared,
+        &self,
+        peers: &Peers,
+        own_id: Option<BrokerId>,
         name: &ProcessorName,
         own: &Arc<Logs>,
         from: Option<u64>,
         limit: usize,
     ) -> Result<LogEntries, Problem> {
-        let (log, own_id) = (gateway.merged_logs.of(own), gateway.client.local_id());
+        let log = self.of(own);
         let positions: BTreeMap<_, _> = lock(&log).sources.iter().map(|(id, it)| (*id, it.next)).collect();
         let position = |broker| positions.get(&broker).copied().unwrap_or(0);
         let request = |broker| {
@@ -73,7 +77,7 @@ impl MergedLogs {
             .body(Bytes::new())
             .expect("a processor's name needs no escapes")
         };
-        let answers = gateway.consumers.peers.ask_all(request, BROKER_WAIT_MAX).await?;
+        let answers = peers.ask_all(request, BROKER_WAIT_MAX).await?;
         let mut fetched = vec![Fetched {
             broker: own_id,
             from: position(own_id),

@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 use prometheus::core::Collector;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
 
-use crate::gateway::{Build, Figures, Shared, now};
+use crate::clock::now;
+use crate::gateway::{Build, Figures, Shared};
 pub(crate) use bodies::count_body_bytes;
 pub use figure::{Figure, OTHER};
 

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
-use crate::server::stopped;
+use crate::shutdown::stopped;
 
 /// Maximum stored bytes per response. The first records of a partition may exceed it.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -51,8 +51,6 @@ use crate::problem::Problem;
 use reprocessing::{comparison, replay, rollback, shadow};
 
 pub(crate) use export::ExportFormat;
-pub(crate) use processor_logs::{LogEntries, ProcessorLogEntry};
-pub(crate) use processor_status::{TaskState, lag};
 pub(crate) use produce::Reports;
 pub(crate) use record::RecordPart;
 

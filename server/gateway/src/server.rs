@@ -29,6 +29,7 @@ use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionAddresses;
 use crate::receipt::Receipt;
 use crate::routes::{self, ManagementRoutes};
+use crate::shutdown::stopped;
 pub use probes::ProbeParts;
 use probes::Probes;
 pub(crate) use probes::{PROMETHEUS_TEXT, check_ready};
@@ -263,10 +264,4 @@ async fn close(mut stream: TcpStream, receipt: Option<Receipt>) {
     {
         receipt.mark_broken();
     }
-}
-
-/// Resolves at shutdown.
-pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // A dropped sender also means shutdown.
-    let _ = stop.wait_for(|stop| *stop).await;
 }

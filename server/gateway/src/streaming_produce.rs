@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use crate::bodies::StreamedBody;
 use crate::gateway::{Gateway, Shared};
 use crate::problem::{Problem, RecordProblem};
-use crate::server::stopped;
+use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
 
 const BATCH_RECORDS_MAX: usize = 5_000;

@@ -1,7 +1,7 @@
 //! Keys of client metrics subscriptions (KIP-714).
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, int, list};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, int, list};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     int("interval.ms")

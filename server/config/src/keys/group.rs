@@ -1,7 +1,7 @@
 //! Keys of consumer, share and streams groups (KIP-848, KIP-932, KIP-1071).
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, int, list, long, same, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, int, list, long, same, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     int("consumer.assignment.interval.ms")

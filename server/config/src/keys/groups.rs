@@ -1,7 +1,7 @@
 //! Broker keys of group coordinators: classic, consumer, share and streams groups, and offsets.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, class, int, list, long, short, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, class, int, list, long, short, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     boolean("errors.deadletterqueue.auto.create.topics.enable")

@@ -1,7 +1,7 @@
 //! Broker keys of the log: segments, retention, compaction, flushing, timestamps, compression.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, double, int, list, long, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, double, int, list, long, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     int("compression.gzip.level")

@@ -1,7 +1,7 @@
 //! Broker keys of listeners, connections and requests.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, int, list, long, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, int, list, long, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     list("advertised.listeners")

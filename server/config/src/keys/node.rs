@@ -1,7 +1,7 @@
 //! Broker keys of the node itself: roles, controller quorum, metadata log, metrics, policies.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, class, int, list, long, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, class, int, list, long, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     class("alter.config.policy.class.name")

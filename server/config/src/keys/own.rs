@@ -2,8 +2,8 @@
 //!
 //! They are local to a node and are never stored in the cluster metadata, so they cannot be set dynamically.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, list, long, same, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, list, long, same, string};
 
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
 const VALIDATIONS: &[&str] = &["batch", "records"];

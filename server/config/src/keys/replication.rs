@@ -1,6 +1,6 @@
 //! Broker keys of replication and quotas.
 
-use super::super::definition::{KeyDefinition, boolean, class, int, long, string};
+use crate::definition::{KeyDefinition, boolean, class, int, long, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     int("alter.log.dirs.replication.quota.window.num")

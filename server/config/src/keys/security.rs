@@ -1,7 +1,7 @@
 //! Broker keys of authentication, authorisation and TLS.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, class, double, int, list, long, password, short, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, class, double, int, list, long, password, short, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     string("authorizer.class.name")

@@ -1,7 +1,7 @@
 //! Broker keys of tiered storage (KIP-405).
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, double, int, long, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, double, int, long, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     boolean("follower.fetch.last.tiered.offset.enable")

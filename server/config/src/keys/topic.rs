@@ -1,7 +1,7 @@
 //! Keys of topics, and the broker keys that give their defaults.
 
-use super::super::check::Check;
-use super::super::definition::{KeyDefinition, boolean, double, hours, int, list, long, minutes, same, string};
+use crate::check::Check;
+use crate::definition::{KeyDefinition, boolean, double, hours, int, list, long, minutes, same, string};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     list("cleanup.policy")

@@ -1,6 +1,6 @@
 //! Broker keys of producers and transactions.
 
-use super::super::definition::{KeyDefinition, boolean, int, short};
+use crate::definition::{KeyDefinition, boolean, int, short};
 
 pub(super) const KEYS: &[KeyDefinition] = &[
     int("add.partitions.to.txn.retry.backoff.max.ms")

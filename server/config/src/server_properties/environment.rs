@@ -2,9 +2,9 @@
 //!
 //! Other programs also set variables with this prefix, so an unknown name is ignored unless it looks like a misspelt key.
 
-use super::super::error::{ConfigError, cut};
-use super::super::keys::{Scope, all};
-use super::super::names;
+use crate::error::{ConfigError, cut};
+use crate::keys::{Scope, all};
+use crate::names;
 
 /// The rest of the name is the key in upper case, with `_` for `.`.
 const PREFIX: &str = "MILLSTREAM_";

@@ -1,7 +1,7 @@
 //! Decodes and parses Java properties files.
 
-use super::super::error::{ConfigError, cut};
-use super::super::layers::Configs;
+use crate::error::{ConfigError, cut};
+use crate::layers::Configs;
 
 /// Decodes a text file: as UTF-16 if it has that byte order mark, as UTF-8 if it is valid, otherwise as Latin-1 like Java.
 ///

@@ -1,7 +1,7 @@
 //! Adds defaults to a partial configuration: a combined broker and controller that is alone, unless the given keys say
 //! otherwise. Explicit values are kept.
 
-use super::super::layers::Configs;
+use crate::layers::Configs;
 
 /// `log.dirs` of a node whose configuration names no directory.
 pub const DEFAULT_LOG_DIRECTORY: &str = "./millstream-data/log";

@@ -1,7 +1,7 @@
 //! The properties format, and the merge of file, environment and command line.
 
-use super::super::{BrokerSettings, Change, Operation, Scope, Target, all, alter};
 use super::*;
+use crate::{BrokerSettings, Change, Operation, Scope, Target, all, alter};
 use proptest::prelude::*;
 
 fn pairs(text: &str) -> Vec<(String, String)> {

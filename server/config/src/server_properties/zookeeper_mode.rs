@@ -1,7 +1,7 @@
 //! Adapts the file of a ZooKeeper-mode broker, which has no `process.roles`, to a node with both roles.
 
-use super::super::layers::Configs;
-use super::super::names::Notice;
+use crate::layers::Configs;
+use crate::names::Notice;
 
 const REPLICATION_FACTORS: [&str; 2] = ["default.replication.factor", "offsets.topic.replication.factor"];
 

@@ -12,8 +12,8 @@ use processors::Plugins;
 use processors::coders::Coders;
 
 use super::Figure;
-use crate::gateway::now;
-use crate::routes::{TaskState, lag};
+use crate::clock::now;
+use crate::task_state::{TaskState, lag};
 
 /// Maximum processors exported.
 const PROCESSORS_MAX: usize = 1000;

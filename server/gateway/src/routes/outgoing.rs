@@ -9,8 +9,9 @@ use model::TopicName;
 use plugin::serde::{Datum, Part};
 use processors::coders::{Bound, NewRow, Role};
 
+use crate::clock::now;
 use crate::format::Format;
-use crate::gateway::{Gateway, now};
+use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};
 use crate::streaming_produce::Drafted;
 

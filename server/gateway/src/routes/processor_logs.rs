@@ -19,13 +19,12 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::unfold;
-use model::BrokerId;
 use plugin::ProcessorName;
-use plugin::logs::{KEPT_ENTRIES_MAX, LogEntry, Logs};
-use serde::{Deserialize, Serialize};
+use plugin::logs::KEPT_ENTRIES_MAX;
+use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::consume::{last_event_id, wants_stream};
 use super::forwarding::misdirected;
@@ -34,9 +33,9 @@ use super::processors::unknown;
 use super::stream::{event_headers, write_event};
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::Gateway;
-use crate::merged_logs::MergedLogs;
+use crate::merged_logs::LogEntries;
 use crate::problem::{Document, Problem};
-use crate::server::stopped;
+use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
 
 const LIMIT_DEFAULT: usize = 200;
@@ -45,8 +44,6 @@ const LIMIT_MAX: usize = KEPT_ENTRIES_MAX;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The same in a cluster, where each check asks all brokers.
 const CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// What an entry takes in memory, apart from its texts.
-const ENTRY_BYTES: usize = 64;
 /// Idle time after which a ping is sent.
 const PING_AFTER: Duration = Duration::from_secs(15);
 
@@ -61,123 +58,6 @@ pub(crate) struct LogParameters {
     /// Maximum number of entries to return. Not allowed for event streams.
     #[param(minimum = 1, maximum = 2000, default = 200)]
     limit: Option<usize>,
-}
-
-/// Log entries, oldest first.
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct LogEntries {
-    /// The broker that answered, if the entries come only from there.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) broker: Option<i32>,
-    /// The live brokers that did not answer. Their newest entries are missing.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) missing_brokers: Vec<i32>,
-    pub(crate) entries: Vec<ProcessorLogEntry>,
-    /// The number of entries dropped by the rate limit.
-    pub(crate) left_out: u64,
-    /// The `from` value for the next request to this node.
-    pub(crate) next: u64,
-}
-
-/// An entry of a processor's log.
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
-pub(crate) struct ProcessorLogEntry {
-    /// The entry's sequence number for this processor on the node that answers. Dropped entries leave gaps.
-    pub(crate) sequence: u64,
-    /// Milliseconds since the Unix epoch.
-    pub(crate) time: i64,
-    /// The broker on which the entry was logged.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) broker: Option<i32>,
-    /// The partition of the task that logged the entry.
-    partition: i32,
-    level: LogLevel,
-    message: String,
-    fields: Vec<LogField>,
-}
-
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum LogLevel {
-    Trace,
-    Debug,
-    Info,
-    Warn,
-    Error,
-}
-
-impl From<plugin::logs::Level> for LogLevel {
-    fn from(level: plugin::logs::Level) -> Self {
-        match level {
-            plugin::logs::Level::Trace => LogLevel::Trace,
-            plugin::logs::Level::Debug => LogLevel::Debug,
-            plugin::logs::Level::Info => LogLevel::Info,
-            plugin::logs::Level::Warn => LogLevel::Warn,
-            plugin::logs::Level::Error => LogLevel::Error,
-        }
-    }
-}
-
-/// A structured field of a log entry.
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
-pub(crate) struct LogField {
-    name: String,
-    value: String,
-}
-
-impl ProcessorLogEntry {
-    fn show(entry: LogEntry) -> Self {
-        let fields = entry.fields.into_iter();
-        ProcessorLogEntry {
-            sequence: entry.sequence,
-            time: entry.time.millis(),
-            broker: None,
-            partition: entry.partition.get(),
-            level: entry.level.into(),
-            message: entry.message,
-            fields: fields.map(|(name, value)| LogField { name, value }).collect(),
-        }
-    }
-
-    /// Tells the readers of a merged log that it is incomplete.
-    pub(crate) fn of_missing(broker: Option<BrokerId>, time: i64) -> Self {
-        let id = broker.map_or(-1, BrokerId::get);
-        ProcessorLogEntry {
-            sequence: 0,
-            time,
-            broker: Some(id),
-            partition: 0,
-            level: LogLevel::Warn,
-            message: format!("the entries of broker {id} are missing until its HTTP listener answers this node"),
-            fields: Vec::new(),
-        }
-    }
-
-    /// Whether a broker has logged it for a fault of the whole processor.
-    pub(crate) fn is_fault(&self) -> bool {
-        self.fields.iter().any(|field| field.name == "processor_fault")
-    }
-
-    pub(crate) fn size_bytes(&self) -> usize {
-        let fields = self.fields.iter().map(|field| field.name.len() + field.value.len());
-        ENTRY_BYTES + self.message.len() + fields.sum::<usize>()
-    }
-}
-
-impl LogEntries {
-    /// All entries of one broker from `from` on, or from its start if `from` is past the newest entry.
-    pub(crate) fn of_broker(logs: &Logs, broker: Option<BrokerId>, from: u64) -> Self {
-        let end = logs.entries(0, 1).pop().map_or(0, |newest| newest.sequence + 1);
-        let from = if from > end { 0 } else { from };
-        let entries = logs.entries(from, KEPT_ENTRIES_MAX);
-        LogEntries {
-            broker: broker.map(BrokerId::get),
-            missing_brokers: Vec::new(),
-            left_out: logs.left_out(),
-            next: entries.last().map_or(from, |last| last.sequence + 1),
-            entries: entries.into_iter().map(ProcessorLogEntry::show).collect(),
-        }
-    }
 }
 
 /// Get a processor's logs
@@ -228,7 +108,17 @@ pub(crate) async fn logs(
         return open(gateway, name, next);
     }
     let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
-    let page = MergedLogs::read(&gateway, &name, &logs, wanted.from, limit).await?;
+    let page = gateway
+        .merged_logs
+        .read(
+            &gateway.consumers.peers,
+            gateway.client.local_id(),
+            &name,
+            &logs,
+            wanted.from,
+            limit,
+        )
+        .await?;
     Ok(Json(page).into_response())
 }
 
@@ -278,7 +168,17 @@ impl Stream {
                     .plugins
                     .logs(&self.name)
                     .ok_or_else(|| unknown(&self.name))?;
-                MergedLogs::read(&self.gateway, &self.name, &logs, Some(self.next), KEPT_ENTRIES_MAX).await
+                self.gateway
+                    .merged_logs
+                    .read(
+                        &self.gateway.consumers.peers,
+                        self.gateway.client.local_id(),
+                        &self.name,
+                        &logs,
+                        Some(self.next),
+                        KEPT_ENTRIES_MAX,
+                    )
+                    .await
             };
             let page = tokio::select! {
                 biased;

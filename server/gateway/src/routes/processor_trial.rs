@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedProcessor, Parameters, checked_limit};
-use super::processor_logs::LogLevel;
 use super::processor_spec::ProcessorSpec;
 use super::processor_state::{ProcessorStore, StoreEntry};
 use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
+use crate::merged_logs::LogLevel;
 use crate::problem::{Document, Problem};
 
 const LIMIT_DEFAULT: usize = 100;

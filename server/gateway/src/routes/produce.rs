@@ -159,7 +159,7 @@ pub(crate) async fn produce(
             .flat_map(|it| [&it.key[..], it.value.as_deref().unwrap_or_default()]),
     );
     let keyed = Box::pin(KeyedRequest::new(
-        &gateway,
+        &gateway.idempotency_keys,
         to.context.clone(),
         &to.topic,
         &key,

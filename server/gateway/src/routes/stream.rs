@@ -32,7 +32,7 @@ use super::consume::Formats;
 use crate::problem::Problem;
 use crate::read::{Cursor, Reader, size_bytes};
 use crate::search::{Matcher, Tally};
-use crate::server::stopped;
+use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
 
 /// Idle time after which a ping is sent.

@@ -9,7 +9,8 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedTopic, Parameters};
 use super::positions;
-use crate::gateway::{Gateway, now};
+use crate::clock::now;
+use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 use crate::read::{From, Reader};
 

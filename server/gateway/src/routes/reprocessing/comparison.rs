@@ -19,9 +19,9 @@ use utoipa::{IntoParams, ToSchema};
 use crate::gateway::Gateway;
 use crate::matching::{OutputRecord, Pair, pair};
 use crate::problem::{Document, Problem};
-use crate::routes::lag;
 use crate::routes::parameters::{Caller, NamedProcessor, Parameters};
 use crate::routes::rejections::RowPreview;
+use crate::task_state::lag;
 
 /// The most results that are read from each side, and their size.
 const RESULTS_MAX: usize = 100_000;

@@ -92,7 +92,13 @@ impl Call {
             return Ok(write.await?.into_response());
         };
         let topic = self.topic_name()?;
-        let keyed = KeyedRequest::new(&self.gateway, self.context.clone(), &topic, &key, content);
+        let keyed = KeyedRequest::new(
+            &self.gateway.idempotency_keys,
+            self.context.clone(),
+            &topic,
+            &key,
+            content,
+        );
         Box::pin(keyed).await?.once(Box::pin(write)).await
     }
 

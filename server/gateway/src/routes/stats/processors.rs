@@ -10,8 +10,9 @@ use utoipa::ToSchema;
 
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
-use crate::routes::processor_status::{ProcessorStatus, lag};
+use crate::routes::processor_status::ProcessorStatus;
 use crate::routes::processors::Processor;
+use crate::task_state::lag;
 
 /// All processors with their statistics, sorted by name.
 #[derive(Serialize, ToSchema)]
