@@ -74,7 +74,8 @@ def stage(binary: Path, prefix: Path) -> None:
     write(prefix / "share/millstream/server.properties", template("server.properties"))
     for path in PACKAGING.glob("monitoring/*"):
         write(prefix / "share/millstream/monitoring" / path.name, path.read_bytes())
-    for path in (ROOT / "LICENSE", ROOT / "README.md", ROOT / "CHANGELOG.md", *ROOT.glob("docs/**/*.md")):
+    manual = [*ROOT.glob("docs/**/*.md"), *ROOT.glob("docs/*.png")]
+    for path in (ROOT / "LICENSE", ROOT / "README.md", ROOT / "CHANGELOG.md", *manual):
         write(prefix / DOCUMENTS / path.relative_to(ROOT), path.read_bytes())
     stage_licenses(prefix / DOCUMENTS / "licenses")
 
