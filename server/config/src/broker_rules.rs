@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_starts_with_what_kafka_starts_with() {
+    fn a_node_accepts_the_same_configurations_as_kafka() {
         let mut wrong = Vec::new();
         for line in GOLDEN.lines() {
             let (case, verdict) = line.split_once('\t').expect("a case and a verdict");

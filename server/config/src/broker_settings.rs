@@ -598,7 +598,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dynamic_value_takes_the_place_of_the_files_synonyms() {
+    fn a_dynamic_value_overrides_synonyms_in_the_file() {
         let mut configs = configs("log.retention.minutes=5|log.segment.bytes=2000000");
         configs
             .dynamic_default
@@ -619,7 +619,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_cannot_stand_are_refused_by_name() {
+    fn the_error_for_an_invalid_value_names_its_key() {
         for (lines, reason) in [
             ("millstream.cluster.id=a b", "millstream.cluster.id"),
             ("num.partitions=0", "num.partitions"),
@@ -649,7 +649,7 @@ mod tests {
     }
 
     #[test]
-    fn dynamic_values_that_cannot_stand_are_left_out_one_by_one() {
+    fn invalid_dynamic_values_are_dropped_one_by_one() {
         let mut configs = configs("");
         let mut set = |name: &str, value: &str| configs.dynamic_default.insert(name.to_owned(), value.to_owned());
         set("log.retention.ms", "7");

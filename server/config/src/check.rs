@@ -187,7 +187,7 @@ fn is_duration(text: &str) -> bool {
                 return false;
             };
             let unit = rest.as_bytes()[at].to_ascii_uppercase();
-            let Some(place) = units[next..].iter().position(|each| *each == unit) else {
+            let Some(index) = units[next..].iter().position(|each| *each == unit) else {
                 return false;
             };
             let number = &rest[..at];
@@ -196,7 +196,7 @@ fn is_duration(text: &str) -> bool {
             if whole.is_empty() || whole.len() > 18 || number.len() > whole.len() + 10 || !fraction_fits {
                 return false;
             }
-            next += place + 1;
+            next += index + 1;
             rest = &rest[at + 1..];
         }
         true

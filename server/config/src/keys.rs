@@ -108,7 +108,7 @@ mod tests {
     const SCOPES: [Scope; 4] = [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics];
 
     #[test]
-    fn no_name_stands_twice_in_a_scope() {
+    fn key_names_are_unique_in_a_scope() {
         for scope in SCOPES {
             let rows: usize = scope.areas().iter().map(|area| area.len()).sum();
             assert_eq!(rows, all(scope).count(), "{scope:?}");
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn every_row_of_kafkas_is_ours_and_the_other_way_round() {
+    fn the_key_table_matches_that_of_kafka() {
         let mut expected = std::collections::BTreeSet::new();
         let mut checks = BTreeMap::new();
         for line in GOLDEN.lines() {

@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_together_is_refused_with_its_reason() {
+    fn inconsistent_listeners_are_refused_with_the_reason() {
         for (lines, roles, reason) in [
             (
                 "listeners=PLAINTEXT://:1,SSL://:1|controller.listener.names=C",

@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_java_and_of_the_past_are_accepted_with_a_word() {
+    fn java_only_and_obsolete_keys_are_accepted_with_a_notice() {
         let word = |name: &str| {
             notice(name)
                 .ok()

@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn an_override_that_is_no_value_counts_as_not_set() {
+    fn an_invalid_override_is_ignored() {
         let topic = TopicSettings::resolve(&overrides(&[("segment.bytes", "soon")]), &broker(""));
         assert_eq!(topic.segment_bytes, 1 << 30);
     }

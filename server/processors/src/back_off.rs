@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wait_doubles_to_its_greatest_and_begins_anew() {
+    fn the_wait_doubles_up_to_its_limit_and_can_be_reset() {
         let mut back_off = BackOff::default();
         let waits: Vec<_> = (0..10).map(|_| back_off.next().as_millis()).collect();
         assert_eq!(waits, [100, 200, 400, 800, 1600, 3200, 6400, 12_800, 25_600, 30_000]);

@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_run_is_let_through() {
+    fn a_valid_deployment_is_accepted() {
         assert_eq!(verdict("b", |_| {}), "fine");
         let anew = |deployment: &mut Deployment| {
             deployment.version = 2;
@@ -377,14 +377,14 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_plugin_is_no_processor() {
+    fn a_topic_plugin_cannot_be_deployed_as_a_processor() {
         let name = ProcessorName::new("a").unwrap();
         let refused = check(&name, &deployment(), Some(&module(World::Serde)), &[]).unwrap_err();
         assert!(refused.to_string().contains("the module is a serde"), "{refused}");
     }
 
     #[test]
-    fn windows_that_cannot_be_are_refused() {
+    fn invalid_windows_are_refused() {
         let refused = verdict("b", |deployment| {
             deployment.operation.window = hopping(60_000, 60_001, 0)
         });
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_is_held_to_what_the_module_says() {
+    fn the_configuration_must_match_the_parameters_of_the_module() {
         let refused = verdict("b", |deployment| deployment.config.clear());
         assert_eq!(refused, "`config`: the module needs `aggregate`: the aggregate");
         let set = |name: &'static str| {
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_that_would_be_mixed_up_are_refused() {
+    fn a_topic_in_conflicting_roles_is_refused() {
         let out = |name: &'static str| move |deployment: &mut Deployment| deployment.output = topic(name);
         for (name, output, why) in [
             ("b", "in", "cannot write to the topic that it reads"),
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_orphan_state_is_refused() {
+    fn a_change_that_does_not_fit_the_state_is_refused() {
         type Change = fn(&mut Deployment);
         let changes: [(&str, Change); 4] = [
             ("input", |deployment| deployment.input = topic("other")),

@@ -225,12 +225,12 @@ impl Coders {
         work: impl FnOnce(&mut T) -> R + Send + 'static,
     ) -> Result<R, PluginUnavailable> {
         let pool = pools.of(bound);
-        let place = pool.room().acquire_owned().await;
+        let permit = pool.room().acquire_owned().await;
         let turn = self.calls.clone().acquire_owned().await;
         let plugins = self.plugins.clone();
         // If the request is cancelled, the call still finishes and holds its permits until then.
         let done = blocking(move || {
-            let _held = (place, turn);
+            let _held = (permit, turn);
             pool.with(&plugins, work)
         });
         let reason = match done.await {
@@ -249,23 +249,23 @@ impl Coders {
 impl<T: ?Sized + pool::Instance> Pools<T> {
     /// Returns the pool for this binding, replacing the pool of any other binding.
     fn of(&self, bound: &Bound) -> Arc<Pool<T>> {
-        let place = (bound.topic.clone(), bound.role);
+        let key = (bound.topic.clone(), bound.role);
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(pool) = pools.get(&place).filter(|pool| *pool.binding() == bound.binding) {
+        if let Some(pool) = pools.get(&key).filter(|pool| *pool.binding() == bound.binding) {
             return pool.clone();
         }
         if pools.len() >= POOLS_MAX {
             pools.retain(|_, pool| Arc::strong_count(pool) > 1);
         }
-        let pool = Arc::new(Pool::new(&place.0, bound.binding.clone()));
-        pools.insert(place, pool.clone());
+        let pool = Arc::new(Pool::new(&key.0, bound.binding.clone()));
+        pools.insert(key, pool.clone());
         pool
     }
 
     fn measured(&self) -> Vec<Measured> {
         let pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let pools = pools.iter();
-        pools.map(|(place, pool)| (place.clone(), pool.measured())).collect()
+        pools.map(|(key, pool)| (key.clone(), pool.measured())).collect()
     }
 }
 

@@ -223,8 +223,8 @@ impl State {
                         let known = known.get_mut();
                         (known.deployed, known.offset) = (deployed, record.offset);
                     }
-                    std::collections::btree_map::Entry::Vacant(place) => {
-                        place.insert(Processor {
+                    std::collections::btree_map::Entry::Vacant(entry) => {
+                        entry.insert(Processor {
                             deployed,
                             offset: record.offset,
                             logs: Arc::default(),

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_since_records_were_deleted_is_not_caught_up() {
+    fn a_follower_that_resets_after_deleted_records_is_not_caught_up() {
         run(async {
             let folder = tempfile::tempdir().unwrap();
             let node = TestNode::start(folder.path());

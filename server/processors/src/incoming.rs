@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_in_any_order_and_between_those_of_others_make_the_module() {
+    fn interleaved_pieces_in_any_order_form_the_module() {
         let (folder, mut incoming) = folder();
         let (one, other) = (digest(b"abcdef"), digest(b"other"));
         for (digest, piece, bytes) in [
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_damaged_or_too_much_makes_no_module() {
+    fn missing_damaged_or_excess_pieces_form_no_module() {
         let (folder, mut incoming) = folder();
         let one = digest(b"abcd");
         let to = folder.path().join("one.wasm");
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn uploads_that_never_end_make_room() {
+    fn unfinished_uploads_are_evicted() {
         let (folder, mut incoming) = folder();
         for number in 0..=UPLOADS_MAX {
             incoming.keep(digest(&[number as u8]), 0, b"x").unwrap();

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_that_cannot_be_are_refused() {
+    fn invalid_windows_are_refused() {
         assert_eq!(Tumbling::new(0), Err(WindowError::Size(0)));
         assert_eq!(
             Hopping::new(5, 6),

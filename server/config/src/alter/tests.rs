@@ -135,7 +135,7 @@ fn after(target: Target, initial: &Configs, ops: &str) -> Result<Configs, AlterE
 }
 
 #[test]
-fn every_change_ends_as_kafka_ends_it() {
+fn every_change_has_the_same_outcome_as_in_kafka() {
     let mut wrong = Vec::new();
     for line in GOLDEN.lines() {
         let part: Vec<&str> = line.split('\t').collect();
@@ -195,7 +195,7 @@ fn replacing_deletes_what_is_not_named() {
 }
 
 #[test]
-fn a_topic_with_remote_storage_keeps_less_on_its_disks_than_in_all() {
+fn local_retention_cannot_exceed_total_retention() {
     let mut broker = node();
     broker
         .static_values
@@ -210,7 +210,7 @@ fn a_topic_with_remote_storage_keeps_less_on_its_disks_than_in_all() {
 }
 
 #[test]
-fn a_change_that_changes_nothing_is_no_record_of_a_topic_but_one_of_a_broker() {
+fn an_unchanged_value_is_recorded_for_a_broker_but_not_for_a_topic() {
     let current = configs("retention.ms=5");
     let changes = parsed("SET retention.ms=5");
     assert_eq!(alter(Target::Topic, &current, &changes, &node()), Ok(Vec::new()));
@@ -223,7 +223,7 @@ fn a_change_that_changes_nothing_is_no_record_of_a_topic_but_one_of_a_broker() {
 proptest! {
     /// The result of a successful change passes validation again.
     #[test]
-    fn what_was_accepted_is_accepted_again(
+    fn an_accepted_configuration_is_accepted_again(
         key in proptest::sample::select(super::super::all(Scope::Topic).collect::<Vec<_>>()),
         value in prop_oneof!["[0-9]{1,12}", "-1", "true", "compact,delete", "zstd", "[a-z,:* ]{0,12}"],
     ) {

@@ -156,7 +156,7 @@ fn the_filter_keeps_the_names_that_were_asked_for() {
 }
 
 #[test]
-fn what_is_secret_is_not_shown_anywhere() {
+fn secret_values_are_never_described() {
     let golden = golden();
     for entry in describe(Described::Broker, &golden.broker, None) {
         let values = entry

@@ -54,7 +54,7 @@ fn escapes_are_javas() {
 }
 
 #[test]
-fn the_last_of_a_name_wins() {
+fn the_last_value_of_a_repeated_key_wins() {
     assert_eq!(pairs("a=1\na=2"), [pair("a", "2")]);
 }
 

@@ -221,7 +221,7 @@ async fn every_method_of_a_path_is_documented_and_the_reverse() {
 }
 
 #[tokio::test]
-async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
+async fn every_change_needs_a_content_type_that_forces_a_preflight() {
     let server = TestServer::open(Limits::default()).await;
     for (path, methods) in documented() {
         let target = path.replace(['{', '}'], "");
@@ -242,7 +242,7 @@ async fn every_change_wants_a_content_type_that_no_page_can_send_unasked() {
 }
 
 #[tokio::test]
-async fn what_the_node_does_not_serve_is_a_problem_with_kafkas_word_for_it() {
+async fn an_unsupported_request_is_a_problem_with_the_kafka_error() {
     let server = TestServer::open(Limits::default()).await;
     let (status, head, body) = server.call("GET", "/api/v1/cluster/voters", "", "").await;
     assert_eq!(status, 501, "{body}");
@@ -313,7 +313,7 @@ async fn other_names_for_this_port_are_refused() {
 }
 
 #[tokio::test]
-async fn bodies_have_a_largest_size_and_a_longest_time() {
+async fn bodies_have_a_size_limit_and_a_timeout() {
     let limits = Limits {
         body_bytes_max: 100,
         body_wait_max: Duration::from_millis(50),
@@ -332,7 +332,7 @@ async fn bodies_have_a_largest_size_and_a_longest_time() {
 }
 
 #[tokio::test]
-async fn bodies_that_together_are_too_much_are_asked_to_come_again() {
+async fn bodies_beyond_the_shared_memory_limit_get_a_retryable_error() {
     let limits = Limits {
         bodies_bytes_max: 2048,
         ..Limits::default()
@@ -460,7 +460,7 @@ async fn streams_and_polls_end_at_shutdown() {
 }
 
 #[tokio::test]
-async fn what_retention_took_is_gone() {
+async fn reading_deleted_offsets_fails_with_410() {
     let server = TestServer::open(Limits::default()).await;
     server.write("one", r#"{"value":1},{"value":2},{"value":3}"#).await;
     server.node.set_log_start("one", 0, 2);
@@ -471,7 +471,7 @@ async fn what_retention_took_is_gone() {
 }
 
 #[tokio::test]
-async fn a_damaged_partition_is_told_and_hides_no_other() {
+async fn a_damaged_partition_is_reported_and_the_others_are_read() {
     let server = TestServer::open(Limits::default()).await;
     server
         .write(
@@ -495,7 +495,7 @@ async fn a_damaged_partition_is_told_and_hides_no_other() {
 }
 
 #[tokio::test]
-async fn a_stream_that_comes_to_damage_ends_with_it() {
+async fn a_stream_ends_with_an_error_at_a_damaged_batch() {
     let server = TestServer::open(Limits::default()).await;
     server.write("three", r#"{"value":"whole","partition":2}"#).await;
     server.node.damage("three", 1);

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn too_few_answers_are_none() {
+    fn a_reply_with_too_few_items_is_an_error() {
         let answers = in_parts(&[1, 1], |part| {
             let mut answers = serve(part);
             if answers.len() > 1 {

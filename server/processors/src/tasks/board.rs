@@ -124,7 +124,7 @@ type Tasks = BTreeMap<PartitionIndex, Arc<TaskEntry>>;
 /// All tasks of this node.
 pub(crate) struct TaskBoard {
     broker: BrokerId,
-    places: Mutex<BTreeMap<ProcessorName, Tasks>>,
+    entries: Mutex<BTreeMap<ProcessorName, Tasks>>,
     changes: watch::Sender<u64>,
     /// The generation of deployments up to which tasks have been started and stopped.
     reconciled: watch::Sender<u64>,
@@ -134,21 +134,21 @@ impl TaskBoard {
     pub(crate) fn new(broker: BrokerId) -> Self {
         TaskBoard {
             broker,
-            places: Mutex::default(),
+            entries: Mutex::default(),
             changes: watch::Sender::new(0),
             reconciled: watch::Sender::new(0),
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ProcessorName, Tasks>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The tasks of a processor, by partition.
     pub(crate) fn of(&self, name: &ProcessorName) -> Vec<TaskStatus> {
-        let places = self.lock();
-        let tasks = places.get(name).into_iter().flat_map(Tasks::values);
-        tasks.map(|place| place.status()).collect()
+        let entries = self.lock();
+        let tasks = entries.get(name).into_iter().flat_map(Tasks::values);
+        tasks.map(|entry| entry.status()).collect()
     }
 
     /// Reads the state of a task.
@@ -206,8 +206,8 @@ impl TaskBoard {
     }
 
     /// Creates the status entry for a starting task.
-    pub(super) fn place(&self, name: &ProcessorName, partition: PartitionIndex, phase: TaskPhase) -> Arc<TaskEntry> {
-        let place = Arc::new(TaskEntry {
+    pub(super) fn add(&self, name: &ProcessorName, partition: PartitionIndex, phase: TaskPhase) -> Arc<TaskEntry> {
+        let entry = Arc::new(TaskEntry {
             status: Mutex::new(TaskStatus::new(partition, self.broker, phase)),
             assignment: Mutex::default(),
             results: Mutex::default(),
@@ -217,21 +217,21 @@ impl TaskBoard {
         self.lock()
             .entry(name.clone())
             .or_default()
-            .insert(partition, place.clone());
+            .insert(partition, entry.clone());
         self.changes.send_modify(|changes| *changes += 1);
-        place
+        entry
     }
 
     /// Removes a task that no longer runs on this node.
     pub(super) fn remove(&self, name: &ProcessorName, partition: PartitionIndex) {
-        let mut places = self.lock();
-        if let Some(tasks) = places.get_mut(name) {
+        let mut entries = self.lock();
+        if let Some(tasks) = entries.get_mut(name) {
             tasks.remove(&partition);
             if tasks.is_empty() {
-                places.remove(name);
+                entries.remove(name);
             }
         }
-        drop(places);
+        drop(entries);
         self.changes.send_modify(|changes| *changes += 1);
     }
 
@@ -264,8 +264,8 @@ impl TaskBoard {
     }
 
     fn is_restoring(&self) -> bool {
-        let places = self.lock();
-        let mut tasks = places.values().flat_map(Tasks::values);
-        tasks.any(|place| place.lock().phase == TaskPhase::Restoring)
+        let entries = self.lock();
+        let mut tasks = entries.values().flat_map(Tasks::values);
+        tasks.any(|entry| entry.lock().phase == TaskPhase::Restoring)
     }
 }

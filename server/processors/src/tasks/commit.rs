@@ -48,11 +48,11 @@ impl Job {
             let fields = match letter.source {
                 DeadLetterSource::Row(offset) => vec![("offset".to_owned(), offset.to_string())],
                 DeadLetterSource::Result(offset) => {
-                    self.place.results().reject(&letter.reason);
+                    self.entry.results().reject(&letter.reason);
                     Vec::from_iter(offset.map(|offset| ("offset".to_owned(), offset.to_string())))
                 }
                 DeadLetterSource::Window(window) => {
-                    self.place.results().reject(&letter.reason);
+                    self.entry.results().reject(&letter.reason);
                     vec![("window".to_owned(), window.start.millis().to_string())]
                 }
             };
@@ -70,7 +70,7 @@ impl Job {
         }
         self.refused += refused as u64;
         self.log_refusals(&refusals);
-        self.place.note_skipped(&refusals);
+        self.entry.note_skipped(&refusals);
         Ok(())
     }
 
@@ -154,7 +154,7 @@ impl Job {
         let last_accepted = outcomes.iter().rposition(Result::is_ok);
         for (index, (outcome, result)) in outcomes.iter().zip(&results).enumerate() {
             match outcome {
-                Ok(_) if Some(index) == last_accepted => self.place.results().accept(),
+                Ok(_) if Some(index) == last_accepted => self.entry.results().accept(),
                 Ok(_) => {}
                 Err(error) if is_caused_by_record(error) => {
                     let reason = format!("topic {output} rejected the record: {error}");
@@ -168,7 +168,7 @@ impl Job {
 
     fn refuse(&self, result: &ResultRow, record: ProduceRecord, output: &TopicName, reason: &str) -> ProduceRecord {
         self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
-        self.place.results().reject(reason);
+        self.entry.results().reject(reason);
         self.sender().refused_result(result, record, output, reason)
     }
 
@@ -217,7 +217,7 @@ impl Job {
             let error = match parts.client.topic(&parts.context, topic).await {
                 Ok(found) => {
                     if has_waited {
-                        self.place.set_phase(TaskPhase::Running);
+                        self.entry.set_phase(TaskPhase::Running);
                     }
                     return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
                 }
@@ -230,7 +230,7 @@ impl Job {
             if !std::mem::replace(&mut has_waited, true) {
                 warn!(plugin = %self.name, partition = %self.partition(), reason, "task waits for a topic");
                 self.log(Level::Warn, reason.clone(), Vec::new());
-                self.place.set_phase(TaskPhase::BackingOff { reason });
+                self.entry.set_phase(TaskPhase::BackingOff { reason });
             }
             // The next round handles both the end of the pause and a command.
             drop(tokio::time::timeout(MISSING_TOPIC_PAUSE, commands.changed()).await);

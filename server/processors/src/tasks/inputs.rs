@@ -101,7 +101,7 @@ impl Job {
         tokio::select! {
             biased;
             read = self.fill(&mut inputs.0, deadline, size) => read,
-            query = self.place.queries.next() => Ok(Read::Query(query)),
+            query = self.entry.queries.next() => Ok(Read::Query(query)),
             changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
         }
     }
@@ -179,7 +179,7 @@ impl Job {
             }) => {
                 readers[input].steps.add_arrivals(&arrivals);
                 readers[input].epoch = epoch;
-                self.place.set_end(input, end);
+                self.entry.set_end(input, end);
                 records.retain(|record| !self.redrive_targets[input].ignores(record));
                 (records, next, end)
             }
@@ -189,7 +189,7 @@ impl Job {
                 log_end,
                 ..
             }) => {
-                self.place.set_end(input, log_end);
+                self.entry.set_end(input, log_end);
                 return Err(Halt::Stop(format!(
                     "{} has lost its records from offset {end} on, and the task has read up to offset {position}; it would \
                      skip new records, so replay the processor, best into a new output topic",
@@ -203,7 +203,7 @@ impl Job {
                 (Vec::new(), log_start, log_start)
             }
             Err(client::Error::OutOfRange { log_end, .. }) => {
-                self.place.set_end(input, log_end);
+                self.entry.set_end(input, log_end);
                 let input = &self.inputs[input];
                 return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
             }
@@ -249,7 +249,7 @@ impl Job {
                 .client
                 .position(&parts.context, partition, Start::Latest, Isolation::ReadCommitted);
             if let Ok(end) = end.await {
-                self.place.set_end(input, end);
+                self.entry.set_end(input, end);
             }
         }
     }

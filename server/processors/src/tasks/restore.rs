@@ -307,7 +307,7 @@ impl Job {
         let mut position = from;
         while position < end {
             self.check_commands()?;
-            self.place.set_restored(Some((position, end)));
+            self.entry.set_restored(Some((position, end)));
             let parts = &self.parts;
             let start = Start::Offset(position);
             let fetched = parts

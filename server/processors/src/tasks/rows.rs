@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_that_do_not_grow_are_passed_over() {
+    fn offsets_that_do_not_increase_are_skipped() {
         assert_eq!(cut(0, &[0, 5, 5, 2, 6], 4, 10), [(vec![0, 5, 6], 7)]);
     }
 

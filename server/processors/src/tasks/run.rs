@@ -94,7 +94,7 @@ pub(super) struct Job {
     pub(super) assignment: TaskAssignment,
     pub(super) logs: Arc<Logs>,
     pub(super) measurements: Arc<Measurements>,
-    pub(super) place: Arc<TaskEntry>,
+    pub(super) entry: Arc<TaskEntry>,
     pub(super) commands: watch::Receiver<Command>,
     /// The results that the output topic has rejected since the last restore.
     pub(super) refused: u64,
@@ -130,7 +130,7 @@ impl Job {
                         let message = format!("retrying in {} ms: {reason}", wait.as_millis());
                         self.log(Level::Warn, message, Vec::new());
                     }
-                    self.place.set_phase(TaskPhase::BackingOff { reason });
+                    self.entry.set_phase(TaskPhase::BackingOff { reason });
                     match self.pause_for(wait).await {
                         Ok(()) => continue,
                         Err(halt) => halt,
@@ -153,9 +153,9 @@ impl Job {
 
     /// Restores the task and runs it until it is interrupted.
     async fn go(&mut self, back_off: &mut BackOff) -> Halt {
-        self.place.set_phase(TaskPhase::Restoring);
+        self.entry.set_phase(TaskPhase::Restoring);
         let restored = self.restore().await;
-        self.place.set_restored(None);
+        self.entry.set_restored(None);
         let task = match restored {
             Ok(task) => task,
             Err(halt) => return halt,
@@ -197,12 +197,12 @@ impl Job {
 
     async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
         self.refused = 0;
-        self.place.show(&task, self.refused);
+        self.entry.show(&task, self.refused);
         let task = self.wait_while_paused(task).await?;
         self.learn_epochs(task.positions().to_vec()).await;
         let mut size = StepSize::new(task.options().definition.folds_per_row());
         let task = self.advance(task, Call::Claim, &mut size).await?;
-        self.place.set_phase(TaskPhase::Running);
+        self.entry.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
         let (restored_end, mut inputs) = (self.changelog_end, Inputs::at(&task, self.input_epochs));
         loop {
@@ -231,7 +231,7 @@ impl Job {
                 Read::Interrupted => {}
             }
             // With a backlog, a read never waits. Steps and queries then take turns.
-            if let Some(query) = self.place.queries.waiting() {
+            if let Some(query) = self.entry.queries.waiting() {
                 task = self.answer(task, query).await?;
             }
         }
@@ -261,12 +261,12 @@ impl Job {
             (task, next) = self.execute(task, effects).await?;
             // The status never runs ahead of the changelog, so a crash does not move it back.
             if task.is_committed() {
-                self.place.show(&task, self.refused);
+                self.entry.show(&task, self.refused);
             }
             match next {
                 Next::Repeat if self.may_run() || matches!(call, Call::Flush) => {}
                 // An operator should not have to wait a commit interval to see that a task rejects its input.
-                Next::Proceed if !task.is_committed() && self.place.hides_change_of_rejecting(&task) => {
+                Next::Proceed if !task.is_committed() && self.entry.hides_change_of_rejecting(&task) => {
                     call = Call::Commit;
                 }
                 Next::Proceed | Next::Repeat => return Ok(task),
@@ -275,9 +275,9 @@ impl Job {
                     warn!(plugin = %self.name, partition = %self.partition(), reason, "plugin call failed; retrying after a backoff");
                     let message = format!("retrying in {} ms: {reason}", wait.as_millis());
                     self.log(Level::Warn, message, Vec::new());
-                    self.place.set_phase(TaskPhase::BackingOff { reason });
+                    self.entry.set_phase(TaskPhase::BackingOff { reason });
                     self.pause_for(wait).await?;
-                    self.place.set_phase(TaskPhase::Running);
+                    self.entry.set_phase(TaskPhase::Running);
                     call = Call::Resume;
                 }
             }
@@ -408,18 +408,18 @@ impl Job {
         let position = task.position();
         info!(plugin = %self.name, partition = %self.partition(), offset = %position, "task paused");
         self.log(Level::Info, format!("paused at offset {position}"), Vec::new());
-        self.place.set_phase(TaskPhase::Paused);
+        self.entry.set_phase(TaskPhase::Paused);
         while *self.commands.borrow_and_update() == Command::Pause {
             self.refresh_ends().await;
             // The loop condition handles both a timeout and a new command.
             tokio::select! {
                 _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()) => {}
-                query = self.place.queries.next() => task = self.answer(task, query).await?,
+                query = self.entry.queries.next() => task = self.answer(task, query).await?,
             }
             self.check_commands()?;
         }
         self.log(Level::Info, "resumed".to_owned(), Vec::new());
-        self.place.set_phase(TaskPhase::Running);
+        self.entry.set_phase(TaskPhase::Running);
         Ok(task)
     }
 
@@ -464,7 +464,7 @@ impl Job {
     fn stop(&self, reason: String) {
         error!(plugin = %self.name, partition = %self.partition(), reason, "task stopped");
         self.log(Level::Error, format!("stopped: {reason}"), Vec::new());
-        self.place.set_phase(TaskPhase::Stopped { reason });
+        self.entry.set_phase(TaskPhase::Stopped { reason });
     }
 
     pub(super) fn log(&self, level: Level, message: String, fields: Vec<(String, String)>) {

@@ -147,7 +147,7 @@ impl Wanted {
 struct Run {
     wanted: Wanted,
     commands: watch::Sender<Command>,
-    place: Arc<TaskEntry>,
+    entry: Arc<TaskEntry>,
     /// A stop was requested. A replacement can start once this run has ended.
     is_stopping: bool,
     has_ended: bool,
@@ -259,7 +259,7 @@ impl Supervision {
                 *current = command;
                 changes
             });
-            run.place.assign(run.wanted.assignment());
+            run.entry.assign(run.wanted.assignment());
         } else {
             run.stop(None);
         }
@@ -267,8 +267,8 @@ impl Supervision {
 
     fn start(&mut self, key: Key, wanted: Wanted) {
         let (name, partition) = key.clone();
-        let place = self.parts.board.place(&name, partition, TaskPhase::Restoring);
-        place.assign(wanted.assignment());
+        let entry = self.parts.board.add(&name, partition, TaskPhase::Restoring);
+        entry.assign(wanted.assignment());
         let (commands, heard) = watch::channel(wanted.command());
         let Processor {
             deployed,
@@ -296,7 +296,7 @@ impl Supervision {
             name,
             logs,
             measurements,
-            place: place.clone(),
+            entry: entry.clone(),
             commands: heard,
             refused: 0,
             append_wait_max: None,
@@ -309,7 +309,7 @@ impl Supervision {
         let run = Run {
             wanted,
             commands,
-            place,
+            entry,
             is_stopping: false,
             has_ended: false,
         };
@@ -330,7 +330,7 @@ impl Supervision {
                 Err(_) => "the task was aborted".to_owned(),
             };
             error!(plugin = %run.wanted.deployed().name, reason, "task stopped");
-            run.place.set_phase(TaskPhase::Stopped { reason });
+            run.entry.set_phase(TaskPhase::Stopped { reason });
         }
     }
 
@@ -386,7 +386,7 @@ impl Supervision {
         if self.parts.board.of(name).is_empty() {
             let reason = format!("topic {} does not exist", deployment.input);
             let phase = TaskPhase::Stopped { reason };
-            self.parts.board.place(name, PartitionIndex::new(0), phase);
+            self.parts.board.add(name, PartitionIndex::new(0), phase);
         }
     }
 

@@ -101,7 +101,7 @@ pub(crate) fn run(test: impl Future<Output = ()>) {
 }
 
 #[test]
-fn counts_go_on_where_the_last_node_left_them() {
+fn counts_continue_after_a_restart() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
         let (node, ..) = counted(folder.path()).await;
@@ -195,7 +195,7 @@ fn an_interval_update_comes_without_a_further_row() {
 }
 
 #[test]
-fn a_task_that_panics_stops_alone() {
+fn a_panic_stops_only_its_own_task() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
         let node = TestNode::start(folder.path());
@@ -271,7 +271,7 @@ fn a_store_that_is_ahead_of_its_changelog_is_wiped() {
 }
 
 #[test]
-fn a_topic_that_is_made_anew_does_not_meet_old_state_however_often_it_is_tried() {
+fn a_recreated_input_never_uses_the_old_state() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
         let is_refused = |task: &TaskStatus| matches!(&task.phase, TaskPhase::Stopped { reason } if reason.contains("deleted and recreated"));
@@ -359,7 +359,7 @@ fn a_task_outlives_its_store(folder: &Path, damage: impl Fn(Ids)) {
 }
 
 #[test]
-fn a_store_that_is_damaged_where_a_task_reads_is_made_anew() {
+fn a_store_with_a_damaged_entry_is_rebuilt() {
     let folder = tempfile::tempdir().unwrap();
     a_task_outlives_its_store(folder.path(), |ids| {
         let is_damaged = |opened: Result<LocalStore, StoreError>| opened.unwrap().scan(&[1], &[2], ALL).is_err();
@@ -368,7 +368,7 @@ fn a_store_that_is_damaged_where_a_task_reads_is_made_anew() {
 }
 
 #[test]
-fn a_store_that_is_damaged_where_it_says_how_far_it_goes_is_made_anew() {
+fn a_store_with_a_damaged_end_offset_is_rebuilt() {
     let folder = tempfile::tempdir().unwrap();
     a_task_outlives_its_store(folder.path(), |ids| {
         damage(folder.path(), ids, false, |opened| opened.is_err())
@@ -376,7 +376,7 @@ fn a_store_that_is_damaged_where_it_says_how_far_it_goes_is_made_anew() {
 }
 
 #[test]
-fn what_is_followed_has_found_where_it_begins() {
+fn an_applied_deployment_has_resolved_its_start_offset() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
         let node = TestNode::start(folder.path());

@@ -76,7 +76,7 @@ async fn text_and_base64_are_stored_as_they_are() {
 }
 
 #[tokio::test]
-async fn what_a_serde_refuses_or_breaks_at_fails_alone() {
+async fn a_record_that_a_serde_refuses_or_traps_on_fails_alone() {
     let server = TestServer::open(Limits::default()).await;
     server.bind("one", "value_serde", SERDE).await;
     let (status, body) = server
@@ -110,7 +110,7 @@ async fn what_a_serde_refuses_or_breaks_at_fails_alone() {
 }
 
 #[tokio::test]
-async fn what_a_serde_cannot_show_is_shown_as_it_is_stored() {
+async fn an_undecodable_record_is_shown_as_it_is_stored() {
     let server = TestServer::open(Limits::default()).await;
     let target = "/api/v1/topics/one/records?value_format=text";
     let values = ["<1>", "no brackets", "<text>", "<raw>", "<no json>", "<TRAP>", "<2>"];

@@ -197,7 +197,7 @@ async fn two_uploads_of_one_module_at_once_both_succeed() {
 }
 
 #[tokio::test]
-async fn an_upload_that_broke_off_is_made_whole_by_the_next() {
+async fn an_interrupted_upload_can_be_repeated() {
     let server = TestServer::open(Limits::default()).await;
     server.module("\0asm aggregator other").await;
     let digest = digest_of(AGGREGATOR.as_bytes()).to_string();
@@ -210,7 +210,7 @@ async fn an_upload_that_broke_off_is_made_whole_by_the_next() {
 }
 
 #[tokio::test]
-async fn modules_arrive_so_many_at_a_time() {
+async fn concurrent_uploads_are_limited() {
     let limits = Limits {
         uploads_max: 1,
         body_wait_max: Duration::from_millis(20),
@@ -242,7 +242,7 @@ async fn modules_arrive_so_many_at_a_time() {
 }
 
 #[tokio::test]
-async fn a_module_that_is_used_stays_and_says_by_what() {
+async fn deleting_a_module_in_use_fails_and_names_its_users() {
     let server = TestServer::open(Limits::default()).await;
     let (digest, serde) = (
         server.module(AGGREGATOR).await,
@@ -324,7 +324,7 @@ async fn a_processor_gets_the_topics_that_it_needs() {
 }
 
 #[tokio::test]
-async fn what_changes_nothing_keeps_its_version_and_writes_nothing() {
+async fn an_unchanged_deployment_keeps_its_version_and_writes_nothing() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     let mut spec = spec(&digest);
@@ -349,7 +349,7 @@ async fn what_changes_nothing_keeps_its_version_and_writes_nothing() {
 }
 
 #[tokio::test]
-async fn a_topic_that_grew_or_went_is_mended_by_the_same_request() {
+async fn deploying_again_adds_missing_topics_and_partitions() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     let mut spec = spec(&digest);
@@ -367,7 +367,7 @@ async fn a_topic_that_grew_or_went_is_mended_by_the_same_request() {
 }
 
 #[tokio::test]
-async fn each_field_that_cannot_be_is_named() {
+async fn the_error_for_an_invalid_field_names_it() {
     let server = TestServer::open(Limits::default()).await;
     let (digest, serde) = (
         server.module(AGGREGATOR).await,
@@ -448,7 +448,7 @@ async fn each_field_that_cannot_be_is_named() {
 }
 
 #[tokio::test]
-async fn only_names_that_topics_can_be_named_after_are_names() {
+async fn a_processor_name_must_be_valid_in_topic_names() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     for bad in ["a%2Fb", "a%20b", "%2E%2E", "__own", &"x".repeat(201), "%C3%A4", "a%00"] {
@@ -480,7 +480,7 @@ async fn only_names_that_topics_can_be_named_after_are_names() {
 }
 
 #[tokio::test]
-async fn changes_at_once_are_made_one_after_the_other() {
+async fn concurrent_changes_get_successive_versions() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     let deploy = async |interval_ms: i64| {
@@ -508,7 +508,7 @@ async fn an_answer_waits_until_the_node_has_seen_the_change() {
 }
 
 #[tokio::test]
-async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet() {
+async fn requests_wait_until_the_deployments_are_loaded() {
     for (method, target, body) in [
         ("GET", "processors", ""),
         ("GET", "modules", ""),
@@ -523,7 +523,7 @@ async fn just_after_a_start_nothing_goes_past_the_plugins_that_are_not_known_yet
 }
 
 #[tokio::test]
-async fn what_is_deployed_is_not_deleted_with_its_topic() {
+async fn the_topic_of_modules_cannot_be_deleted() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     let (status, body) = server.json("DELETE", &format!("topics/{PLUGINS_TOPIC}"), "").await;
@@ -539,7 +539,7 @@ async fn what_is_deployed_is_not_deleted_with_its_topic() {
 }
 
 #[tokio::test]
-async fn somebodys_topic_is_not_taken_for_a_changelog() {
+async fn a_topic_with_other_data_cannot_become_a_changelog() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     for (policy, key, status) in [
@@ -569,7 +569,7 @@ async fn somebodys_topic_is_not_taken_for_a_changelog() {
 }
 
 #[tokio::test]
-async fn what_would_orphan_state_is_a_conflict_that_says_what_to_do() {
+async fn a_change_that_does_not_fit_the_state_is_a_conflict_with_a_remedy() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     assert_eq!(server.deploy("delays", &spec(&digest)).await.0, 201);
@@ -702,7 +702,7 @@ fn log(server: &TestServer, at: i64, message: &str) {
 }
 
 #[tokio::test]
-async fn logs_are_read_on_from_where_they_were_left() {
+async fn logs_can_be_read_in_pages() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     server.deploy("delays", &spec(&digest)).await;

@@ -72,7 +72,7 @@ proptest! {
     /// Every store must behave like the in-memory store. A reopened store has only committed data, so pending changes
     /// are committed before reopening.
     #[test]
-    fn a_store_on_disk_is_told_from_one_in_memory_by_nobody(acts in acts()) {
+    fn a_store_on_disk_behaves_like_one_in_memory(acts in acts()) {
         let folder = tempfile::tempdir().unwrap();
         let mut stores = stores(&folder);
         let mut on_disk = open(&stores);
@@ -122,7 +122,7 @@ proptest! {
 }
 
 #[test]
-fn what_was_not_committed_is_not_on_disk() {
+fn uncommitted_changes_are_not_on_disk() {
     let folder = tempfile::tempdir().unwrap();
     let first = stores(&folder);
     let mut store = open(&first);
@@ -153,7 +153,7 @@ fn a_store_of_other_topics_is_wiped() {
 }
 
 #[test]
-fn tasks_do_not_see_each_other_and_leave_alone() {
+fn the_stores_of_tasks_are_independent() {
     let folder = tempfile::tempdir().unwrap();
     let stores = stores(&folder);
     let of = |processor, partition| {
@@ -174,7 +174,7 @@ fn tasks_do_not_see_each_other_and_leave_alone() {
 }
 
 #[test]
-fn a_folder_that_is_no_database_is_made_anew() {
+fn a_corrupt_database_is_recreated() {
     let folder = tempfile::tempdir().unwrap();
     let first = stores(&folder);
     let mut store = open(&first);
