@@ -2,7 +2,7 @@
 //!
 //! - `layers`: dependencies between crates, and the restrictions on deterministic crates.
 //! - `files`: module comments, file names, file sizes and forbidden words.
-//! - `evidence`: the tests named in `docs/compatibility.md` exist.
+//! - `evidence`: the tests named in `tests/README.md` exist.
 //! - `unused_dependencies`: every dependency in a manifest is used.
 //! - `config_keys`: code reads every key that is listed as in effect. It needs the key table, so only the test runs it.
 

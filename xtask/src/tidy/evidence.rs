@@ -1,4 +1,4 @@
-//! Checks that the tests named in `docs/compatibility.md` exist.
+//! Checks that the tests named in `tests/README.md` exist.
 //!
 //! The last cell of each table row lists files, each followed by test names, all in backticks. A row without a test is
 //! reported. A name that ends with `_` is a prefix of generated test names.
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::Context;
 
-const PAGE: &str = "docs/compatibility.md";
+const PAGE: &str = "tests/README.md";
 const HEADING: &str = "## Test coverage";
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
