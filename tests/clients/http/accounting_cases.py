@@ -29,7 +29,7 @@ def faults(processor):
 
 
 def warnings(processor):
-    return {it["code"]: it for it in processor.wait().status()["warnings"]}
+    return {it["code"]: it for it in processor.wait().settled["warnings"]}
 
 
 def replay(processor, **fields):

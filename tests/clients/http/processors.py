@@ -48,11 +48,11 @@ class Processor:
         return sum(task[counter] for task in self.status()["tasks"])
 
     def wait(self):
-        """Waits until the tasks have committed all records of their inputs."""
+        """Waits until the tasks have committed all records of their inputs. `settled` is their status at that moment."""
         ends = [[it["end"] for it in partitions(name)] for name in self.inputs]
 
         def is_done():
-            status = self.status()
+            status = self.settled = self.status()
             assert status["state"] != "failed", status
             tasks = [task for task in status["tasks"] if task["state"] in ("running", "rejecting")]
             return [[task.get(it) for task in tasks] for it in ("position", "right_position")[: len(ends)]] == ends

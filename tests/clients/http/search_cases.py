@@ -257,8 +257,8 @@ def finds(name, **query):
 @case
 def a_text_is_found_although_a_json_writer_has_escaped_it():
     name = topic()
-    call("POST", records(name), r'{"records":[{"value":"R\u0026D\/west said \"no\""}]}', ok=200)
-    assert [finds(name, text=text) for text in ("R&D", "D/west", 'said "no"', "R&E")] == [True, True, True, False]
+    call("POST", records(name), r'{"records":[{"value":"a\u003db\tsaid \u0022no\u0022"}]}', ok=200)
+    assert [finds(name, text=text) for text in ("a=b", "b\tsaid", 'said "no"', "a=c")] == [True, True, True, False]
 
 
 @case

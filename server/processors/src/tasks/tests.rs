@@ -131,7 +131,11 @@ fn a_pause_and_a_stop_commit_however_long_the_interval_is() {
         deploy(&node, "p", &deployed).await;
         row(&node, "p", "1").await;
         node.await_values("p-out", &["1"]).await;
-        assert_eq!(node.records("p-changelog").await.len(), 1, "only the start offset");
+        assert_eq!(
+            node.records("p-changelog").await.len(),
+            2,
+            "only the start offset, and its copy before the first result"
+        );
         assert_eq!(await_status(&node, "p", |_| true).await.processed, 0);
         deployed.paused = true;
         deploy(&node, "p", &deployed).await;
