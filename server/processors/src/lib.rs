@@ -5,7 +5,7 @@
 //! ```text
 //! __millstream_plugins ──► follower ──► modules: files, loaded while in use ──────────────┐
 //! __millstream_deployments ──► follower ──► deployments ──► tasks: supervisor ──► one task per partition
-//! tasks ──► reporter ──► __milltasks ──► follower ──► reports: the status of tasks on other brokers
+//! tasks ──► reporter ──► __millstream_tasks ──► follower ──► reports: the status of tasks on other brokers
 //! ```
 //! All state comes from these topics, and nothing else changes it. Until the topics exist, the only cost is a few idle
 //! futures.
