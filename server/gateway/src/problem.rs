@@ -384,14 +384,34 @@ impl From<processors::Error> for Problem {
                 let cause = RecordProblem::from(cause);
                 (cause.status, "redrive_incomplete", None, cause.retryable)
             }
-            Error::Refused { kind, code, field, .. } => match kind {
-                Refusal::NotFound => (StatusCode::NOT_FOUND, code, field, false),
-                Refusal::Conflict => (StatusCode::CONFLICT, code, field, false),
-                Refusal::Invalid => (StatusCode::UNPROCESSABLE_ENTITY, code, field, false),
-                Refusal::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, code, field, true),
-                Refusal::Timeout => (StatusCode::GATEWAY_TIMEOUT, code, field, true),
-                Refusal::Internal => (StatusCode::INTERNAL_SERVER_ERROR, code, field, false),
-            },
+            Error::Refused { kind, field, .. } => {
+                let (status, code) = match kind {
+                    Refusal::ChangelogExists => (StatusCode::CONFLICT, "changelog_exists"),
+                    Refusal::ChangelogMissing => (StatusCode::CONFLICT, "changelog_missing"),
+                    Refusal::CompactedInput => (StatusCode::CONFLICT, "compacted_input"),
+                    Refusal::ConcurrentChange => (StatusCode::SERVICE_UNAVAILABLE, "concurrent_change"),
+                    Refusal::InternalError => (StatusCode::INTERNAL_SERVER_ERROR, "internal_error"),
+                    Refusal::IsShadow => (StatusCode::CONFLICT, "is_shadow"),
+                    Refusal::ModuleDeleted => (StatusCode::CONFLICT, "module_deleted"),
+                    Refusal::ModuleInUse => (StatusCode::CONFLICT, "module_in_use"),
+                    Refusal::NameInUse => (StatusCode::CONFLICT, "name_in_use"),
+                    Refusal::NoPreviousVersion => (StatusCode::CONFLICT, "no_previous_version"),
+                    Refusal::NoShadow => (StatusCode::NOT_FOUND, "no_shadow"),
+                    Refusal::NoTopicPlugins => (StatusCode::NOT_FOUND, "no_topic_plugins"),
+                    Refusal::NotFollowed => (StatusCode::GATEWAY_TIMEOUT, "not_followed"),
+                    Refusal::NotReady => (StatusCode::SERVICE_UNAVAILABLE, "not_ready"),
+                    Refusal::OffsetNotAvailable => (StatusCode::SERVICE_UNAVAILABLE, "offset_not_available"),
+                    Refusal::OutputInUse => (StatusCode::CONFLICT, "output_in_use"),
+                    Refusal::TooManyProcessors => (StatusCode::CONFLICT, "too_many_processors"),
+                    Refusal::UnknownModule => (StatusCode::NOT_FOUND, "unknown_module"),
+                    Refusal::UnknownModuleInField => (StatusCode::UNPROCESSABLE_ENTITY, "unknown_module"),
+                    Refusal::UnknownProcessor => (StatusCode::NOT_FOUND, "unknown_processor"),
+                    Refusal::UnknownTopic => (StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic"),
+                    Refusal::WrongWorld => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),
+                };
+                let is_retryable = matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT);
+                (status, code, field, is_retryable)
+            }
         };
         let mut problem = Problem::new(status, code, detail);
         (problem.0.field, problem.0.retryable) = (field.map(str::to_owned), is_retryable.then_some(true));

@@ -207,7 +207,7 @@ impl Plugins {
             };
         }
         let detail = "this node is still loading its modules and deployments";
-        Err(Error::new(Refusal::Unavailable, "not_ready", detail))
+        Err(Error::new(Refusal::NotReady, detail))
     }
 }
 

@@ -25,8 +25,6 @@ pub enum Error {
     #[error("{detail}")]
     Refused {
         kind: Refusal,
-        /// Programs rely on it.
-        code: &'static str,
         /// The part of the request that is the cause.
         field: Option<&'static str>,
         detail: String,
@@ -35,39 +33,44 @@ pub enum Error {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    NotFound,
-    Conflict,
-    Invalid,
-    /// The request can be repeated.
-    Unavailable,
-    /// The change may still take effect, and can be repeated.
-    Timeout,
-    Internal,
+    ChangelogExists,
+    ChangelogMissing,
+    CompactedInput,
+    ConcurrentChange,
+    InternalError,
+    IsShadow,
+    ModuleDeleted,
+    ModuleInUse,
+    NameInUse,
+    NoPreviousVersion,
+    NoShadow,
+    NoTopicPlugins,
+    NotFollowed,
+    NotReady,
+    OffsetNotAvailable,
+    OutputInUse,
+    TooManyProcessors,
+    UnknownModule,
+    UnknownModuleInField,
+    UnknownProcessor,
+    UnknownTopic,
+    WrongWorld,
 }
 
 impl Error {
     #[must_use]
     pub fn unknown_processor(name: &ProcessorName) -> Self {
-        Error::new(
-            Refusal::NotFound,
-            "unknown_processor",
-            format!("processor {name} does not exist"),
-        )
+        Error::new(Refusal::UnknownProcessor, format!("processor {name} does not exist"))
     }
 
     #[must_use]
     pub fn unknown_module(digest: &Digest) -> Self {
-        Error::new(
-            Refusal::NotFound,
-            "unknown_module",
-            format!("module {digest} does not exist"),
-        )
+        Error::new(Refusal::UnknownModule, format!("module {digest} does not exist"))
     }
 
-    pub(crate) fn new(kind: Refusal, code: &'static str, detail: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: Refusal, detail: impl Into<String>) -> Self {
         Error::Refused {
             kind,
-            code,
             field: None,
             detail: detail.into(),
         }
@@ -93,11 +96,7 @@ impl From<FieldError> for Error {
 
 impl From<tokio::task::JoinError> for Error {
     fn from(error: tokio::task::JoinError) -> Self {
-        Error::new(
-            Refusal::Internal,
-            "internal_error",
-            format!("background task failed: {error}"),
-        )
+        Error::new(Refusal::InternalError, format!("background task failed: {error}"))
     }
 }
 

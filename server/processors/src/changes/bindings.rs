@@ -46,7 +46,7 @@ impl Plugins {
         let mut writer = Writer::begin(self, context).await?;
         if self.topic_plugins(topic).is_none() {
             let detail = format!("no plugins are bound to topic {topic}");
-            return Err(Error::new(Refusal::NotFound, "no_topic_plugins", detail));
+            return Err(Error::new(Refusal::NoTopicPlugins, detail));
         }
         writer.write_topic_plugins(topic, None).await?;
         Ok(())
@@ -75,7 +75,7 @@ async fn check(
 ) -> Result<(), Error> {
     let module = plugins.module(&digest).ok_or_else(|| {
         let detail = format!("`{}`: module {digest} does not exist", role.name());
-        Error::new(Refusal::Invalid, "unknown_module", detail).of_field(role.name())
+        Error::new(Refusal::UnknownModuleInField, detail).of_field(role.name())
     })?;
     check_parameters(config, &module.descriptor)?;
     let (plugins, topic, config) = (plugins.clone(), topic.clone(), config.clone());

@@ -147,7 +147,7 @@ impl Plugins {
         let find = |digest| {
             self.module(&digest).ok_or_else(|| {
                 let detail = format!("`module`: module {digest} does not exist");
-                Error::new(Refusal::Invalid, "unknown_module", detail).of_field("module")
+                Error::new(Refusal::UnknownModuleInField, detail).of_field("module")
             })
         };
         let module = deployment.module.map(find).transpose()?;
@@ -157,7 +157,7 @@ impl Plugins {
             .check_module(module.as_ref().map(|module| module.world))
         {
             Err(error) if module.is_some() && error.field == "module" => {
-                return Err(Error::new(Refusal::Invalid, "wrong_world", error.to_string()).of_field("module"));
+                return Err(Error::new(Refusal::WrongWorld, error.to_string()).of_field("module"));
             }
             checked => checked?,
         }
@@ -207,7 +207,7 @@ pub(super) fn check_room(plugins: &Plugins) -> Result<(), Error> {
         return Ok(());
     }
     let detail = format!("the limit of {PROCESSORS_MAX} processors is reached; delete one first");
-    Err(Error::new(Refusal::Conflict, "too_many_processors", detail))
+    Err(Error::new(Refusal::TooManyProcessors, detail))
 }
 
 pub(super) async fn check(plugins: &Arc<Plugins>, name: &ProcessorName, deployment: &Deployment) -> Result<(), Error> {
@@ -222,7 +222,7 @@ fn check_not_shadow(Deployed { name, deployment, .. }: &Deployed) -> Result<(), 
         return Ok(());
     };
     let detail = format!("processor {name} is a shadow; change it through processor {primary}");
-    Err(Error::new(Refusal::Conflict, "is_shadow", detail))
+    Err(Error::new(Refusal::IsShadow, detail))
 }
 
 /// Checks that all required parameters are set.

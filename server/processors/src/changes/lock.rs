@@ -87,5 +87,5 @@ pub(super) async fn release(client: &Client, context: &CallContext, mut end: Off
 
 pub(super) fn concurrent_change() -> Error {
     let detail = "another request is changing modules or deployments; repeat this request";
-    Error::new(Refusal::Unavailable, "concurrent_change", detail)
+    Error::new(Refusal::ConcurrentChange, detail)
 }

@@ -95,6 +95,6 @@ impl InternalTopic {
             "this node has not read offset {end} of {} yet; the change may still take effect",
             self.partition().topic
         );
-        Err(Error::new(Refusal::Timeout, "not_followed", detail))
+        Err(Error::new(Refusal::NotFollowed, detail))
     }
 }

@@ -75,12 +75,12 @@ impl Plugins {
         let current = self.find_primary(name)?;
         let previous = current.previous.clone().ok_or_else(|| {
             let detail = format!("processor {name} has no earlier module or configuration to return to");
-            Error::new(Refusal::Conflict, "no_previous_version", detail)
+            Error::new(Refusal::NoPreviousVersion, detail)
         })?;
         if let Some(module) = previous.module.filter(|it| self.module(it).is_none()) {
             let version = previous.version;
             let detail = format!("module {module} of version {version} was deleted; upload it again");
-            return Err(Error::new(Refusal::Conflict, "module_deleted", detail));
+            return Err(Error::new(Refusal::ModuleDeleted, detail));
         }
         let next = Deployment {
             version: current.version.saturating_add(1),
@@ -155,7 +155,7 @@ impl Plugins {
         self.find_primary(name)?;
         Shadow::of(self, name).ok_or_else(|| {
             let detail = format!("processor {name} has no shadow");
-            Error::new(Refusal::NotFound, "no_shadow", detail)
+            Error::new(Refusal::NoShadow, detail)
         })
     }
 }
@@ -172,5 +172,5 @@ fn check_no_reader(plugins: &Plugins, name: &ProcessorName, output: &TopicName) 
          as the output to accept that",
         reader.name
     );
-    Err(Error::new(Refusal::Conflict, "output_in_use", detail).of_field("output"))
+    Err(Error::new(Refusal::OutputInUse, detail).of_field("output"))
 }

@@ -78,7 +78,7 @@ impl Shadow {
     pub(crate) async fn check_names(&self, writer: &Writer<'_>, replaced: Option<&Shadow>) -> Result<(), Error> {
         let in_use = |what: String| {
             let detail = format!("{what} already exists, and the shadow needs that name");
-            Err(Error::new(Refusal::Conflict, "name_in_use", detail))
+            Err(Error::new(Refusal::NameInUse, detail))
         };
         if replaced.is_none() && writer.plugins.processor(&self.name).is_some() {
             return in_use(format!("processor {}", self.name));

@@ -186,7 +186,7 @@ async fn find_input(
 ) -> Result<Topic, Error> {
     let input = find(writer, name).await?.ok_or_else(|| {
         let detail = format!("`{field}`: topic {name} does not exist");
-        Error::new(Refusal::Invalid, "unknown_topic", detail).of_field(field)
+        Error::new(Refusal::UnknownTopic, detail).of_field(field)
     })?;
     check_time(&writer.plugins.client, writer.context, deployment, name).await?;
     Ok(input)
@@ -232,7 +232,7 @@ async fn check_changelog(
              {CLEANUP_KEY}={COMPACTED}",
             there.name
         );
-        return Err(Error::new(Refusal::Conflict, "changelog_exists", detail));
+        return Err(Error::new(Refusal::ChangelogExists, detail));
     }
     if is_first && first_keys_are_state(writer, there).await?.contains(&false) {
         let detail = format!(
@@ -240,7 +240,7 @@ async fn check_changelog(
              delete the topic first",
             there.name
         );
-        return Err(Error::new(Refusal::Conflict, "changelog_exists", detail));
+        return Err(Error::new(Refusal::ChangelogExists, detail));
     }
     Ok(())
 }
@@ -253,7 +253,7 @@ pub(crate) async fn check_changelog_exists(writer: &Writer<'_>, name: &Processor
     }
     let detail =
         format!("topic {changelog} was deleted, and with it the state of processor {name}; replay the processor first");
-    Err(Error::new(Refusal::Conflict, "changelog_missing", detail))
+    Err(Error::new(Refusal::ChangelogMissing, detail))
 }
 
 /// All tasks have written the same kind of state, so one commit is enough to check it.

@@ -37,7 +37,7 @@ impl Plugins {
         let users: Vec<String> = self.users(&digest).iter().map(ToString::to_string).collect();
         if !users.is_empty() {
             let detail = format!("module {digest} is used by {}", users.join(", "));
-            return Err(Error::new(Refusal::Conflict, "module_in_use", detail));
+            return Err(Error::new(Refusal::ModuleInUse, detail));
         }
         // Delete the completion record first. Without it, leftover chunks are not a module.
         let pieces = info.size_bytes.div_ceil(PIECE_BYTES_MAX as u64);

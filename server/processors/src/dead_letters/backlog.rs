@@ -101,7 +101,7 @@ impl<'a> Scan<'a> {
                 .await?;
             if fetched.next <= position {
                 let detail = format!("offset {position} of {} is not replicated yet", self.partition);
-                return Err(Error::new(Refusal::Unavailable, "offset_not_available", detail));
+                return Err(Error::new(Refusal::OffsetNotAvailable, detail));
             }
             (self.unfetched.start, self.fetched) = (fetched.next.get(), fetched.records.into_iter());
             tokio::task::yield_now().await;

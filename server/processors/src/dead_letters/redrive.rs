@@ -290,7 +290,7 @@ async fn check_input(client: &Client, context: &CallContext, input: &TopicName) 
         .any(|policy| policy.contains("compact"))
     {
         let detail = format!("topic {input} is compacted, so copies of old records would replace newer ones");
-        return Err(Error::new(Refusal::Conflict, "compacted_input", detail));
+        return Err(Error::new(Refusal::CompactedInput, detail));
     }
     Ok(())
 }
