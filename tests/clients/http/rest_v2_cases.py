@@ -167,10 +167,11 @@ def reads_that_nobody_receives_consume_nothing():
 
 @case
 def a_response_that_the_client_abandons_is_sent_again():
-    def hang_up(instance, read_bytes, mode):
+    def hang_up(instance, read_bytes, mode, meanwhile=lambda: None):
         broken = connection()
         broken.request("GET", f"{instance.path}/records?timeout=30000", headers={"connection": mode})
         assert broken.sock.recv(read_bytes) if read_bytes else broken.getresponse().read()
+        meanwhile()
         broken.close()
         server.wait_for(lambda: "millstream_http_connections 1\n" in call("GET", "/metrics").text, "the node has noticed")
 
@@ -186,6 +187,9 @@ def a_response_that_the_client_abandons_is_sent_again():
                 produce(name, ["received"])
                 hang_up(instance, 0, mode)
                 assert instance.values("timeout=100") == []
+            produce(name, ["overtaken"])
+            hang_up(instance, 10, "keep-alive", lambda: instance.values("timeout=100"))
+            assert instance.values("timeout=5000") == ["overtaken"]
 
 
 @case

@@ -268,6 +268,7 @@ impl Consumer {
         match fate {
             _ if self.settings.delivery == Delivery::UntilCommitted => state.progress.rewind(),
             Fate::WantedAgain => state.progress.rewind(),
+            Fate::EarlierLost => state.progress.withdraw_two(),
             Fate::Lost => state.progress.withdraw(),
             Fate::Received | Fate::BrokenTooOften => state.progress.confirm(),
         }

@@ -18,6 +18,8 @@ pub(super) struct LastPage {
     hasher: RandomState,
     /// Present from a response with records until the next request.
     pub(super) receipt: Option<Receipt>,
+    /// Of the response before the last, if its connection was still open when the next read came on another one.
+    overtaken: Option<Receipt>,
     breaks_in_a_row: u32,
 }
 
@@ -25,6 +27,8 @@ pub(super) struct LastPage {
 pub(super) enum Fate {
     Received,
     Lost,
+    /// The page before the last one has turned out to be lost.
+    EarlierLost,
     /// The client has repeated its key.
     WantedAgain,
     /// From this page on, a broken connection no longer counts as a loss.
@@ -52,16 +56,23 @@ impl LastPage {
             self.earlier_keys.truncate(EARLIER_KEYS_MAX - 1);
             self.earlier_keys.push_front(self.hasher.hash_one(last_key));
         }
-        let Some(receipt) = receipt.filter(|_| last_key.is_none() || self.key.is_none()) else {
-            return Fate::Received;
+        let receipt = receipt.filter(|_| last_key.is_none() || self.key.is_none());
+        // The server marks a receipt before it lets go of it, so this must be read first.
+        let is_pending = receipt.as_ref().is_some_and(Receipt::is_pending);
+        let fate = match (self.overtaken.take(), receipt) {
+            (Some(earlier), _) if earlier.is_broken() => Fate::EarlierLost,
+            (_, Some(last)) if last.is_broken() => Fate::Lost,
+            (earlier, last) => {
+                if earlier.is_some() || (last.is_some() && !is_pending) {
+                    self.breaks_in_a_row = 0;
+                }
+                self.overtaken = last.filter(|_| is_pending);
+                return Fate::Received;
+            }
         };
-        self.breaks_in_a_row = if receipt.is_broken() {
-            self.breaks_in_a_row.saturating_add(1)
-        } else {
-            0
-        };
+        self.breaks_in_a_row = self.breaks_in_a_row.saturating_add(1);
         match self.breaks_in_a_row {
-            1..=BREAKS_IN_A_ROW_MAX => Fate::Lost,
+            1..=BREAKS_IN_A_ROW_MAX => fate,
             count if count == BREAKS_IN_A_ROW_MAX + 1 => Fate::BrokenTooOften,
             _ => Fate::Received,
         }
@@ -86,6 +97,21 @@ mod tests {
         let page = &mut LastPage::default();
         let fates = [true, true, true, true, false, true].map(|is_broken| settle(page, is_broken, None));
         assert_eq!(fates, [Lost, Lost, BrokenTooOften, Received, Received, Lost]);
+    }
+
+    #[test]
+    fn resets_that_always_come_late_repeat_pages_twice_at_most() {
+        let mut page = LastPage::default();
+        let fates = [(); 20].map(|()| {
+            let watched = page.receipt.insert(Receipt::default()).clone();
+            let fate = page.settle(None);
+            watched.mark_broken();
+            fate
+        });
+        assert_eq!(
+            Vec::from_iter(fates.into_iter().filter(|it| *it != Received)),
+            [Fate::EarlierLost, Fate::EarlierLost, BrokenTooOften]
+        );
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub(super) struct Progress {
 struct Marks {
     committed: Option<Offset>,
     confirmed: Option<Offset>,
+    /// Where the page that was confirmed last began.
+    confirmed_before: Option<Offset>,
     position: Option<Offset>,
     /// Where the shortest response to the current `Idempotency-Key` ended. The client has one of them.
     offered: Option<Offset>,
@@ -42,6 +44,7 @@ impl Marks {
         Marks {
             committed,
             confirmed: start,
+            confirmed_before: start,
             position: start,
             offered: None,
             furthest: start,
@@ -199,8 +202,16 @@ impl Progress {
     pub(super) fn confirm(&mut self) {
         for marks in self.partitions.values_mut() {
             marks.position = marks.offered.take().or(marks.position);
-            marks.confirmed = marks.position;
+            marks.confirmed_before = std::mem::replace(&mut marks.confirmed, marks.position);
         }
+    }
+
+    /// The client may lack the last two responses.
+    pub(super) fn withdraw_two(&mut self) {
+        self.partitions
+            .values_mut()
+            .for_each(|marks| marks.confirmed = marks.confirmed_before);
+        self.withdraw();
     }
 
     /// The client may lack the last response, and has not repeated its key.
