@@ -187,23 +187,50 @@ def a_response_that_the_client_abandons_is_sent_again():
                 produce(name, ["received"])
                 hang_up(instance, 0, mode)
                 assert instance.values("timeout=100") == []
-            produce(name, ["overtaken"])
-            hang_up(instance, 10, "keep-alive", lambda: instance.values("timeout=100"))
-            assert instance.values("timeout=5000") == ["overtaken"]
+            for overtake in (lambda: instance.values("timeout=100"), lambda: instance.post("offsets", 200)):
+                produce(name, ["overtaken"])
+                hang_up(instance, 10, "keep-alive", overtake)
+                assert instance.values("timeout=5000") == ["overtaken"]
 
 
 @case
-def a_read_with_the_same_idempotency_key_returns_its_records_again():
+def a_read_with_the_same_count_returns_its_records_again():
     name = topic()
     produce(name, [1, 2, 3])
     with Instance(name) as instance:
-        pages = [v2("GET", f"{instance.path}/records?timeout=5000&max_bytes=1", idempotency_key=key).json for key in "aabbbc"]
-        assert [row["value"] for page in pages for row in page] == [1, 1, 2, 2, 2, 3]
+        pages = [instance.values(f"timeout=5000&max_bytes=1&received={count}") for count in (0, 0, 1, 1, 1, 2)]
+        assert pages == [[1], [1], [2], [2], [2], [3]]
         # A delayed attempt, whose response nobody reads, must not consume further records.
         produce(name, [4])
-        refused(40903, "GET", f"{instance.path}/records", idempotency_key="b")
-        pages = [v2("GET", f"{instance.path}/records?timeout=5000", idempotency_key=key).json for key in "cd"]
-        assert [[row["value"] for row in page] for page in pages] == [[3], [4]]
+        refused(40903, "GET", f"{instance.path}/records?received=1")
+        assert [instance.values(f"timeout=5000&received={count}") for count in (2, 3)] == [[3], [4]]
+
+
+@case
+def a_client_that_counts_never_commits_a_response_that_it_lacks():
+    name = topic()
+    produce(name, [1, 2, 3])
+    with Instance(name) as instance:
+        assert [instance.values(f"timeout=5000&max_bytes=1&received={count}") for count in (0, 1)] == [[1], [2]]
+        refused(40903, "POST", f"{instance.path}/offsets")
+        refused(40903, "GET", f"{instance.path}/records")
+        instance.post("offsets?received=1", 200)
+        assert instance.committed() == {0: 1} and instance.values("timeout=5000&max_bytes=1&received=1") == [2]
+        instance.post("offsets?received=2", 200)
+        assert instance.committed() == {0: 2} and instance.values("timeout=5000&received=2") == [3]
+    for query, expected in (("?received=1", [3]), ("", [])):
+        successor = Instance(name, group=instance.group)
+        assert successor.values(f"timeout={5000 if expected else 500}&received=0") == expected
+        v2("DELETE", successor.path + query, ok=204)
+
+
+@case
+def reads_ignore_an_idempotency_key():
+    name = topic()
+    produce(name, [1, 2])
+    with Instance(name) as instance:
+        pages = [v2("GET", f"{instance.path}/records?timeout=5000&max_bytes=1", idempotency_key="fixed").json for _ in "ab"]
+        assert [row["value"] for page in pages for row in page] == [1, 2]
 
 
 @case

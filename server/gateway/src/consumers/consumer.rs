@@ -24,6 +24,8 @@ use crate::problem::Problem;
 /// How long a request other than a read waits for a rebalance.
 const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
 const COMMIT_PAUSE: Duration = Duration::from_millis(200);
+/// A request on a new connection can overtake the reset of the old one by this much.
+const RESET_WAIT: Duration = Duration::from_millis(10);
 
 pub(crate) struct Consumer {
     pub(crate) id: ConsumerId,
@@ -161,12 +163,14 @@ impl Consumer {
         self.update(|state| check(state).map(|()| state.seek(&offsets)))
     }
 
-    /// Commits `wanted`, or everything that was sent so far. Returns the offsets that were stored.
-    pub(crate) async fn commit(&self, wanted: Option<Commit>) -> Result<Offsets, Problem> {
+    /// Commits `wanted`, or everything that the client has got so far. Returns the offsets that were stored.
+    pub(crate) async fn commit(&self, wanted: Option<Commit>, received: Option<u64>) -> Result<Offsets, Problem> {
         let deadline = Instant::now() + REBALANCE_WAIT_MAX;
         let is_implicit = wanted.is_none();
-        if is_implicit && self.view(|state| state.last_page.is_lost_without_key()) {
-            self.update(|state| self.settle_last_page(state, None));
+        if is_implicit && self.settings.delivery != Delivery::UntilCommitted {
+            self.await_reset().await;
+            self.view(|state| state.last_page.check(received))?;
+            self.update(|state| self.settle_last_page(state, received));
         }
         let mut commit = wanted.unwrap_or_else(|| Commit {
             offsets: self.view(|state| state.progress.uncommitted()),
@@ -199,9 +203,10 @@ impl Consumer {
     }
 
     /// Leaves the group and releases the name.
-    pub(crate) async fn close(&self) {
+    pub(crate) async fn close(&self, received: Option<u64>) {
+        self.await_reset().await;
         self.update(|state| {
-            self.settle_last_page(state, None);
+            self.settle_last_page(state, received);
             state.is_closed = true;
         });
         self.until(|state| state.is_removed).await;
@@ -254,15 +259,21 @@ impl Consumer {
         Err(Problem::new(StatusCode::CONFLICT, "not_assigned", detail))
     }
 
-    /// `key` is the `Idempotency-Key` of a read.
-    pub(super) fn settle_last_page(&self, state: &mut State, key: Option<String>) {
-        let fate = state.last_page.settle(key);
+    pub(super) async fn await_reset(&self) {
+        if self.settings.delivery != Delivery::UntilCommitted && self.view(|state| state.last_page.awaits_reset()) {
+            sleep(RESET_WAIT).await;
+        }
+    }
+
+    /// `received` is the client's count of the responses to its reads.
+    pub(super) fn settle_last_page(&self, state: &mut State, received: Option<u64>) {
+        let fate = state.last_page.settle(received);
         if fate == Fate::BrokenTooOften {
             tracing::warn!(
                 group_id = %self.id.group,
                 instance = %self.id.name,
                 "every read of a REST Proxy instance ends with a connection reset, so lost responses are no longer sent again; \
-                 send an Idempotency-Key with each read"
+                 send `received` with each read"
             );
         }
         match fate {

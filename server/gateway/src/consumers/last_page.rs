@@ -1,21 +1,18 @@
-//! Decides whether the client of a REST Proxy instance has the last response. That API has no acknowledgement but the next request.
+//! Decides whether the client of a REST Proxy instance has the last response. That API has no acknowledgement, so the node goes by
+//! the connection, unless the client counts its responses in the parameter `received`.
 
-use std::collections::VecDeque;
-use std::hash::{BuildHasher, RandomState};
+use axum::http::StatusCode;
 
+use crate::problem::Problem;
 use crate::receipt::Receipt;
 
-const EARLIER_KEYS_MAX: usize = 256;
 /// Some proxies end every connection with a reset. Their clients must not get the same page for ever.
 const BREAKS_IN_A_ROW_MAX: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct LastPage {
-    /// The `Idempotency-Key` of the last read.
-    key: Option<String>,
-    /// The hashes of the keys before it, the latest first.
-    earlier_keys: VecDeque<u64>,
-    hasher: RandomState,
+    /// The client's latest count. `None` if it does not count.
+    received: Option<u64>,
     /// Present from a response with records until the next request.
     pub(super) receipt: Option<Receipt>,
     /// Of the response before the last, if its connection was still open when the next read came on another one.
@@ -29,34 +26,38 @@ pub(super) enum Fate {
     Lost,
     /// The page before the last one has turned out to be lost.
     EarlierLost,
-    /// The client has repeated its key.
+    /// The client's count has not grown.
     WantedAgain,
     /// From this page on, a broken connection no longer counts as a loss.
     BrokenTooOften,
 }
 
 impl LastPage {
-    /// Whether the client has used this key and then another one.
-    pub(super) fn is_outdated(&self, key: &str) -> bool {
-        self.earlier_keys.contains(&self.hasher.hash_one(key))
+    /// Refuses a read or commit that does not say which responses a counting client has.
+    pub(super) fn check(&self, received: Option<u64>) -> Result<(), Problem> {
+        let detail = match (self.received, received) {
+            (Some(_), None) => "`received` is missing, although an earlier request of this instance had it".to_owned(),
+            (Some(last), Some(now)) if now < last => format!("`received` is {now}, but an earlier request had {last}"),
+            _ => return Ok(()),
+        };
+        Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail))
     }
 
-    /// Whether only the connection tells the page's fate, and says that it is lost.
-    pub(super) fn is_lost_without_key(&self) -> bool {
-        self.key.is_none() && self.receipt.as_ref().is_some_and(Receipt::is_broken)
+    /// Whether a reset that is still on its way could change the last page's fate.
+    pub(super) fn awaits_reset(&self) -> bool {
+        self.received.is_none() && self.receipt.as_ref().is_some_and(Receipt::is_pending)
     }
 
-    /// `key` belongs to the client's next request. A client that sends keys says by them what it has.
-    pub(super) fn settle(&mut self, key: Option<String>) -> Fate {
-        let (last_key, receipt) = (std::mem::replace(&mut self.key, key), self.receipt.take());
-        if last_key.is_some() && last_key == self.key {
-            return Fate::WantedAgain;
+    /// `received` belongs to the client's next request.
+    pub(super) fn settle(&mut self, received: Option<u64>) -> Fate {
+        let (last, receipt) = (self.received, self.receipt.take());
+        self.received = last.max(received);
+        match (last, received) {
+            (None, _) => {}
+            (Some(_), None) => return Fate::Lost,
+            (Some(last), Some(now)) if now > last => return Fate::Received,
+            (Some(_), Some(_)) => return Fate::WantedAgain,
         }
-        if let Some(last_key) = &last_key {
-            self.earlier_keys.truncate(EARLIER_KEYS_MAX - 1);
-            self.earlier_keys.push_front(self.hasher.hash_one(last_key));
-        }
-        let receipt = receipt.filter(|_| last_key.is_none() || self.key.is_none());
         // The server marks a receipt before it lets go of it, so this must be read first.
         let is_pending = receipt.as_ref().is_some_and(Receipt::is_pending);
         let fate = match (self.overtaken.take(), receipt) {
@@ -84,12 +85,12 @@ mod tests {
     use super::Fate::{BrokenTooOften, Lost, Received};
     use super::*;
 
-    fn settle(page: &mut LastPage, is_broken: bool, key: Option<&str>) -> Fate {
+    fn settle(page: &mut LastPage, is_broken: bool, received: Option<u64>) -> Fate {
         let receipt = page.receipt.insert(Receipt::default());
         if is_broken {
             receipt.mark_broken();
         }
-        page.settle(key.map(str::to_owned))
+        page.settle(received)
     }
 
     #[test]
@@ -115,11 +116,14 @@ mod tests {
     }
 
     #[test]
-    fn keys_decide_whatever_happens_to_the_connection() {
+    fn a_count_decides_whatever_happens_to_the_connection() {
         let page = &mut LastPage::default();
-        let fates =
-            [(false, "a"), (false, "a"), (true, "b")].map(|(is_broken, key)| settle(page, is_broken, Some(key)));
-        assert_eq!(fates, [Received, Fate::WantedAgain, Received]);
-        assert_eq!(["a", "b", "c"].map(|key| page.is_outdated(key)), [true, false, false]);
+        let requests = [(false, Some(0)), (false, Some(0)), (true, Some(1)), (false, None)];
+        let fates = requests.map(|(is_broken, received)| settle(page, is_broken, received));
+        assert_eq!(fates, [Received, Fate::WantedAgain, Received, Lost]);
+        assert_eq!(
+            [None, Some(0), Some(1)].map(|it| page.check(it).is_ok()),
+            [false, false, true]
+        );
     }
 }

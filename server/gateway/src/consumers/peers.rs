@@ -17,12 +17,13 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use model::BrokerId;
 use tokio::net::TcpStream;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::definition::ConsumerId;
 use crate::problem::Problem;
+use crate::receipt::Receipt;
 
 /// The cluster and broker that a forwarded request is meant for.
 pub(crate) const FORWARDED_TO: HeaderName = HeaderName::from_static("x-millstream-forwarded-to");
@@ -59,6 +60,7 @@ struct Connection {
     /// Every node accepts an IP address as `Host`.
     address: SocketAddr,
     sender: SendRequest<Full<Bytes>>,
+    reset: oneshot::Sender<()>,
 }
 
 pub(crate) enum Forwarded {
@@ -189,7 +191,8 @@ impl Peers {
         }
     }
 
-    /// Cancelling this closes the connection, so the other node also learns that the client is gone.
+    /// Cancelling this closes the connection, so the other node also learns that the client is gone. The response has a
+    /// [`Receipt`] that holds the connection, and resets it if the client's connection breaks.
     async fn exchange(&self, node: &Node, mut request: Request<Bytes>) -> Result<Forwarded, Failure> {
         let connection = match self.take_idle(node.id) {
             None => timeout(CONNECT_WAIT_MAX, self.connect(node)).await??,
@@ -204,16 +207,21 @@ impl Peers {
             (HOST, connection.address.to_string().try_into()?),
         ]);
         connection.sender.ready().await?;
-        let (head, body) = connection
+        let (mut head, body) = connection
             .sender
             .send_request(request.map(Full::new))
             .await?
             .into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
-        let idle = &mut self.cache().idle;
-        if idle.len() < IDLE_CONNECTIONS_MAX {
-            idle.push((connection, Instant::now()));
-        }
+        let (peers, since) = (self.clone(), Instant::now());
+        head.extensions.insert(Receipt::then(move |is_broken| {
+            let idle = &mut peers.cache().idle;
+            if is_broken {
+                let _ = connection.reset.send(());
+            } else if idle.len() < IDLE_CONNECTIONS_MAX {
+                idle.push((connection, since));
+            }
+        }));
         Ok(match head.status {
             StatusCode::MISDIRECTED_REQUEST => Forwarded::NotThere,
             _ => Forwarded::Answered(Response::from_parts(head, body)),
@@ -223,10 +231,10 @@ impl Peers {
     fn take_idle(&self, broker: BrokerId) -> Option<Connection> {
         let idle = &mut self.cache().idle;
         idle.retain(|(it, since)| since.elapsed() < IDLE_AGE_MAX && !it.sender.is_closed());
-        let place = idle
+        let index = idle
             .iter()
             .rposition(|(it, _)| it.broker == broker && it.sender.is_ready())?;
-        Some(idle.swap_remove(place).0)
+        Some(idle.swap_remove(index).0)
     }
 
     /// `None` if the broker has no HTTP listener that other nodes can use.
@@ -238,12 +246,20 @@ impl Peers {
         let stream = TcpStream::connect(&addresses[..]).await?;
         stream.set_nodelay(true)?;
         let address = stream.peer_addr()?;
-        let (sender, driver) = handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(driver);
+        let (sender, mut driver) = handshake(TokioIo::new(stream)).await?;
+        let (reset, is_reset) = oneshot::channel();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                Ok(()) = is_reset => drop(driver.into_parts().io.into_inner().set_zero_linger()),
+                _ = &mut driver => {}
+            }
+        });
         Ok(Some(Connection {
             broker: node.id,
             address,
             sender,
+            reset,
         }))
     }
 

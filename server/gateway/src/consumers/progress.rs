@@ -31,7 +31,7 @@ struct Marks {
     /// Where the page that was confirmed last began.
     confirmed_before: Option<Offset>,
     position: Option<Offset>,
-    /// Where the shortest response to the current `Idempotency-Key` ended. The client has one of them.
+    /// Where the shortest response to a counted read ended. The client has one of them.
     offered: Option<Offset>,
     /// The highest position since the last seek.
     furthest: Option<Offset>,
@@ -186,14 +186,14 @@ impl Progress {
         });
     }
 
-    /// A response to the current key ends at the positions.
+    /// A response to a counted read ends at the positions.
     pub(super) fn on_offered(&mut self) {
         self.partitions
             .values_mut()
             .for_each(|marks| marks.offered = marks.position);
     }
 
-    /// Where a further response to the current key must end at the latest.
+    /// Where the response to a repeat of that read must end at the latest.
     pub(super) fn offered(&self) -> Offsets {
         self.select(|marks| marks.offered)
     }
@@ -214,7 +214,7 @@ impl Progress {
         self.withdraw();
     }
 
-    /// The client may lack the last response, and has not repeated its key.
+    /// The client may lack the last response, and does not repeat its read.
     pub(super) fn withdraw(&mut self) {
         self.rewind();
         self.partitions.values_mut().for_each(|marks| marks.offered = None);

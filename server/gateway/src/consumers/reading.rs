@@ -29,8 +29,6 @@ const FETCH_BYTES_MAX: usize = 1024 * 1024;
 const FIRST_ASSIGNMENT_WAIT_MAX: Duration = Duration::from_secs(15);
 /// How often a waiting read looks for partitions that have become readable.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A retry on a new connection can overtake the reset of the old one by this much.
-const RESET_WAIT: Duration = Duration::from_millis(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MEMBERSHIP_CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -113,23 +111,17 @@ fn payload_bytes(record: &Record) -> usize {
 }
 
 impl Consumer {
-    /// Returns as soon as there are records, or with none after the wait. A read with the same `key` as the last one starts where
-    /// that one did.
-    pub(crate) async fn read(&self, limits: &ReadLimits, key: Option<String>) -> Result<Page, Problem> {
-        let has_key = key.is_some();
-        if !has_key && self.view(|state| state.last_page.receipt.as_ref().is_some_and(Receipt::is_pending)) {
-            tokio::time::sleep(RESET_WAIT).await;
-        }
+    /// Returns as soon as there are records, or with none after the wait. A read with the same `received` as the last one starts
+    /// where that one did.
+    pub(crate) async fn read(&self, limits: &ReadLimits, received: Option<u64>) -> Result<Page, Problem> {
+        self.await_reset().await;
         let read = self.update(|state| {
-            if key.as_deref().is_some_and(|key| state.last_page.is_outdated(key)) {
-                let detail = "this Idempotency-Key belongs to an earlier read; use a new one";
-                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
-            }
+            state.last_page.check(received)?;
             if state.source == Source::Nothing {
                 let detail = "the consumer has no subscription and no assigned partitions";
                 return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
             }
-            self.settle_last_page(state, key);
+            self.settle_last_page(state, received);
             state.reads += 1;
             Ok(state.reads)
         })?;
@@ -139,7 +131,7 @@ impl Consumer {
         let deadline = Instant::now() + limits.wait;
         while self.reaches(deadline, State::is_stable).await? {
             let (epoch, latest_read) = self.view(|state| (state.epoch, state.reads));
-            if latest_read != read && has_key {
+            if latest_read != read && received.is_some() {
                 break;
             }
             if latest_read != read {
@@ -175,14 +167,13 @@ impl Consumer {
         self.update(|state| page.hand_over(state, &page.next))
     }
 
-    /// Like [`Consumer::hand_over`], for a read with a key. Returns the offsets at which the response must end.
+    /// Like [`Consumer::hand_over`], for a counted read. Returns the offsets at which the response must end.
     ///
-    /// The node cannot tell which response to a key the client gets, so none reaches further than an earlier one.
+    /// The node cannot tell which attempt of a read reaches the client, so none goes further than an earlier one.
     pub(crate) fn offer(&self, page: &Page) -> Result<Offsets, Problem> {
         self.update(|state| {
             if state.reads != page.read {
-                let detail =
-                    "another read of this instance began meanwhile; repeat this one with the same Idempotency-Key";
+                let detail = "another read of this instance began meanwhile; repeat this one with the same `received`";
                 return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
             }
             let (mut ends, offered) = (page.next.clone(), state.progress.offered());

@@ -239,7 +239,7 @@ pub(crate) async fn commit(
         offsets,
         ..Commit::default()
     });
-    let stored = gateway.consumers.get(&id)?.commit(wanted).await?;
+    let stored = gateway.consumers.get(&id)?.commit(wanted, None).await?;
     Ok(Json(ConsumerCommitted { offsets: shown(stored) }))
 }
 
@@ -294,7 +294,7 @@ pub(crate) async fn describe(State(gateway): State<Gateway>, id: ConsumerId) -> 
     )
 )]
 pub(crate) async fn delete(State(gateway): State<Gateway>, id: ConsumerId) -> Result<StatusCode, Problem> {
-    gateway.consumers.get(&id)?.close().await;
+    gateway.consumers.get(&id)?.close(None).await;
     Ok(StatusCode::NO_CONTENT)
 }
 

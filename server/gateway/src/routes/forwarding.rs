@@ -21,6 +21,7 @@ use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
 use crate::gateway::{Gateway, Shared};
 use crate::guard::REQUEST_ID;
 use crate::problem::Problem;
+use crate::receipt::Receipt;
 
 /// A generated name continues with the id of its node.
 const GENERATED_PREFIX: &str = "rest-consumer-";
@@ -68,7 +69,6 @@ pub(super) async fn to_owner(
             CONTENT_TYPE,
             REQUEST_ID,
             USER_AGENT,
-            HeaderName::from_static(crate::idempotency::HEADER),
             HeaderName::from_static("sec-fetch-mode"),
         ],
     );
@@ -76,6 +76,10 @@ pub(super) async fn to_owner(
         return Ok(next.run(Request::from_parts(head, body.bytes.into())).await);
     };
     let mut response = answer.map(Body::from);
+    // Only the reads of a REST Proxy instance depend on the client's connection.
+    if id.api == Api::Native || !head.uri.path().ends_with("/records") {
+        response.extensions_mut().remove::<Receipt>();
+    }
     *response.headers_mut() = only(response.headers(), &[ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER]);
     Ok(response)
 }

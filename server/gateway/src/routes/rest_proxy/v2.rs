@@ -10,7 +10,6 @@ mod records;
 use axum::routing::{MethodRouter, delete, get, post};
 
 use crate::gateway::Gateway;
-use crate::routes::consumers;
 
 pub(crate) use metadata::root_for;
 
@@ -37,7 +36,7 @@ pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
 /// The routes below an instance's `base_uri`.
 pub(super) fn instance_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
     vec![
-        ("", delete(consumers::delete)),
+        ("", delete(instances::delete)),
         (
             "/subscription",
             get(instances::subscription)

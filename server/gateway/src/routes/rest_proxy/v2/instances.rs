@@ -14,7 +14,7 @@ use crate::consumers::{Api, ConsumerId, Delivery, Reset, Search, Settings, Sourc
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::routes::forwarding::{generated_name, path_of, search};
-use crate::routes::parameters::topic_name;
+use crate::routes::parameters::{Parameters, topic_name};
 use crate::routes::rest_proxy::base_url::base_url;
 use crate::routes::rest_proxy::call::Call;
 
@@ -27,6 +27,12 @@ struct Subscription {
     topics: Option<Vec<String>>,
     #[serde(alias = "topicPattern")]
     topic_pattern: Option<String>,
+}
+
+/// How many reads of the instance have succeeded for the client.
+#[derive(Deserialize)]
+pub(super) struct Count {
+    pub(super) received: Option<u64>,
 }
 
 pub(super) async fn create(call: Call, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
@@ -44,12 +50,21 @@ pub(super) async fn create(call: Call, headers: HeaderMap, body: Body) -> Result
     let consumer = gateway.consumers.create(&id, call.context.clone(), settings)?;
     // Of two nodes that create one name concurrently, at least one finds the other now.
     if is_elsewhere().await {
-        consumer.close().await;
+        consumer.close(None).await;
         return Err(id.exists());
     }
     Ok(answer(
         json!({"instance_id": name, "base_uri": base_url(&headers) + &path_of(&id)}),
     ))
+}
+
+pub(super) async fn delete(
+    State(gateway): State<Gateway>,
+    id: ConsumerId,
+    Parameters(count): Parameters<Count>,
+) -> Result<StatusCode, Problem> {
+    gateway.consumers.get(&id)?.close(count.received).await;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 pub(super) async fn subscribe(

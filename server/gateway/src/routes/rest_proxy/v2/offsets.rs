@@ -10,10 +10,11 @@ use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::instances::Count;
 use super::media::{Body, answer};
 use crate::consumers::{ConsumerId, Source};
 use crate::problem::Problem;
-use crate::routes::parameters::topic_name;
+use crate::routes::parameters::{Parameters, topic_name};
 use crate::routes::rest_proxy::call::{Call, unknown_partition};
 use crate::routes::rest_proxy::jackson;
 use crate::routes::time_field;
@@ -74,7 +75,12 @@ pub(super) async fn assignment(call: Call, id: ConsumerId) -> Result<Response, P
     Ok(answer(json!({"partitions": rows.collect::<Value>()})))
 }
 
-pub(super) async fn commit(call: Call, id: ConsumerId, body: Body) -> Result<Response, Problem> {
+pub(super) async fn commit(
+    call: Call,
+    id: ConsumerId,
+    Parameters(count): Parameters<Count>,
+    body: Body,
+) -> Result<Response, Problem> {
     let consumer = call.gateway.consumers.get(&id)?;
     let CommitRequest { offsets, partitions } = body.parse()?;
     let (wanted, response) = match (offsets, partitions) {
@@ -86,7 +92,7 @@ pub(super) async fn commit(call: Call, id: ConsumerId, body: Body) -> Result<Res
     if let Some(wanted) = &wanted {
         check_exist(&call, wanted.offsets.keys()).await?;
     }
-    consumer.commit(wanted).await?;
+    consumer.commit(wanted, count.received).await?;
     Ok(response)
 }
 

@@ -20,7 +20,6 @@ use crate::decoded::show_part;
 use crate::format::{Format, Rendered};
 use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
-use crate::idempotency::key_of;
 use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
 use crate::routes::rest_proxy::call::Call;
@@ -34,6 +33,7 @@ pub(super) struct ReadParameters {
     offset: Option<i64>,
     timeout: Option<i64>,
     max_bytes: Option<i64>,
+    received: Option<u64>,
     /// The added fields are opt-in, because strict clients fail on unknown fields.
     #[serde(default)]
     include_headers: bool,
@@ -96,12 +96,11 @@ pub(super) async fn of_instance(
         );
         return Err(Problem::new(StatusCode::NOT_ACCEPTABLE, "format_mismatch", detail));
     }
-    let key = key_of(&headers)?;
     let page = consumer
-        .read(&wanted.limits(consumer.settings.wait), key.clone())
+        .read(&wanted.limits(consumer.settings.wait), wanted.received)
         .await?;
     let mut records = show(&gateway, &page, format, &wanted).await;
-    if key.is_some() {
+    if wanted.received.is_some() {
         let ends = consumer.offer(&page)?;
         records.retain(|it| ends.get(it.source).is_some_and(|end| it.offset < end.get()));
     } else if !consumer.hand_over(&page) {
