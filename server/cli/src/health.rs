@@ -5,7 +5,7 @@ use clap::Args;
 use hyper::{Method, StatusCode, Uri};
 
 use crate::http::{HttpClient, Payload, base_url};
-use crate::options::{BOOTSTRAP_DEFAULT, ClusterArgs};
+use crate::options::ClusterArgs;
 use crate::output::{print_line, tell};
 
 const READY_PATH: &str = "/health/ready";
@@ -21,7 +21,7 @@ pub struct HealthArgs {
 }
 
 pub(crate) async fn run(cluster: &ClusterArgs, args: HealthArgs) -> anyhow::Result<()> {
-    let asks_brokers = args.url.is_none() && cluster.bootstrap != [BOOTSTRAP_DEFAULT];
+    let asks_brokers = args.url.is_none() && cluster.is_chosen();
     let api = HttpClient::find(args.url, cluster).await?;
     if asks_brokers {
         // The answer holds for one node only.

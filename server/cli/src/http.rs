@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-use crate::options::{BOOTSTRAP_DEFAULT, ClusterArgs, Session};
+use crate::options::{ClusterArgs, Session};
 
 /// Maximum size of a response body.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -105,14 +105,13 @@ impl HttpClient {
     pub(crate) async fn find(url: Option<Uri>, cluster: &ClusterArgs) -> anyhow::Result<Self> {
         let is_inherited =
             url.is_some() && url == std::env::var("MILLSTREAM_URL").ok().and_then(|it| base_url(&it).ok());
-        let usual_bootstrap = std::env::var("MILLSTREAM_BOOTSTRAP").unwrap_or_else(|_| BOOTSTRAP_DEFAULT.to_owned());
         let url = match url {
             Some(url) => url,
-            None if cluster.bootstrap == [BOOTSTRAP_DEFAULT] => Uri::from_static(URL_DEFAULT),
-            None => url_of(&cluster.connect().await?, &cluster.bootstrap).await?,
+            None if cluster.is_chosen() => url_of(&cluster.connect().await?, &cluster.bootstrap).await?,
+            None => Uri::from_static(URL_DEFAULT),
         };
         let api = HttpClient::new(url, Duration::from_secs(cluster.timeout));
-        if is_inherited && cluster.bootstrap.join(",") != usual_bootstrap {
+        if is_inherited && cluster.is_bootstrap_given {
             api.check_cluster(cluster).await?;
         }
         Ok(api)
@@ -120,7 +119,9 @@ impl HttpClient {
 
     /// A forgotten variable must not turn a command against another cluster than the one that it names.
     async fn check_cluster(&self, cluster: &ClusterArgs) -> anyhow::Result<()> {
-        let described = self.get("/api/v1/cluster").await?;
+        let described = self.get("/api/v1/cluster").await;
+        let described =
+            described.context("cannot tell whether MILLSTREAM_URL belongs to the cluster of --bootstrap")?;
         let Session { client, context } = cluster.connect().await?;
         anyhow::ensure!(
             described["id"] == client.describe_cluster(&context).await?.id,

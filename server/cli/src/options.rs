@@ -8,7 +8,7 @@ use client::{CallContext, Client, Options};
 
 use crate::duration::duration_ms;
 
-pub(crate) const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
+const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 const TIMEOUT_SECONDS_MAX: u64 = 3600;
 
 /// Connection options.
@@ -29,6 +29,9 @@ pub struct ClusterArgs {
     /// Timeout for each operation, in seconds or with a unit, such as 2m.
     #[arg(long, global = true, value_name = "SECONDS", default_value = "30", value_parser = timeout_seconds)]
     pub timeout: u64,
+    /// Whether `--bootstrap` is on the command line.
+    #[arg(skip)]
+    pub is_bootstrap_given: bool,
 }
 
 fn timeout_seconds(text: &str) -> Result<u64, String> {
@@ -40,6 +43,11 @@ fn timeout_seconds(text: &str) -> Result<u64, String> {
 }
 
 impl ClusterArgs {
+    /// Whether the option or its variable has chosen a cluster.
+    pub(crate) fn is_chosen(&self) -> bool {
+        self.is_bootstrap_given || self.bootstrap != [BOOTSTRAP_DEFAULT]
+    }
+
     pub async fn connect(&self) -> anyhow::Result<Session> {
         let options = Options {
             client_id: "millstream-cli".to_owned(),

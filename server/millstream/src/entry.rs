@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::{CommandFactory, Parser};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches};
 use cli::options::ClusterArgs;
 use cli::{Command, HttpError, output};
 
@@ -19,7 +20,9 @@ const EXIT_UNREACHABLE: u8 = 3;
 /// Runs the program with the arguments of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let Cli { cluster, verb } = Cli::parse();
+    let matches = Cli::command().get_matches();
+    let Cli { mut cluster, verb } = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    cluster.is_bootstrap_given = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
     let result = match verb {
         Verb::Serve(args) => serve::run(args).map(|()| ExitCode::SUCCESS),
         Verb::Demo(args) => serve::run_with(args, cli::demo::spawn).map(|()| ExitCode::SUCCESS),

@@ -34,7 +34,8 @@ def the_first_examples_of_the_manual_need_no_files():
 @case
 def a_command_refuses_a_url_in_the_environment_that_belongs_to_another_cluster():
     with own_node() as first, own_node() as second:
-        environment = os.environ | {"MILLSTREAM_URL": second.http}
+        # The option counts although it has its usual value.
+        environment = os.environ | {"MILLSTREAM_URL": second.http, "MILLSTREAM_BOOTSTRAP": first.bootstrap}
         for node, code in ((second, 0), (first, 1)):
             command = [server.binary(), "wasm", "list", "--bootstrap", node.bootstrap]
             ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=300)
