@@ -108,7 +108,9 @@ impl ProcessorStatus {
             (Allowance::Repeated, self.possibly_repeated_input()),
             (Allowance::Repeated, self.repeated_output()),
             (Allowance::Repeated, self.repeated_after_crash()),
+            (Allowance::MixedState, self.mixed_modules()),
             (Allowance::MixedState, self.mixed_output()),
+            (Allowance::WithoutValue, self.few_without_value()),
             (Allowance::Idle, self.abandoned_input()),
             (Allowance::Idle, self.held_back(now)),
         ];
@@ -228,13 +230,33 @@ impl ProcessorStatus {
         Some(incomplete("overdue_results", "holds back results", detail, remedy))
     }
 
-    fn mixed_state(&self) -> Option<Fault> {
-        let open_ms = open_ms(self.operation().window.as_ref()?).saturating_add(self.operation().grace_ms());
-        let has_old_windows = |task: &TaskStatus| {
-            let times = task.stream_time.zip(task.tally.changed_at_ms);
-            times.is_some_and(|(now, changed_ms)| now.millis().saturating_sub(changed_ms) <= open_ms)
+    /// Whether windows are open that began before the settings (0) or the module (1) changed.
+    fn has_windows_from_before(&self, change: usize) -> bool {
+        let Some(window) = &self.operation().window else {
+            return false;
         };
-        self.tasks.iter().any(has_old_windows).then(|| {
+        let open_ms = open_ms(window).saturating_add(self.operation().grace_ms());
+        self.tasks.iter().any(|task| {
+            let times = task.stream_time.zip(task.tally.changed_at_ms[change]);
+            times.is_some_and(|(now, changed_ms)| now.millis().saturating_sub(changed_ms) <= open_ms)
+        })
+    }
+
+    /// A new module often computes the same as the old one, so this is only a warning.
+    fn mixed_modules(&self) -> Option<Fault> {
+        (self.has_windows_from_before(1) && self.mixed_state().is_none()).then(|| {
+            incomplete(
+                "mixed_state",
+                "continues windows that another module began",
+                "Its module has changed. The windows that were open then mix results of the old and the new module.".to_owned(),
+                "If the modules compute or store different things, replay the processor with a new `--output-topic`. This warning \
+                 ends when those windows have closed.",
+            )
+        })
+    }
+
+    fn mixed_state(&self) -> Option<Fault> {
+        self.has_windows_from_before(0).then(|| {
             incomplete(
                 "mixed_state",
                 "continues windows that began with other settings",

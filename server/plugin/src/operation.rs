@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::descriptor::Descriptor;
 use crate::host::World;
+use crate::json_field::split_unit;
 use crate::state::{LEFT_STORE, RIGHT_STORE, TABLE_STORE, WINDOWS_STORE};
 use crate::string_encoded::text;
 
@@ -389,6 +390,13 @@ impl JoinSpec {
 }
 
 impl TimeSource {
+    /// Naming the unit of a field is no change of the source.
+    #[must_use]
+    pub fn without_unit(&self) -> String {
+        let text = self.to_string();
+        split_unit(&text).map_or(&*text, |(name, _)| name).to_owned()
+    }
+
     fn is_record(&self) -> bool {
         *self == TimeSource::Record
     }

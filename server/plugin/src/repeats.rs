@@ -9,11 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::checksum::crc32c;
 use model::{TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{Deployment, From, ProcessorName};
-use crate::json_field::split_unit;
+use crate::deployment::{Deployment, From, ProcessorName, encode_value};
+use crate::operation::Kind;
 use crate::running::Deployed;
 use crate::string_encoded::{optional_text, text, texts};
 
@@ -27,6 +28,17 @@ pub struct OutputHistory {
     #[serde(with = "optional_text")]
     pub abandoned_by: Option<ProcessorName>,
     pub mixture: Option<Mixture>,
+    /// The latest of the earlier runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<Run>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    #[serde(with = "text")]
+    pub input: TopicName,
+    /// A hash of what gives the results their keys and times.
+    pub settings: u32,
 }
 
 /// Why a topic does not hold what the current settings of its processor would have written.
@@ -81,7 +93,7 @@ pub struct Change<'a> {
     pub name: &'a ProcessorName,
     /// `None` for a deletion.
     pub next: Option<&'a Deployment>,
-    /// Whether the processor has used a record so far.
+    /// Whether the processor has used a record so far, or may have.
     pub has_results: bool,
     /// Present if the processor starts without a state. A topic whose offsets are unknown is missing, and counts as filled.
     pub fresh_start: Option<BTreeMap<TopicName, TopicOffsets>>,
@@ -93,6 +105,16 @@ impl OutputHistory {
     #[must_use]
     pub fn repeats_for(&self, processor: &ProcessorName) -> Option<&Repeats> {
         self.repeats.as_ref().filter(|it| !it.unaffected.contains(processor))
+    }
+}
+
+impl Run {
+    fn of(deployment: &Deployment) -> Self {
+        let operation = &deployment.operation;
+        Run {
+            input: deployment.input.clone(),
+            settings: crc32c(&encode_value(&(&operation.rekey, operation.time.without_unit()))),
+        }
     }
 }
 
@@ -117,6 +139,7 @@ impl Change<'_> {
                 let history = histories.entry(topic.clone()).or_default();
                 let is_last = !others.iter().any(|it| it.deployment.writes_to(topic));
                 (history.has_earlier_run, history.abandoned_by) = (true, is_last.then(|| self.name.clone()));
+                history.last_run = current.map(Run::of);
             }
         }
         let Some(next) = self.next else { return };
@@ -131,11 +154,13 @@ impl Change<'_> {
         }
         if let Some(offsets) = &self.fresh_start {
             self.start_reading(next, offsets, histories);
-        } else if let Some(mixture) = current.and_then(|current| self.mixture(current, next, histories)) {
+        } else if let Some(mixture) = self.mixture(current, next, histories) {
             histories.entry(next.output.clone()).or_default().mixture = Some(mixture);
         }
-        let mut inputs = next.inputs().filter_map(|it| histories.get(it));
-        let inherited = inputs.find_map(|it| it.repeats_for(self.name)).map(downstream);
+        let inherited = next.inputs().find_map(|input| {
+            let repeats = histories.get(input)?.repeats_for(self.name)?;
+            Some(downstream(repeats, input, next))
+        });
         let outputs = next.written_topics().map(|(_, topic)| topic.clone());
         let dead_letters = self.fresh_start.as_ref().map(|_| self.name.dead_letter_topic());
         for topic in outputs.filter(|it| !continues_in(it)).chain(dead_letters) {
@@ -146,17 +171,15 @@ impl Change<'_> {
         }
     }
 
-    fn mixture(&self, current: &Deployment, next: &Deployment, histories: &Histories) -> Option<Mixture> {
-        let settings = |it: &Deployment| {
-            let time = it.operation.time.to_string();
-            (
-                it.operation.rekey.clone(),
-                split_unit(&time).map_or(&*time, |(name, _)| name).to_owned(),
-            )
+    /// For a processor that continues from its state. Without `current`, it was deleted and has kept that state.
+    fn mixture(&self, current: Option<&Deployment>, next: &Deployment, histories: &Histories) -> Option<Mixture> {
+        let has_changed = |before: &Run| self.has_results && before.settings != Run::of(next).settings;
+        let Some(current) = current else {
+            return has_changed(histories.get(&next.output)?.last_run.as_ref()?).then_some(Mixture::Settings);
         };
         if current.output != next.output {
             histories.get(&next.output)?.has_earlier_run.then_some(Mixture::Runs)
-        } else if self.has_results && settings(current) != settings(next) {
+        } else if has_changed(&Run::of(current)) {
             Some(Mixture::Settings)
         } else {
             (current.from != next.from && next.from == From::Earliest).then_some(Mixture::Start)
@@ -191,20 +214,32 @@ impl Change<'_> {
         if next.from == From::Latest || was_never_written || (is_merge && !has_earlier_run) {
             return None;
         }
+        let last_run = histories.get(topic).and_then(|it| it.last_run.as_ref());
+        let is_new_source = is_merge && last_run.is_some_and(|it| it.input != next.input);
         // Deleted records still matter to the readers that have had them.
         let is_empty = offsets.is_some_and(|it| it.starts_after(&it.ends));
         Some(Repeats {
             processor: self.name.clone(),
             origin: topic.clone(),
-            is_certain: has_earlier_run && next.from == From::Earliest && offsets.is_some(),
+            is_certain: has_earlier_run && !is_new_source && next.from == From::Earliest && offsets.is_some(),
             ends: offsets.map(|it| it.ends.clone()),
             unaffected: Vec::from_iter(is_empty.then(|| self.name.clone())),
         })
     }
 }
 
-fn downstream(repeats: &Repeats) -> Repeats {
+impl Repeats {
+    /// Whether they certainly make the results of a processor that reads `input` wrong. A table that reads the same changes twice
+    /// ends with the same values.
+    pub(crate) fn harms(&self, input: &TopicName, reader: &Deployment) -> bool {
+        self.is_certain && (reader.operation.kind() != Kind::Table || self.origin != *input)
+    }
+}
+
+/// The finding for the outputs of a processor that reads `input`.
+fn downstream(repeats: &Repeats, input: &TopicName, reader: &Deployment) -> Repeats {
     Repeats {
+        is_certain: repeats.harms(input, reader),
         ends: None,
         unaffected: Vec::new(),
         ..repeats.clone()
@@ -213,15 +248,17 @@ fn downstream(repeats: &Repeats) -> Repeats {
 
 /// Marks a topic, and all topics that its records reach through `processors`.
 fn spread(first: TopicName, repeats: Repeats, histories: &mut Histories, processors: &[&Deployed]) {
-    let (mut seen, mut waiting) = (BTreeSet::from([first.clone()]), vec![(first, repeats)]);
+    let (mut seen, mut waiting) = (BTreeSet::new(), vec![(first.clone(), repeats)]);
     while let Some((topic, mut repeats)) = waiting.pop() {
         let readers = processors
             .iter()
             .filter(|it| it.deployment.inputs().any(|input| *input == topic));
-        for (_, output) in readers.flat_map(|it| it.deployment.written_topics()) {
-            if seen.insert(output.clone()) {
-                waiting.push((output.clone(), downstream(&repeats)));
-            }
+        for reader in readers.map(|it| &it.deployment) {
+            let next = downstream(&repeats, &topic, reader);
+            // A topic is visited again if a second path brings a certain finding.
+            let outputs = reader.written_topics().map(|(_, output)| output);
+            let unseen = outputs.filter(|it| **it != first && seen.insert(((*it).clone(), next.is_certain)));
+            waiting.extend(unseen.map(|output| (output.clone(), next.clone())));
         }
         let known = &mut histories.entry(topic).or_default().repeats;
         repeats.is_certain |= known.as_ref().is_some_and(|it| it.is_certain);

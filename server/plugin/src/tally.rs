@@ -10,6 +10,7 @@
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
+//! | module | module changed at + 1, or 0 |
 //! ```
 
 mod keys;
@@ -75,9 +76,9 @@ pub struct Tally {
     /// The event time of the task's first record, if the input had earlier ones.
     pub joined_at_ms: Option<i64>,
     /// See [`Tally::set_settings`]. 0 if they are unknown.
-    settings: u64,
-    /// The stream time at which the settings last changed.
-    pub changed_at_ms: Option<i64>,
+    settings: [u64; 2],
+    /// The stream times at which the settings and the module last changed.
+    pub changed_at_ms: [Option<i64>; 2],
     /// The most by which a record was behind stream time. With this grace period, no record would have missed a window.
     pub behind_ms: u64,
     /// A record came after the grace period, so a session that it belongs to may have closed.
@@ -227,9 +228,11 @@ impl Tally {
             self.deleted_at_ms,
             self.read_at_ms,
             self.joined_at_ms,
-            self.changed_at_ms,
+            self.changed_at_ms[0],
+            self.changed_at_ms[1],
         ];
-        let [deleted_at, read_at, joined_at, changed_at] = times.map(|time| time.map_or(0, |it| it.unsigned_abs() + 1));
+        let [deleted_at, read_at, joined_at, changed_at, upgraded_at] =
+            times.map(|time| time.map_or(0, |it| it.unsigned_abs() + 1));
         numbers.extend([
             self.period_start_ms.cast_unsigned(),
             self.revision,
@@ -250,7 +253,7 @@ impl Tally {
         for it in [&self.counts, &self.periods[0], &self.periods[1]] {
             numbers.extend([it.partly_late, it.rejected_results]);
         }
-        numbers.extend([read_at, joined_at, self.settings, changed_at]);
+        numbers.extend([read_at, joined_at, self.settings[0], changed_at]);
         numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.misordered));
         numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.late_in_a_row));
         for sample in &self.keys {
@@ -267,10 +270,13 @@ impl Tally {
             self.skew_ms.cast_unsigned(),
         ]);
         for field in &self.unused_times {
-            let (distance_ms, path) = field.as_ref().map_or((0, ""), |it| (it.distance_ms, &it.path));
+            let (distance_ms, path) = field
+                .as_ref()
+                .map_or((0, ""), |it| (it.distance_ms.unwrap_or(0), &it.path));
             numbers.extend([distance_ms, path.len() as u64]);
             numbers.extend(path.bytes().map(u64::from));
         }
+        numbers.extend([self.settings[1], upgraded_at]);
         numbers
     }
 
@@ -315,7 +321,7 @@ impl Tally {
         }
         let time = |number: u64| number.checked_sub(1).map(u64::cast_signed);
         (tally.read_at_ms, tally.joined_at_ms) = (time(optional()), time(optional()));
-        (tally.settings, tally.changed_at_ms) = (optional(), time(optional()));
+        (tally.settings[0], tally.changed_at_ms[0]) = (optional(), time(optional()));
         for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
             it.misordered = optional();
         }
@@ -338,8 +344,10 @@ impl Tally {
         for field in &mut tally.unused_times {
             let [distance_ms, length] = [(); 2].map(|()| numbers.next().unwrap_or(0));
             let path = String::from_utf8(numbers.by_ref().take(length as usize).map(|it| it as u8).collect()).ok()?;
+            let distance_ms = (distance_ms > 0).then_some(distance_ms);
             *field = (length > 0).then_some(TimeField { path, distance_ms });
         }
+        (tally.settings[1], tally.changed_at_ms[1]) = (numbers.next().unwrap_or(0), numbers.next().and_then(time));
         Some(tally)
     }
 
@@ -371,10 +379,13 @@ impl Tally {
         self.counts.zip(self.periods[0], u64::saturating_sub)
     }
 
-    /// `settings` is a hash of what decides how records enter the state. A change leaves state of the old ones behind.
-    pub fn set_settings(&mut self, settings: u64, stream_time: Option<Timestamp>) {
-        if ![0, settings].contains(&std::mem::replace(&mut self.settings, settings)) {
-            self.changed_at_ms = stream_time.map(Timestamp::millis);
+    /// Takes the hashes of the settings and of the module that decide how records enter the state. A change leaves state of the old
+    /// ones behind.
+    pub fn set_settings(&mut self, hashes: [u64; 2], stream_time: Option<Timestamp>) {
+        for ((known, changed_at_ms), hash) in self.settings.iter_mut().zip(&mut self.changed_at_ms).zip(hashes) {
+            if ![0, hash].contains(&std::mem::replace(known, hash)) && self.counts.used > 0 {
+                *changed_at_ms = stream_time.map(Timestamp::millis);
+            }
         }
     }
 
@@ -468,7 +479,7 @@ mod tests {
         let stored = Vec::from_iter(
             first
                 .chain([8, 9, 0, 0, 0])
-                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0]),
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(

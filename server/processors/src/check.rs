@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::checksum::crc32c;
 use model::{PartitionIndex, TopicName, spelling};
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use plugin::descriptor::Task;
 use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
-use plugin::json_field::split_unit;
 use plugin::operation::FieldError;
 use plugin::running::{Deployed, DeploymentError};
-use plugin::{InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
+use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
 use streams::TaskOptions;
 use streams::changelog::Progress;
 
@@ -81,7 +81,7 @@ pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, FieldError
     options.outputs = u32::try_from(deployment.outputs().count()).unwrap_or(u32::MAX);
     options.keeps_late_rows = deployment.late_topic.is_some();
     options.max_future_ms = deployment.max_future_ms;
-    options.settings = settings_hash(deployment);
+    options.settings = [settings_hash(deployment), deployment.module.map_or(0, module_hash)];
     let state = deployment.state;
     options.commit_interval = Duration::from_millis(state.commit_interval_ms);
     options.commit_after_bytes = usize::try_from(state.commit_bytes).unwrap_or(usize::MAX);
@@ -116,11 +116,15 @@ pub(crate) fn instance_settings(
     }
 }
 
-/// Never 0. It is short, so that the changelog does not give away a secret setting. Naming a time's unit is no change.
+/// Never 0. It is short, so that the changelog does not give away a secret setting.
 fn settings_hash(deployment: &Deployment) -> u64 {
-    let time = deployment.operation.time.to_string();
-    let time = split_unit(&time).map_or(&time[..], |(without_unit, _)| without_unit);
-    u64::from(model::checksum::crc32c(&encode_value(&(&deployment.config, time))) & 0xffff) + 1
+    let settings = (&deployment.config, deployment.operation.time.without_unit());
+    u64::from(crc32c(&encode_value(&settings)) & 0xffff) + 1
+}
+
+/// Never 0.
+fn module_hash(module: Digest) -> u64 {
+    u64::from(crc32c(module.bytes())) + 1
 }
 
 /// A module that does not start has usually refused its configuration.
@@ -271,7 +275,7 @@ mod tests {
     use model::Timestamp;
     use plugin::deployment::From;
     use plugin::operation::{EmitSpec, Operation, WindowSpec};
-    use plugin::{Descriptor, Digest, World};
+    use plugin::{Descriptor, World};
 
     fn module(world: World) -> ModuleInfo {
         let parameter = |name: &str, required| Parameter {

@@ -174,6 +174,37 @@ def a_join_with_a_table_warns_of_time_fields_if_both_sides_have_one():
 
 
 @case
+def a_time_field_is_found_in_any_format_and_after_a_large_table():
+    orders, customers = source(), source()
+    send(customers, *[(str(number), {"since": "2024-01-01"}, 1000) for number in range(300)])
+    send(orders, ("0", {}, 2000), ("1", {"placed": "Wed, 01 May 2024 10:07:00 +0000"}, 2000))
+    with Processor(orders, **join(customers)) as joined:
+        assert "cannot read" in warnings(joined)["unused_time_field"]["detail"]
+
+
+@case
+def one_null_value_that_a_join_skips_is_a_warning():
+    orders, customers = source(), source()
+    send(customers, ("a", 1, 1000))
+    send(orders, ("a", 1, 2000), ("a", None, 2000))
+    with Processor(orders, **join(customers)) as joined:
+        assert "1 of all 2 records" in warnings(joined)["valueless_records"]["detail"]
+
+
+@case
+def windows_that_another_module_began_are_a_warning_until_they_close():
+    events = source()
+    send(events, ("a", 1, 5))
+    with Processor(events, **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        assert warnings(minutes) == {}
+        redeploy(minutes, module=upload_example("window-aggregates"))
+        send(events, ("b", 1, 6))
+        assert "Its module has changed" in warnings(minutes)["mixed_state"]["detail"]
+        send(events, ("b", 1, 600_000))
+        assert "mixed_state" not in warnings(minutes)
+
+
+@case
 def readers_are_warned_if_a_processor_upstream_has_a_fault_changes_its_keys_or_moves_away():
     events = source()
     send(events, *[("a", {"town": "y"}, 1)] * 12, ("a", {"shop": "x", "town": "y"}, 1))

@@ -81,11 +81,10 @@ export function ProcessorPage() {
         </Note>
       ))}
       {status?.warnings.map(({ code, title, detail, remedy }) => (
-        <Note key={code}>
+        <Note key={code} tone="warn">
+          <b data-warning={code}>{title}:</b> <span className="wrap">{withCode(detail)}</span>
           <details className="wrap">
-            <summary>
-              <b data-warning={code}>{title}:</b> {detail}
-            </summary>
+            <summary>What to do</summary>
             <p>{withCode(remedy)}</p>
           </details>
         </Note>

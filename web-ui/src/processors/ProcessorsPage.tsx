@@ -148,7 +148,7 @@ function rejectedCell({ status, rejected_day: rejected }: ProcessorStats) {
 function explanationOf({ processor, status }: ProcessorStats) {
   const [worst] = status.faults;
   if (worst === undefined) {
-    return status.warnings.length === 0 ? null : <span className="quiet wrap">{status.warnings.map(({ title }) => `${title}.`).join(" ")}</span>;
+    return status.warnings.length === 0 ? null : <Marked tone="warn">{status.warnings.map(({ title }) => `${title}.`).join(" ")}</Marked>;
   }
   if (status.state === "running" || status.state === "paused") return <Marked tone="warn">{status.faults.map(({ title }) => `${title}.`).join(" ")}</Marked>;
   return (

@@ -8,12 +8,9 @@ use crate::repeats::{Mixture, OutputHistory, Repeats};
 use crate::running::ProcessorStatus;
 
 impl ProcessorStatus {
-    /// A table that reads the same changes twice ends with the same values.
     pub(super) fn repeated_input(&self) -> Option<Fault> {
-        let is_harmless =
-            |input: &TopicName, it: &Repeats| self.operation().kind() == Kind::Table && it.origin == *input;
         let mut inputs = self.repeated_inputs();
-        let found = inputs.find(|(input, it)| it.is_certain && !is_harmless(input, it))?;
+        let found = inputs.find(|(input, it)| it.harms(input, &self.deployed.deployment))?;
         Some(describe_input(found, "reads repeated results"))
     }
 

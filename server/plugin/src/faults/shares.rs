@@ -8,7 +8,7 @@ use model::Timestamp;
 use super::{Allowance, Fault, incomplete, rounded_up};
 use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
 use crate::running::{ProcessorStatus, TaskStatus};
-use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, Share};
+use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, RecordCounts, Share};
 
 /// Fewer records than [`RECORDS_MIN`] are enough if they are the majority.
 const MAJORITY_RECORDS_MIN: u64 = 3;
@@ -141,20 +141,28 @@ impl ProcessorStatus {
         }
     }
 
-    /// Only a transform filters on purpose.
     pub(super) fn without_value(&self) -> Option<Fault> {
-        let share = self.share(Threshold::NearlyAll, "the last ", |task| {
-            let it = task.tally.recent();
-            let (count, total) = (it.filtered, it.read().saturating_sub(it.table_updates));
-            Share { count, total }
-        });
-        let share = share.filter(|_| self.operation().kind() != Kind::Transform)?;
-        Some(incomplete(
-            "valueless_records",
-            "gets records without a value",
-            format!("{share} had a null value and were skipped."),
-            "Write the records with a value. An empty one is enough.",
-        ))
+        let share = self.share(Threshold::NearlyAll, "the last ", |task| filtered(task.tally.recent()));
+        self.valueless(&share?)
+    }
+
+    pub(super) fn few_without_value(&self) -> Option<Fault> {
+        let Share { count, total } = filtered(self.records());
+        let is_few = count > 0 && self.without_value().is_none();
+        self.valueless(&format!("{count} of all {total} records"))
+            .filter(|_| is_few)
+    }
+
+    /// Only a transform filters on purpose.
+    fn valueless(&self, share: &str) -> Option<Fault> {
+        (self.operation().kind() != Kind::Transform).then(|| {
+            incomplete(
+                "valueless_records",
+                "gets records without a value",
+                format!("{share} had a null value and were skipped."),
+                "Write the records with a value. An empty one is enough.",
+            )
+        })
     }
 
     /// The dead letters stay in sight until they are redriven, so only a recent share counts.
@@ -350,4 +358,9 @@ impl ProcessorStatus {
         });
         describe(whole, true).or_else(|| self.tasks.iter().find_map(in_task))
     }
+}
+
+fn filtered(counts: RecordCounts) -> Share {
+    let (count, total) = (counts.filtered, counts.read().saturating_sub(counts.table_updates));
+    Share { count, total }
 }

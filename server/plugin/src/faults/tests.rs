@@ -354,7 +354,7 @@ fn a_field_name_from_a_record_is_part_of_a_command_only_if_it_is_plain() {
             .unused_times
             .fill(Some(crate::time_fields::TimeField {
                 path,
-                distance_ms: 5000,
+                distance_ms: Some(5000),
             }));
         assert!(status.warnings(Timestamp::from_millis(0))[0].remedy.contains(shown));
     }

@@ -61,11 +61,15 @@ impl ProcessorStatus {
         };
         let input = self.deployed.deployment.input_at(left.is_none().into());
         let is_in_all_inputs = self.operation().join.is_none() || left.map(|it| &it.path) == right.map(|it| &it.path);
-        let (path, distance) = (&field.path, rounded_up(field.distance_ms));
+        let path = &field.path;
         // The name comes from a record, and people paste the remedy into a shell.
         let is_plain = path.chars().all(|it| it.is_alphanumeric() || "._-@".contains(it));
         let option = format!("--time field:{}", if is_plain { path } else { "NAME" });
         let remedy = match self.operation().time {
+            TimeSource::Record if field.distance_ms.is_none() => format!(
+                "If the field is the time of the event, let the producer set the timestamp from it. Or write it as an RFC 3339 or Unix \
+                 time, and deploy with `{option}`."
+            ),
             TimeSource::Record if is_in_all_inputs => format!(
                 "If the field is the time of the event, deploy with `{option}`, and replay the processor with a new `--output-topic`."
             ),
@@ -76,8 +80,12 @@ impl ProcessorStatus {
             _ => "Its `time` has changed since. To correct the earlier results, replay it with a new `--output-topic`."
                 .to_owned(),
         };
+        let distance = match field.distance_ms {
+            Some(distance_ms) => format!("{} from its timestamp", rounded_up(distance_ms)),
+            None => "in a format that `--time` cannot read".to_owned(),
+        };
         let detail = format!(
-            "It has used the records' timestamps. A record of {input} has another time in its field {path:?}, {distance} from its timestamp."
+            "It has used the records' timestamps. A record of {input} has another time in its field {path:?}, {distance}."
         );
         Some(incomplete(
             "unused_time_field",

@@ -134,6 +134,31 @@ fn a_shared_output_has_repeats_only_if_a_writer_starts_over_or_has_the_same_inpu
     assert_eq!(cluster.start(&["second in2 a"]).readers(), "");
     assert_eq!(cluster.delete("second").start(&["renamed in2 a"]).readers(), "count");
     assert_eq!(pipeline().start(&["twin in a"]).readers(), "count?");
+    let mut cluster = pipeline();
+    cluster.start(&["second in2 a"]).delete("second");
+    assert_eq!(cluster.start(&["third in3 a"]).readers(), "count?");
+}
+
+#[test]
+fn repeats_are_uncertain_after_a_table_unless_another_path_brings_them_too() {
+    let table = r#"sizes a deltas earliest "table":{"count_by":"town"},"#;
+    let mut cluster = pipeline();
+    cluster.start(&[table, "sum deltas totals", "copy in a"]);
+    assert_eq!(cluster.readers(), "count sizes sum?");
+    assert_eq!(
+        cluster.start(&["more b deltas", "copy in a"]).readers(),
+        "count sizes sum more"
+    );
+}
+
+#[test]
+fn a_kept_state_with_another_key_field_mixes_the_output() {
+    for (field, expected) in [("x", None), ("y", Some(Mixture::Settings))] {
+        let rekey = |field: &str| format!(r#"p in a earliest "rekey":{{"field":"{field}"}},"#);
+        let mut cluster = Cluster::default();
+        cluster.start(&[&rekey("x")]).delete("p").deploy(&rekey(field), false);
+        assert_eq!(cluster.histories[&TopicName::new("a").unwrap()].mixture, expected);
+    }
 }
 
 #[test]

@@ -39,7 +39,12 @@ impl Writer<'_> {
             None => None,
         };
         let mut after = before.clone();
-        let has_results = self.plugins.status(name).is_some_and(|it| it.records().used > 0);
+        let mut has_results = self.plugins.status(name).is_some_and(|it| it.records().used > 0);
+        // The status lacks what is not committed yet, and the tasks that are restoring.
+        if let Some(next) = next.filter(|_| !has_results && !is_fresh) {
+            let output = self.offsets_of(&next.output, From::Earliest).await;
+            has_results = output.is_none_or(|it| it.ends.iter().any(|end| *end > 0));
+        }
         Change {
             has_results,
             name,

@@ -110,6 +110,7 @@ pub(super) struct Core {
     pub recent_lookups: RecentLookups,
     /// By input.
     pub delays: [Delay; 2],
+    pub rows_since_start: [u64; 2],
     pub late_keys: LateKeys,
     pub place: PartitionPlace,
     pub uncommitted: Uncommitted,

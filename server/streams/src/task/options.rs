@@ -128,7 +128,7 @@ pub struct TaskOptions {
     /// Identifies the plugin and its settings. A rejection reason from another revision is not restored.
     pub revision: u64,
     /// See [`plugin::tally::Tally::set_settings`].
-    pub settings: u64,
+    pub settings: [u64; 2],
     pub limits: Limits,
 }
 
@@ -175,7 +175,7 @@ impl TaskOptions {
             start: Offset::ZERO,
             epoch: TaskEpoch::default(),
             revision: 0,
-            settings: 0,
+            settings: [0; 2],
             limits: Limits::default(),
         }
     }

@@ -21,7 +21,7 @@ use crate::definition::Definition;
 use crate::emit::{WINDOW_PARTIAL, window_header_bytes};
 use crate::window::TIME_MS_MAX;
 
-/// A task looks for a time field in its first rows, and then in one row of each interval.
+/// A task looks for a time field in the first rows of each input, and then in one row of each interval.
 const FIRST_INSPECTED_ROWS: u64 = 128;
 const INSPECTION_INTERVAL_ROWS: u64 = 4_096;
 /// A row that is further behind has a time that was never set or has the wrong unit. It says nothing about the grace period.
@@ -186,11 +186,8 @@ impl Core {
         };
         if let Ok(time) = time {
             self.check_time_unit(row, time, outcome.stream_time)?;
-            let number = self.counters.processed + row.index() as u64;
-            if number < FIRST_INSPECTED_ROWS
-                || number.is_multiple_of(INSPECTION_INTERVAL_ROWS)
-                || row.offset() == Offset::ZERO
-            {
+            let number = self.rows_since_start[row.input() as usize] + row.index() as u64;
+            if number < FIRST_INSPECTED_ROWS || number.is_multiple_of(INSPECTION_INTERVAL_ROWS) {
                 self.look_for_time_field(row, time, outcome);
             }
         }
@@ -237,7 +234,10 @@ impl Core {
             && self.tally.unused_times[row.input() as usize].is_none()
             && outcome.unused_time.is_none()
         {
-            outcome.unused_time = row.value().and_then(|value| TimeField::find(value, time.millis()));
+            let arrival_ms = self.arrival(row).map(Timestamp::millis);
+            outcome.unused_time = row
+                .value()
+                .and_then(|value| TimeField::find(value, time.millis(), arrival_ms));
         }
     }
 
@@ -363,6 +363,7 @@ impl Core {
         self.track_rejections(&outcome, rows, count);
         self.track_late_keys(&mut outcome, rows, count);
         self.counters.processed += count as u64;
+        self.rows_since_start[rows.input() as usize] += count as u64;
         self.positions[rows.input() as usize] = if count < rows.len() {
             rows.row(count).offset()
         } else {

@@ -166,6 +166,7 @@ impl Restoration {
             stored_time: progress.stream_time,
             recent_lookups: Default::default(),
             delays: Default::default(),
+            rows_since_start: [0; 2],
             late_keys: Default::default(),
             place: PartitionPlace {
                 index: options.partition,
