@@ -37,6 +37,7 @@ mod message;
 pub mod messages;
 mod primitives;
 mod reader;
+mod refusal;
 mod request;
 pub mod schema;
 mod tagged_fields;

@@ -19,7 +19,7 @@ use super::output::{NodeError, Output};
 use super::unwritten::{Batch, Records, Unwritten, split};
 use crate::metadata_log::{MetadataLog, MetadataLogError};
 use crate::moment::Moment;
-use crate::operations::{Input, Operation, refused};
+use crate::operations::{Input, decide, refused};
 use crate::options::NodeOptions;
 
 /// The maximum number of operations that wait for their commit. Further ones are refused.
@@ -94,13 +94,7 @@ impl Active {
     }
 
     /// Decides a request. Returns the response if it need not wait.
-    pub(super) fn decide(
-        &mut self,
-        operation: &Operation,
-        call: Call,
-        now: Moment,
-        entropy: &mut dyn Entropy,
-    ) -> Option<Output> {
+    pub(super) fn decide(&mut self, call: Call, now: Moment, entropy: &mut dyn Entropy) -> Option<Output> {
         if self.waiting.len() >= WAITING_MAX {
             let message = Some("too many requests wait for the controller quorum".to_owned());
             return Some(call.refuse(&Refusal {
@@ -116,7 +110,7 @@ impl Active {
                 entropy,
             },
         };
-        let decided = (operation.decide)(&mut self.controller, &mut input);
+        let decided = decide(&mut self.controller, &mut input);
         let response = match decided.and_then(|it| self.append(it.records, now).map(|()| it.response)) {
             Ok(response) => Some(response),
             Err(refusal) => refused(&call.request, call.version, &refusal),

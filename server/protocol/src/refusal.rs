@@ -1,0 +1,196 @@
+//! The response that fails a whole request, for each API that a node serves.
+//!
+//! Where a response has an error code for each topic, partition or group, it names all those of the request, as in Kafka.
+
+use bytes::Bytes;
+use model::{ErrorCode, Uuid};
+
+use crate::messages::{
+    add_raft_voter_response::*, allocate_producer_ids_response::*, alter_partition_reassignments_response::*,
+    alter_partition_response::AlterPartitionResponse, alter_replica_log_dirs_response::*,
+    assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
+    begin_quorum_epoch_response::BeginQuorumEpochResponse, broker_heartbeat_response::*,
+    broker_registration_response::*, controller_registration_response::*, create_partitions_response::*,
+    create_topics_response::*, delete_groups_response::*, delete_records_response::*, delete_topics_response::*,
+    describe_configs_response::*, describe_groups_response::*, describe_log_dirs_response::*,
+    describe_quorum_response::DescribeQuorumResponse, elect_leaders_response::*,
+    end_quorum_epoch_response::EndQuorumEpochResponse, envelope_response::*, fetch_response,
+    fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*, heartbeat_response::*,
+    incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
+    leave_group_response::*, list_groups_response::*, list_offsets_response::*,
+    list_partition_reassignments_response::*, offset_commit_response::*, offset_delete_response::*,
+    offset_fetch_response::*, offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*,
+    sync_group_response::*, unregister_broker_response::*, update_raft_voter_response::UpdateRaftVoterResponse,
+    vote_response::VoteResponse,
+};
+use crate::{Request, Response, Text};
+
+/// A struct whose other fields have their defaults. A field without a value copies the variable of its name.
+macro_rules! new {
+    ($($kind:ident)::+ { $($field:ident $(: $value:expr)?),* }) => {
+        $($kind)::+ { $($field: new!(@value $field $(, $value)?),)* ..Default::default() }
+    };
+    (@value $field:ident) => { Clone::clone(&$field) };
+    (@value $field:ident, $value:expr) => { $value };
+}
+
+impl Request {
+    /// `None` for an API that is never refused as a whole.
+    #[must_use]
+    pub fn refusal(&self, version: i16, code: ErrorCode, message: Option<&str>) -> Option<Response> {
+        let message = message.map(Text::from);
+        with_one_code(self, version, code.code(), &message)
+            .or_else(|| by_partition(self, version, code.code(), &message))
+            .or_else(|| by_name(self, version, code.code(), &message))
+    }
+}
+
+#[rustfmt::skip]
+fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Option<Text>) -> Option<Response> {
+    let error_message = message.clone();
+    Some(match request {
+        Request::AddRaftVoter(_) => new!(AddRaftVoterResponse { error_code, error_message }).into(),
+        Request::AllocateProducerIds(_) => new!(AllocateProducerIdsResponse { error_code }).into(),
+        Request::AlterPartition(_) => new!(AlterPartitionResponse { error_code }).into(),
+        Request::AlterPartitionReassignments(_) => new!(AlterPartitionReassignmentsResponse { error_code, error_message }).into(),
+        Request::AssignReplicasToDirs(_) => new!(AssignReplicasToDirsResponse { error_code }).into(),
+        Request::BeginQuorumEpoch(_) => new!(BeginQuorumEpochResponse { error_code }).into(),
+        Request::BrokerHeartbeat(_) => new!(BrokerHeartbeatResponse { error_code }).into(),
+        Request::BrokerRegistration(_) => new!(BrokerRegistrationResponse { error_code }).into(),
+        Request::ControllerRegistration(_) => new!(ControllerRegistrationResponse { error_code, error_message }).into(),
+        Request::DescribeLogDirs(_) => new!(DescribeLogDirsResponse { error_code }).into(),
+        Request::DescribeQuorum(_) => new!(DescribeQuorumResponse { error_code, error_message }).into(),
+        Request::EndQuorumEpoch(_) => new!(EndQuorumEpochResponse { error_code }).into(),
+        Request::Envelope(_) => new!(EnvelopeResponse { error_code }).into(),
+        Request::FetchSnapshot(_) => new!(FetchSnapshotResponse { error_code }).into(),
+        Request::Heartbeat(_) => new!(HeartbeatResponse { error_code }).into(),
+        Request::InitProducerId(_) => new!(InitProducerIdResponse { error_code, producer_epoch: -1 }).into(),
+        Request::JoinGroup(it) => {
+            let protocol_name = (version < 7).then(Text::new);
+            new!(JoinGroupResponse { error_code, protocol_name, member_id: it.member_id.clone() }).into()
+        }
+        Request::LeaveGroup(_) => new!(LeaveGroupResponse { error_code }).into(),
+        Request::ListGroups(_) => new!(ListGroupsResponse { error_code }).into(),
+        Request::ListPartitionReassignments(_) => new!(ListPartitionReassignmentsResponse { error_code, error_message }).into(),
+        Request::OffsetDelete(_) => new!(OffsetDeleteResponse { error_code }).into(),
+        Request::RemoveRaftVoter(_) => new!(RemoveRaftVoterResponse { error_code, error_message }).into(),
+        Request::SyncGroup(_) => new!(SyncGroupResponse { error_code }).into(),
+        Request::UnregisterBroker(_) => new!(UnregisterBrokerResponse { error_code, error_message }).into(),
+        Request::UpdateRaftVoter(_) => new!(UpdateRaftVoterResponse { error_code }).into(),
+        Request::Vote(_) => new!(VoteResponse { error_code }).into(),
+        _ => return None,
+    })
+}
+
+#[rustfmt::skip]
+fn by_partition(request: &Request, version: i16, error_code: i16, message: &Option<Text>) -> Option<Response> {
+    let error_message = message.clone();
+    Some(match request {
+        Request::Produce(it) => new!(ProduceResponse { responses: each(&it.topic_data, |topic| {
+            let partition_responses = each(&topic.partition_data, |it| {
+                new!(PartitionProduceResponse { index: it.index, error_code, error_message, base_offset: -1 })
+            });
+            new!(TopicProduceResponse { name: topic.name.clone(), topic_id: topic.topic_id, partition_responses })
+        })}).into(),
+        Request::Fetch(it) => new!(fetch_response::FetchResponse {
+            // Consumers look for the error in the partitions. A fetch in a session may name none.
+            error_code: if it.topics.is_empty() { error_code } else { 0 },
+            responses: each(&it.topics, |topic| {
+                let partitions = each(&topic.partitions, |it| new!(fetch_response::PartitionData {
+                    partition_index: it.partition, error_code, high_watermark: -1, records: Some(Bytes::new())
+                }));
+                new!(fetch_response::FetchableTopicResponse { topic: topic.topic.clone(), topic_id: topic.topic_id, partitions })
+            })
+        }).into(),
+        Request::ListOffsets(it) => new!(ListOffsetsResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(ListOffsetsPartitionResponse { partition_index: it.partition_index, error_code })
+            });
+            new!(ListOffsetsTopicResponse { name: topic.name.clone(), partitions })
+        })}).into(),
+        Request::OffsetForLeaderEpoch(it) => new!(OffsetForLeaderEpochResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| new!(EpochEndOffset { partition: it.partition, error_code }));
+            new!(OffsetForLeaderTopicResult { topic: topic.topic.clone(), partitions })
+        })}).into(),
+        Request::DeleteRecords(it) => new!(DeleteRecordsResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(DeleteRecordsPartitionResult { partition_index: it.partition_index, error_code, low_watermark: -1 })
+            });
+            new!(DeleteRecordsTopicResult { name: topic.name.clone(), partitions })
+        })}).into(),
+        Request::AlterReplicaLogDirs(it) => new!(AlterReplicaLogDirsResponse { results: each(it.dirs.iter().flat_map(|it| &it.topics), |topic| {
+            let partitions = each(&topic.partitions, |it| new!(AlterReplicaLogDirPartitionResult { partition_index: *it, error_code }));
+            new!(AlterReplicaLogDirTopicResult { topic_name: topic.name.clone(), partitions })
+        })}).into(),
+        Request::ElectLeaders(it) => new!(ElectLeadersResponse {
+            // Version 0 has no code for the whole request.
+            error_code: if version == 0 { 0 } else { error_code },
+            replica_election_results: each(it.topic_partitions.iter().flatten(), |topic| {
+                let partition_result = each(&topic.partitions, |it| new!(PartitionResult { partition_id: *it, error_code, error_message }));
+                new!(ReplicaElectionResult { topic: topic.topic.clone(), partition_result })
+            })
+        }).into(),
+        Request::OffsetCommit(it) => new!(OffsetCommitResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(OffsetCommitResponsePartition { partition_index: it.partition_index, error_code })
+            });
+            new!(OffsetCommitResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, partitions })
+        })}).into(),
+        // Version 1 has no code for the whole group.
+        Request::OffsetFetch(it) if version < 2 => new!(OffsetFetchResponse { error_code, topics: each(it.topics.iter().flatten(), |topic| {
+            let partitions = each(&topic.partition_indexes, |it| new!(OffsetFetchResponsePartition {
+                partition_index: *it, error_code, committed_offset: -1, metadata: Some(Text::new())
+            }));
+            new!(OffsetFetchResponseTopic { name: topic.name.clone(), partitions })
+        })}).into(),
+        _ => return None,
+    })
+}
+
+#[rustfmt::skip]
+fn by_name(request: &Request, version: i16, error_code: i16, message: &Option<Text>) -> Option<Response> {
+    let error_message = message.clone();
+    Some(match request {
+        Request::CreateTopics(it) => new!(CreateTopicsResponse {
+            topics: each(&it.topics, |it| new!(CreatableTopicResult { name: it.name.clone(), error_code, error_message }))
+        }).into(),
+        Request::CreatePartitions(it) => new!(CreatePartitionsResponse {
+            results: each(&it.topics, |it| new!(CreatePartitionsTopicResult { name: it.name.clone(), error_code, error_message }))
+        }).into(),
+        Request::DeleteTopics(it) => {
+            let named = it.topic_names.iter().map(|name| (Some(name.clone()), Uuid::ZERO));
+            let topics = named.chain(it.topics.iter().map(|it| (it.name.clone(), it.topic_id)));
+            let responses = each(topics, |(name, topic_id)| new!(DeletableTopicResult { name, topic_id, error_code, error_message }));
+            new!(DeleteTopicsResponse { responses }).into()
+        }
+        Request::DescribeConfigs(it) => new!(DescribeConfigsResponse { results: each(&it.resources, |it| new!(DescribeConfigsResult {
+            resource_type: it.resource_type, resource_name: it.resource_name.clone(), error_code, error_message
+        }))}).into(),
+        Request::IncrementalAlterConfigs(it) => new!(IncrementalAlterConfigsResponse { responses: each(&it.resources, |it| {
+            new!(AlterConfigsResourceResponse {
+                resource_type: it.resource_type, resource_name: it.resource_name.clone(), error_code, error_message
+            })
+        })}).into(),
+        Request::DescribeGroups(it) => new!(DescribeGroupsResponse {
+            groups: each(&it.groups, |it| new!(DescribedGroup { group_id: it.clone(), error_code }))
+        }).into(),
+        Request::DeleteGroups(it) => new!(DeleteGroupsResponse {
+            results: each(&it.groups_names, |it| new!(DeletableGroupResult { group_id: it.clone(), error_code }))
+        }).into(),
+        Request::OffsetFetch(_) if version < 8 => new!(OffsetFetchResponse { error_code }).into(),
+        Request::OffsetFetch(it) => new!(OffsetFetchResponse {
+            groups: each(&it.groups, |it| new!(OffsetFetchResponseGroup { group_id: it.group_id.clone(), error_code }))
+        }).into(),
+        Request::FindCoordinator(_) if version < 4 => {
+            new!(FindCoordinatorResponse { error_code, error_message, node_id: -1, port: -1 }).into()
+        }
+        Request::FindCoordinator(it) => new!(FindCoordinatorResponse { coordinators: each(&it.coordinator_keys, |it| {
+            new!(Coordinator { key: it.clone(), error_code, error_message, node_id: -1, port: -1 })
+        })}).into(),
+        _ => return None,
+    })
+}
+
+fn each<I: IntoIterator, T>(items: I, entry: impl FnMut(I::Item) -> T) -> Vec<T> {
+    items.into_iter().map(entry).collect()
+}
