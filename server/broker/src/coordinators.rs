@@ -1,7 +1,7 @@
 //! The coordinators on this node: I/O wrappers around the shards of the `coordinator` crate.
 
-mod group_coordinator;
+mod coordinator;
 mod groups;
 mod loading;
 
-pub(crate) use groups::{Caller, Groups};
+pub(crate) use groups::Groups;

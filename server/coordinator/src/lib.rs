@@ -1,16 +1,20 @@
 //! Coordinators: group membership and offsets as state replayed from a log.
 //!
 //! A coordinator owns one partition of an internal topic. It appends each decision to that partition and confirms it to
-//! the client only after the records are committed. The broker owns the log, the clock and the sockets, and drives this
-//! crate through [`shard::Shard`].
+//! the client only after the records are committed. Its logic is a [`Shard`], and a [`Runner`] connects that to
+//! the log. The broker and the simulator own the log and the clock.
 //!
 //! The crate is deterministic: time, random bytes and the cluster's topics are arguments.
 
 pub mod group;
-pub mod pending;
+mod loader;
+mod pending;
 pub mod routing;
+mod runner;
 pub mod shard;
 mod timers;
 
 pub use group::GroupShard;
-pub use shard::{Effect, Now, Record, Shard, Token, WriteId};
+pub use loader::{LoadError, Loader};
+pub use runner::{Log, PartialWrite, Runner};
+pub use shard::{Call, Effect, Now, Record, Shard, Token, TopicLookup, WriteId};

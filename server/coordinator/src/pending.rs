@@ -19,7 +19,7 @@ pub struct TooManyPending;
 
 /// The open transactions of one partition.
 #[derive(Debug, Default)]
-pub struct PendingTransactions {
+pub(crate) struct PendingTransactions {
     by_producer: BTreeMap<ProducerId, Vec<(Offset, Record)>>,
     records: usize,
 }
@@ -29,7 +29,7 @@ impl PendingTransactions {
     ///
     /// # Errors
     /// If the buffer is full.
-    pub fn record(
+    pub(crate) fn record(
         &mut self,
         producer: Option<ProducerId>,
         offset: Offset,
@@ -48,7 +48,7 @@ impl PendingTransactions {
     }
 
     /// Ends the transaction of `producer` and returns the records to apply, in order.
-    pub fn end(&mut self, producer: ProducerId, commits: bool) -> Vec<Record> {
+    pub(crate) fn end(&mut self, producer: ProducerId, commits: bool) -> Vec<Record> {
         let records = self.by_producer.remove(&producer).unwrap_or_default();
         self.records -= records.len();
         if !commits {
@@ -62,13 +62,8 @@ impl PendingTransactions {
 
     /// The number of buffered records.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.records
-    }
-
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.records == 0
     }
 
     /// Drops buffered records with the same key before `offset`.
@@ -143,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_counts_as_of_its_own_place() {
+    fn a_record_takes_effect_at_its_own_offset() {
         assert_eq!(counted(&["1 a old", "- a new", "commit 1"]), ["new"]);
         assert_eq!(counted(&["1 a old", "2 a new", "commit 2", "commit 1"]), ["new"]);
         assert_eq!(counted(&["1 a old", "2 a new", "commit 1", "commit 2"]), ["old", "new"]);

@@ -1,4 +1,4 @@
-//! One partition of a coordinator's topic as a deterministic state machine that the broker drives.
+//! One partition of a coordinator's topic as a deterministic state machine that a [`Runner`](crate::Runner) drives.
 //!
 //! ```text
 //!   log ──replay───▶ ┌───────┐ ──Append{write, records}──▶ log ──appended(write, end)──┐
@@ -6,18 +6,44 @@
 //!   clock ─on_tick─▶ └───────┘ ◀───────────committed(high watermark)───────────────────┘
 //! ```
 //!
-//! The contract between broker and shard:
-//! - The broker executes effects in order. It reports each `Append` once, by [`Shard::appended`] or
-//!   [`Shard::append_failed`]. Requests and ticks may arrive in between.
+//! The contract between runner and shard:
+//! - The runner executes effects in order. It reports each `Append` once, by [`Shard::appended`] or
+//!   [`Shard::append_failed`], before any other input. A shard can therefore undo a failed write by going back to what it had
+//!   before.
 //! - A write may be split into several batches at record boundaries. Every prefix of a write is a valid log.
 //! - A token identifies a pending request. Each token gets exactly one response, unless the shard is dropped.
 //!   [`Shard::resign`] responds to all pending requests.
 //! - If a request times out, the broker responds itself and ignores the shard's later response.
-//! - The broker must not report a write as failed if it could be in the log. If that is unknown, it resigns and reloads
-//!   the shard.
+//! - A write that could be in the log is never reported as failed. The shard is dropped and loaded again instead.
+
+use std::net::IpAddr;
 
 use bytes::Bytes;
-use model::{ErrorCode, Monotonic, Offset, Timestamp};
+use model::{ErrorCode, Monotonic, Offset, Timestamp, Uuid};
+use protocol::{Request, Response};
+
+/// A view of the cluster's current topics.
+pub trait TopicLookup {
+    /// `None` if there is no topic of that name.
+    fn id(&self, name: &str) -> Option<Uuid>;
+    /// `None` if there is no topic of that id.
+    fn name(&self, id: Uuid) -> Option<String>;
+    /// Whether the partition exists. False for an unknown topic or an invalid index.
+    fn has_partition(&self, name: &str, partition: i32) -> bool;
+}
+
+/// A request with its context. It is authorized, and of an API and version that the shard serves.
+#[derive(Clone, Copy)]
+pub struct Call<'a> {
+    pub request: &'a Request,
+    pub version: i16,
+    /// Empty if the client gave none.
+    pub client_id: &'a str,
+    pub client_address: IpAddr,
+    /// Random bytes, new ones for each call.
+    pub entropy: [u8; 16],
+    pub topics: &'a dyn TopicLookup,
+}
 
 /// The two clocks at one moment: timestamps in records come from the wall clock, timeouts from the monotonic one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +67,10 @@ pub struct Record {
     pub value: Option<Bytes>,
 }
 
-/// An action that the broker executes for the shard.
+/// An action that the runner executes for the shard.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Effect<Response> {
+#[expect(clippy::large_enum_variant, reason = "most effects are responses")]
+pub enum Effect {
     /// Append the records in order, after all earlier appends.
     Append { write: WriteId, records: Vec<Record> },
     /// Send a response.
@@ -75,10 +102,6 @@ pub enum ReplayError {
 
 /// One partition of a coordinator's topic.
 pub trait Shard {
-    /// A request with its context.
-    type Call<'a>;
-    type Response;
-
     /// Applies one record during loading. Records arrive in log order.
     ///
     /// # Errors
@@ -86,24 +109,24 @@ pub trait Shard {
     fn replay(&mut self, record: &Record) -> Result<Replayed, ReplayError>;
 
     /// All records up to the high watermark have been replayed: timers start, requests may come.
-    fn loaded(&mut self, now: Now, effects: &mut Vec<Effect<Self::Response>>);
+    fn loaded(&mut self, now: Now, effects: &mut Vec<Effect>);
 
-    fn handle(&mut self, token: Token, call: Self::Call<'_>, now: Now, effects: &mut Vec<Effect<Self::Response>>);
+    fn handle(&mut self, token: Token, call: Call<'_>, now: Now, effects: &mut Vec<Effect>);
 
     /// When [`Shard::on_tick`] is due next.
     fn next_deadline(&self) -> Option<Monotonic>;
 
-    fn on_tick(&mut self, now: Now, effects: &mut Vec<Effect<Self::Response>>);
+    fn on_tick(&mut self, now: Now, effects: &mut Vec<Effect>);
 
     /// Reports that the write is in the log. `end` is the offset after its last record.
     fn appended(&mut self, write: WriteId, end: Offset);
 
     /// Reports that no part of the write is in the log. The shard rolls it back and fails its requests with `error`.
-    fn append_failed(&mut self, write: WriteId, error: ErrorCode, now: Now, effects: &mut Vec<Effect<Self::Response>>);
+    fn append_failed(&mut self, write: WriteId, error: ErrorCode, now: Now, effects: &mut Vec<Effect>);
 
     /// Everything below `high_watermark` is committed: writes up to it take effect and their callers are answered.
-    fn committed(&mut self, high_watermark: Offset, now: Now, effects: &mut Vec<Effect<Self::Response>>);
+    fn committed(&mut self, high_watermark: Offset, now: Now, effects: &mut Vec<Effect>);
 
     /// Reports lost leadership. All pending requests fail with `error`, and the shard must not be used again.
-    fn resign(&mut self, error: ErrorCode, effects: &mut Vec<Effect<Self::Response>>);
+    fn resign(&mut self, error: ErrorCode, effects: &mut Vec<Effect>);
 }

@@ -7,18 +7,22 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use coordinator::group::fan_out::{Targets, merge, split};
-use coordinator::group::{GroupCall, GroupConfig, GroupRequest, GroupResponse, TopicLookup, request::refusal};
+use coordinator::group::{GroupConfig, refusal};
+use coordinator::{Call, GroupShard, TopicLookup};
 use model::{ErrorCode, PartitionIndex, Uuid};
 use network::RequestContext;
 use protocol::messages::list_groups_response::ListGroupsResponse;
+use protocol::{Request, Response};
 use tokio::task::AbortHandle;
 
-use super::group_coordinator::GroupCoordinator;
+use super::coordinator::Coordinator;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::node::Broker;
 use crate::partitions::Partition;
 use crate::settings::group_config;
 use crate::view::View;
+
+type GroupCoordinator = Coordinator<GroupShard>;
 
 struct Running {
     coordinator: Arc<GroupCoordinator>,
@@ -30,12 +34,6 @@ pub(crate) struct Groups {
     config: GroupConfig,
     broker: Arc<Broker>,
     running: RwLock<BTreeMap<PartitionIndex, Running>>,
-}
-
-/// The context of a group request.
-pub(crate) struct Caller<'a> {
-    pub(crate) context: &'a RequestContext,
-    pub(crate) view: &'a View,
 }
 
 impl TopicLookup for View {
@@ -67,8 +65,9 @@ impl Groups {
         let index = partition.index();
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
         running.entry(index).or_insert_with(|| {
-            let (coordinator, task) =
-                GroupCoordinator::start(partition, self.config.clone(), self.broker.clock().clone());
+            let config = self.config.clone();
+            let empty_shard = move || GroupShard::new(config.clone());
+            let (coordinator, task) = Coordinator::start(partition, empty_shard, self.broker.clock().clone());
             Running {
                 coordinator,
                 task: task.abort_handle(),
@@ -96,34 +95,32 @@ impl Groups {
 
     pub(crate) fn topics_deleted(&self, topics: &[String]) {
         for coordinator in self.all() {
-            coordinator.topics_deleted(topics);
+            coordinator.notify(&|shard, _, effects| shard.topics_deleted(topics.iter().map(String::as_str), effects));
         }
     }
 
     /// Handles any request of the group protocol.
-    pub(crate) async fn call(&self, caller: Caller<'_>, request: GroupRequest) -> GroupResponse {
-        let version = caller.context.api_version;
-        let partitions = caller
-            .view
+    pub(crate) async fn call(&self, context: &RequestContext, request: Request) -> Response {
+        let (version, view) = (context.api_version, self.broker.view());
+        let partitions = view
             .image
             .topics
             .by_name(OFFSETS_TOPIC)
             .map_or(0, |topic| topic.partitions.len());
         let Some(partitions) = i32::try_from(partitions).ok().filter(|count| *count > 0) else {
             return match request {
-                GroupRequest::ListGroups(_) => ListGroupsResponse::default().into(),
+                Request::ListGroups(_) => ListGroupsResponse::default().into(),
                 request => refusal(&request, version, ErrorCode::NotCoordinator),
             };
         };
-        let parts: Vec<(Option<Arc<GroupCoordinator>>, GroupRequest)> =
-            match split(request.clone(), version, partitions) {
-                Targets::Some(parts) => parts.into_iter().map(|(index, part)| (self.get(index), part)).collect(),
-                Targets::AllLocal(part) => self.all().into_iter().map(|it| (Some(it), part.clone())).collect(),
-            };
+        let parts: Vec<(Option<Arc<GroupCoordinator>>, Request)> = match split(request.clone(), version, partitions) {
+            Targets::Some(parts) => parts.into_iter().map(|(index, part)| (self.get(index), part)).collect(),
+            Targets::AllLocal(part) => self.all().into_iter().map(|it| (Some(it), part.clone())).collect(),
+        };
         let mut answers = Vec::with_capacity(parts.len());
         for (coordinator, part) in parts {
             answers.push(match coordinator {
-                Some(coordinator) => self.ask(&caller, &coordinator, &part).await,
+                Some(coordinator) => self.ask(context, &view, &coordinator, &part).await,
                 None => refusal(&part, version, ErrorCode::NotCoordinator),
             });
         }
@@ -132,11 +129,12 @@ impl Groups {
 
     async fn ask(
         &self,
-        caller: &Caller<'_>,
+        context: &RequestContext,
+        view: &View,
         coordinator: &Arc<GroupCoordinator>,
-        request: &GroupRequest,
-    ) -> GroupResponse {
-        let version = caller.context.api_version;
+        request: &Request,
+    ) -> Response {
+        let version = context.api_version;
         if self.broker.check_leads(coordinator.partition(), None).is_err() {
             return refusal(request, version, ErrorCode::NotCoordinator);
         }
@@ -144,18 +142,18 @@ impl Groups {
         if getrandom::fill(&mut entropy).is_err() {
             return refusal(request, version, ErrorCode::UnknownServerError);
         }
-        let answer = coordinator.submit(GroupCall {
+        let answer = coordinator.submit(Call {
             request,
             version,
-            client_id: caller.context.client_id.as_deref().unwrap_or_default(),
-            client_address: caller.context.client_address.ip(),
+            client_id: context.client_id.as_deref().unwrap_or_default(),
+            client_address: context.client_address.ip(),
             entropy,
-            topics: caller.view,
+            topics: view,
         });
         let answer = match (answer, request) {
             (Err(code), _) => Err(code),
             // A commit stalls while an in-sync follower is silent.
-            (Ok(answer), GroupRequest::OffsetCommit(_)) => {
+            (Ok(answer), Request::OffsetCommit(_)) => {
                 let limited = tokio::time::timeout(self.broker.settings().groups.offset_commit_timeout, answer);
                 limited.await.map_err(|_| ErrorCode::CoordinatorNotAvailable)
             }

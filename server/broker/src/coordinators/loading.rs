@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use coordinator::pending::{PendingTransactions, TooManyPending};
-use coordinator::{GroupShard, Record, Shard, shard::ReplayError, shard::Replayed};
-use model::record_batch::{Batch, BatchError, Batches, ControlType, DecompressionLimit, RecordReader};
+use coordinator::{Loader, Runner, Shard};
+use model::record_batch::Batches;
 use model::{ErrorCode, Offset};
 use storage::{DamagedRange, Wait};
-use tracing::{debug, error, info};
+use tracing::{error, info};
 
 use crate::errors::Refusal;
 use crate::partitions::Partition;
@@ -18,29 +17,13 @@ const READ_BYTES: usize = 1 << 20;
 const REPAIR_CHECKS_MAX: u32 = 300;
 const REPAIR_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Why a partition's groups cannot be served.
+/// Why a partition cannot be served.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LoadError {
-    #[error("cannot read the log at offset {offset}: {code}")]
-    Read { offset: i64, code: model::ErrorCode },
-    #[error("cannot decode the batch at offset {offset}")]
-    Batch {
-        offset: i64,
-        #[source]
-        source: BatchError,
-    },
-    #[error("cannot replay a record of the batch at offset {offset}")]
-    Replay {
-        offset: i64,
-        #[source]
-        source: ReplayError,
-    },
-    #[error("cannot buffer the batch at offset {offset} until its transaction ends")]
-    Pending {
-        offset: i64,
-        #[source]
-        source: TooManyPending,
-    },
+    #[error("cannot read the log at offset {0}: {1}")]
+    Read(Offset, ErrorCode),
+    #[error("cannot load the batch at offset {0}")]
+    Batch(Offset, #[source] coordinator::LoadError),
 }
 
 /// Returns the corrupt range that caused a read to fail, if any.
@@ -55,21 +38,13 @@ fn damaged(partition: &Partition, refusal: &Refusal, offset: Offset) -> Option<D
         .copied()
 }
 
-/// Replays the log into the shard and returns it. Blocks on the disk.
-pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShard, LoadError> {
+/// Replays the log into the shard. Blocks on the disk.
+pub(crate) fn load<S: Shard>(partition: &Partition, shard: S) -> Result<Runner<S>, LoadError> {
     let mut from = partition.ends().log_start_offset;
     let end = partition.ends().high_watermark;
-    let mut loading = Loading {
-        shard,
-        pending: PendingTransactions::default(),
-        replayed: 0,
-    };
+    let mut loader = Loader::new(shard);
     let mut repair_checks = 0;
     while from < end {
-        let read = |refusal: Refusal| LoadError::Read {
-            offset: from.get(),
-            code: refusal.code,
-        };
         let slice = partition.read(from, READ_BYTES, true, Wait::Allowed);
         let damage = slice
             .as_ref()
@@ -87,76 +62,20 @@ pub(crate) fn load(partition: &Partition, shard: GroupShard) -> Result<GroupShar
             from = range.to;
             continue;
         }
-        let slice = slice.map_err(read)?;
+        let slice = slice.map_err(|refusal| LoadError::Read(from, refusal.code))?;
         if slice.records.is_empty() {
             break;
         }
         for batch in Batches::new(&slice.records) {
-            let batch = batch.map_err(|source| LoadError::Batch {
-                offset: from.get(),
-                source,
-            })?;
-            from = batch.header.next_offset();
-            loading.batch(batch)?;
+            let batch = batch.map_err(|error| LoadError::Batch(from, error.into()))?;
+            let next = batch.header.next_offset();
+            loader.replay(batch).map_err(|error| LoadError::Batch(from, error))?;
+            from = next;
         }
     }
-    let (replayed, pending) = (loading.replayed, loading.pending.len());
-    if replayed > 0 || pending > 0 {
-        info!(partition = %partition.index(), records = replayed, pending, "groups loaded");
+    let (records, pending) = loader.counts();
+    if records > 0 || pending > 0 {
+        info!(partition = %partition.index(), records, pending, "groups loaded");
     }
-    Ok(loading.shard)
-}
-
-struct Loading {
-    shard: GroupShard,
-    /// Transactional offset commits, found in logs written by Kafka.
-    pending: PendingTransactions,
-    replayed: u64,
-}
-
-impl Loading {
-    fn batch(&mut self, batch: Batch<'_>) -> Result<(), LoadError> {
-        let header = batch.header;
-        let offset = header.base_offset;
-        let error = |source| LoadError::Batch { offset, source };
-        let transaction = header.producer_id().filter(|_| header.attributes.is_transactional());
-        let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT).map_err(error)?;
-        while let Some(view) = records.next_record().map_err(error)? {
-            let Some(key) = view.key else { continue };
-            if header.attributes.is_control() {
-                let commits = match ControlType::from_key(key) {
-                    Some(ControlType::Commit) => true,
-                    Some(ControlType::Abort) => false,
-                    _ => continue,
-                };
-                for record in transaction.map(|id| self.pending.end(id, commits)).unwrap_or_default() {
-                    self.replay(&record, offset)?;
-                }
-                continue;
-            }
-            let at = view.offset;
-            let record = Record {
-                key: bytes::Bytes::copy_from_slice(key),
-                value: view.value.map(bytes::Bytes::copy_from_slice),
-            };
-            let counts = self.pending.record(transaction, at, record);
-            let counts = counts.map_err(|source| LoadError::Pending { offset, source })?;
-            if let Some(record) = counts {
-                self.replay(&record, offset)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn replay(&mut self, record: &Record, offset: i64) -> Result<(), LoadError> {
-        match self
-            .shard
-            .replay(record)
-            .map_err(|source| LoadError::Replay { offset, source })?
-        {
-            Replayed::Applied => self.replayed += 1,
-            Replayed::Unknown { record_type } => debug!(offset, record_type, "record of an unknown type"),
-        }
-        Ok(())
-    }
+    Ok(loader.finish())
 }

@@ -5,13 +5,11 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use coordinator::group::{GroupRequest, GroupResponse};
 use model::ErrorCode;
 use network::{Answer, RequestContext};
 use protocol::authorized_operations::GROUP_OPERATIONS;
 use protocol::{ApiKey, Request, Response};
 
-use crate::coordinators::Caller;
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
@@ -28,19 +26,14 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
 ];
 
 pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
-    let Some(request) = GroupRequest::from_request(request) else {
-        return Answer::Close;
-    };
-    let view = workers.broker.view();
-    let caller = Caller { context, view: &view };
-    let wants_operations = matches!(&request, GroupRequest::DescribeGroups(it) if it.include_authorized_operations);
-    let mut response = workers.groups.call(caller, request).await;
-    if wants_operations && let GroupResponse::DescribeGroups(described) = &mut response {
+    let wants_operations = matches!(&request, Request::DescribeGroups(it) if it.include_authorized_operations);
+    let mut response = workers.groups.call(context, request).await;
+    if wants_operations && let Response::DescribeGroups(described) = &mut response {
         for group in &mut described.groups {
             if group.error_code == ErrorCode::None.code() {
                 group.authorized_operations = GROUP_OPERATIONS;
             }
         }
     }
-    Answer::Response(Box::new(Response::from(response)))
+    Answer::now(response)
 }

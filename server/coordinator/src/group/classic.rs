@@ -25,18 +25,17 @@ mod sync;
 use std::time::Duration;
 
 use model::ErrorCode;
-use protocol::Text;
 use protocol::messages::join_group_response::JoinGroupResponse;
 use protocol::messages::leave_group_request::LeaveGroupRequest;
 use protocol::messages::leave_group_response::LeaveGroupResponse;
+use protocol::{Response, Text};
 
 use self::group::ClassicGroup;
 use self::member::MemberId;
 use super::config::GroupConfig;
 use super::records::GroupRecord;
-use super::request::GroupResponse;
 use super::shard::TimerKey;
-use super::writes::{AfterWrite, Answer, Writes};
+use super::writes::{AfterCommit, Undo, Writes};
 use crate::shard::{Effect, Now, Token, WriteId};
 use crate::timers::Timers;
 
@@ -51,7 +50,7 @@ pub(super) struct Classic<'a> {
     pub(super) timers: &'a mut Timers<TimerKey>,
     pub(super) writes: &'a mut Writes,
     pub(super) now: Now,
-    pub(super) effects: &'a mut Vec<Effect<GroupResponse>>,
+    pub(super) effects: &'a mut Vec<Effect>,
 }
 
 /// The response to a pending join when the partition moves to another broker.
@@ -74,13 +73,32 @@ impl Classic<'_> {
         self.prepare_rebalance()
     }
 
-    fn respond(&mut self, token: Token, response: impl Into<GroupResponse>) {
+    fn respond(&mut self, token: Token, response: impl Into<Response>) {
         let response = response.into();
         self.effects.push(Effect::Respond { token, response });
     }
 
-    fn append(&mut self, record: GroupRecord, answer: Option<Answer>, then: AfterWrite) -> WriteId {
-        self.writes.append(vec![record], answer, then, self.effects)
+    fn append(&mut self, record: GroupRecord, then: AfterCommit) -> WriteId {
+        self.writes.append(vec![record], then, Undo::new(), self.effects)
+    }
+
+    /// Prepares timers and waiting requests for the group's return to `before`.
+    pub(super) fn go_back_to(&mut self, before: Option<&ClassicGroup>, error: ErrorCode) {
+        let is_new =
+            |id: &&MemberId| before.is_none_or(|it| !it.members.contains_key(*id) && !it.pending_members.contains(*id));
+        let ids = self.group.members.keys().chain(&self.group.pending_members);
+        for id in Vec::from_iter(ids.filter(is_new).cloned()) {
+            self.remove_member(&id, error);
+        }
+        let Some(before) = before else {
+            self.timers.cancel(&TimerKey::Join(self.group_id.clone()));
+            return self.timers.cancel(&TimerKey::Sync(self.group_id.clone()));
+        };
+        for (id, member) in &before.members {
+            if !self.group.members.contains_key(id) {
+                self.set_timer(self.session_key(id), member.session_timeout());
+            }
+        }
     }
 
     fn set_timer(&mut self, key: TimerKey, wait: Duration) {

@@ -10,7 +10,6 @@ use protocol::messages::delete_groups_response::{DeletableGroupResult, DeleteGro
 use super::classic::group::{ClassicGroup, GroupState};
 use super::records::GroupRecord;
 use super::shard::{Effects, GroupShard, TimerKey};
-use super::writes::AfterWrite;
 use crate::shard::Token;
 
 impl GroupShard {
@@ -31,7 +30,7 @@ impl GroupShard {
                 ..DeletableGroupResult::default()
             });
         }
-        self.answer_when_committed(token, response.into(), records, AfterWrite::Delete { groups }, effects);
+        self.answer_when_committed(token, response.into(), records, groups, effects);
     }
 
     fn check_delete(&self, group_id: &str) -> Result<(), ErrorCode> {
@@ -65,11 +64,11 @@ impl GroupShard {
     }
 
     /// Removes the group immediately, so that a join before the tombstone commits creates a new group.
-    pub(super) fn take_group(&mut self, group_id: &Text) -> Option<(Text, ClassicGroup)> {
+    pub(super) fn take_group(&mut self, group_id: &Text) -> Option<(Text, Option<ClassicGroup>)> {
         let mut group = self.groups.remove(group_id)?;
         for member_id in std::mem::take(&mut group.pending_members) {
             self.timers.cancel(&TimerKey::Session(group_id.clone(), member_id));
         }
-        Some((group_id.clone(), group))
+        Some((group_id.clone(), Some(group)))
     }
 }

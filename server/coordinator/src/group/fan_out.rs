@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use model::{ErrorCode, PartitionIndex};
-use protocol::Text;
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use protocol::{Request, Response, Text};
 
-use super::request::{GroupRequest, GroupResponse};
 use crate::routing::partition_for;
 
 /// The first OffsetFetch version that supports several groups.
@@ -16,31 +15,32 @@ const OFFSET_FETCH_GROUPS_VERSION: i16 = 8;
 
 /// Which partitions of `__consumer_offsets` a request has to reach.
 #[derive(Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "it is taken apart at once")]
 pub enum Targets {
     /// The part of the request for each partition. Empty if the request names no group.
-    Some(BTreeMap<PartitionIndex, GroupRequest>),
+    Some(BTreeMap<PartitionIndex, Request>),
     /// Every partition that this broker coordinates.
-    AllLocal(GroupRequest),
+    AllLocal(Request),
 }
 
 /// # Panics
 /// If `partitions` is not positive.
 #[must_use]
-pub fn split(request: GroupRequest, version: i16, partitions: i32) -> Targets {
-    let one = |group_id: &Text, request: GroupRequest| {
+pub fn split(request: Request, version: i16, partitions: i32) -> Targets {
+    let one = |group_id: &Text, request: Request| {
         Targets::Some(BTreeMap::from([(partition_for(group_id, partitions), request)]))
     };
     match request {
-        GroupRequest::JoinGroup(request) => one(&request.group_id.clone(), request.into()),
-        GroupRequest::SyncGroup(request) => one(&request.group_id.clone(), request.into()),
-        GroupRequest::Heartbeat(request) => one(&request.group_id.clone(), request.into()),
-        GroupRequest::LeaveGroup(request) => one(&request.group_id.clone(), request.into()),
-        GroupRequest::OffsetCommit(request) => one(&request.group_id.clone(), request.into()),
-        GroupRequest::OffsetDelete(request) => one(&request.group_id.clone(), request.into()),
-        GroupRequest::OffsetFetch(request) if version < OFFSET_FETCH_GROUPS_VERSION => {
+        Request::JoinGroup(request) => one(&request.group_id.clone(), request.into()),
+        Request::SyncGroup(request) => one(&request.group_id.clone(), request.into()),
+        Request::Heartbeat(request) => one(&request.group_id.clone(), request.into()),
+        Request::LeaveGroup(request) => one(&request.group_id.clone(), request.into()),
+        Request::OffsetCommit(request) => one(&request.group_id.clone(), request.into()),
+        Request::OffsetDelete(request) => one(&request.group_id.clone(), request.into()),
+        Request::OffsetFetch(request) if version < OFFSET_FETCH_GROUPS_VERSION => {
             one(&request.group_id.clone(), request.into())
         }
-        GroupRequest::OffsetFetch(mut request) => {
+        Request::OffsetFetch(mut request) => {
             let groups = std::mem::take(&mut request.groups);
             let id = |group: &OffsetFetchRequestGroup| group.group_id.clone();
             by_partition(groups, id, partitions, |groups| OffsetFetchRequest {
@@ -48,29 +48,29 @@ pub fn split(request: GroupRequest, version: i16, partitions: i32) -> Targets {
                 ..request.clone()
             })
         }
-        GroupRequest::DescribeGroups(mut request) => {
+        Request::DescribeGroups(mut request) => {
             let groups = std::mem::take(&mut request.groups);
             by_partition(groups, Text::clone, partitions, |groups| DescribeGroupsRequest {
                 groups,
                 ..request.clone()
             })
         }
-        GroupRequest::DeleteGroups(mut request) => {
+        Request::DeleteGroups(mut request) => {
             let names = std::mem::take(&mut request.groups_names);
             by_partition(names, Text::clone, partitions, |groups_names| DeleteGroupsRequest {
                 groups_names,
                 ..request.clone()
             })
         }
-        request @ GroupRequest::ListGroups(_) => Targets::AllLocal(request),
+        request => Targets::AllLocal(request),
     }
 }
 
-fn by_partition<Group, Request: Into<GroupRequest>>(
+fn by_partition<Group, Part: Into<Request>>(
     groups: Vec<Group>,
     id: impl Fn(&Group) -> Text,
     partitions: i32,
-    request: impl Fn(Vec<Group>) -> Request,
+    request: impl Fn(Vec<Group>) -> Part,
 ) -> Targets {
     let mut parts: BTreeMap<PartitionIndex, Vec<Group>> = BTreeMap::new();
     for group in groups {
@@ -87,21 +87,21 @@ fn by_partition<Group, Request: Into<GroupRequest>>(
 
 /// Merges the partial responses to one request. ListGroups keeps the first error.
 #[must_use]
-pub fn merge(answers: impl IntoIterator<Item = GroupResponse>) -> Option<GroupResponse> {
+pub fn merge(answers: impl IntoIterator<Item = Response>) -> Option<Response> {
     answers.into_iter().reduce(|whole, part| match (whole, part) {
-        (GroupResponse::OffsetFetch(mut whole), GroupResponse::OffsetFetch(part)) => {
+        (Response::OffsetFetch(mut whole), Response::OffsetFetch(part)) => {
             whole.groups.extend(part.groups);
             whole.into()
         }
-        (GroupResponse::DescribeGroups(mut whole), GroupResponse::DescribeGroups(part)) => {
+        (Response::DescribeGroups(mut whole), Response::DescribeGroups(part)) => {
             whole.groups.extend(part.groups);
             whole.into()
         }
-        (GroupResponse::DeleteGroups(mut whole), GroupResponse::DeleteGroups(part)) => {
+        (Response::DeleteGroups(mut whole), Response::DeleteGroups(part)) => {
             whole.results.extend(part.results);
             whole.into()
         }
-        (GroupResponse::ListGroups(mut whole), GroupResponse::ListGroups(part)) => {
+        (Response::ListGroups(mut whole), Response::ListGroups(part)) => {
             if whole.error_code == ErrorCode::None.code() {
                 whole.error_code = part.error_code;
             }
@@ -118,7 +118,7 @@ mod tests {
     use protocol::messages::describe_groups_response::{DescribeGroupsResponse, DescribedGroup};
 
     #[test]
-    fn each_group_is_asked_for_at_its_partition_and_told_once() {
+    fn each_group_is_requested_from_its_partition_and_listed_once() {
         let groups: Vec<Text> = (0..20).map(|at| format!("group-{at}").into()).collect();
         let request = DescribeGroupsRequest {
             groups: groups.clone(),
@@ -128,7 +128,7 @@ mod tests {
             panic!("groups have partitions");
         };
         let answers = parts.into_iter().map(|(partition, request)| {
-            let GroupRequest::DescribeGroups(request) = request else {
+            let Request::DescribeGroups(request) = request else {
                 panic!("{request:?} is another request");
             };
             assert!(
@@ -147,7 +147,7 @@ mod tests {
             }
             .into()
         });
-        let Some(GroupResponse::DescribeGroups(joined)) = merge(answers.collect::<Vec<_>>()) else {
+        let Some(Response::DescribeGroups(joined)) = merge(answers.collect::<Vec<_>>()) else {
             panic!("there is an answer");
         };
         let mut told: Vec<Text> = joined.groups.into_iter().map(|group| group.group_id).collect();

@@ -17,33 +17,15 @@ use super::classic::group::{ClassicGroup, GroupState};
 use super::classic::member::MemberId;
 use super::config::GROUPS_MAX;
 use super::records::{CommittedOffset, GroupRecord};
-use super::request::GroupCall;
+use super::refusal::refusal;
 use super::shard::{Effects, GroupShard, respond};
-use super::writes::AfterWrite;
-use crate::shard::{Now, Token};
+use super::writes::Undo;
+use crate::shard::{Call, Now, Token};
 
 /// The first version that identifies topics by id.
 const TOPIC_ID_VERSION: i16 = 10;
 /// The first version that distinguishes an unknown group from a wrong generation.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
-
-/// Builds a response with the same error for every partition.
-pub(super) fn refusal(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
-    let topics = request.topics.iter().map(|topic| OffsetCommitResponseTopic {
-        name: topic.name.clone(),
-        topic_id: topic.topic_id,
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|partition| outcome(partition, error))
-            .collect(),
-        ..OffsetCommitResponseTopic::default()
-    });
-    OffsetCommitResponse {
-        topics: topics.collect(),
-        ..OffsetCommitResponse::default()
-    }
-}
 
 fn outcome(partition: &OffsetCommitRequestPartition, error: ErrorCode) -> OffsetCommitResponsePartition {
     OffsetCommitResponsePartition {
@@ -58,18 +40,18 @@ impl GroupShard {
     pub(super) fn offset_commit(
         &mut self,
         request: &OffsetCommitRequest,
-        call: &GroupCall<'_>,
+        call: &Call<'_>,
         token: Token,
         now: Now,
         effects: &mut Effects,
     ) {
         if let Err(error) = self.check_commit(request, call.version) {
-            respond(effects, token, refusal(request, error));
+            respond(effects, token, refusal(call.request, call.version, error));
             return;
         }
         self.renew_committing_member(request, now, effects);
         let (records, response) = self.commit_records(request, call, now.wall);
-        self.answer_when_committed(token, response.into(), records, AfterWrite::Nothing, effects);
+        self.answer_when_committed(token, response.into(), records, Undo::new(), effects);
     }
 
     fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
@@ -96,7 +78,7 @@ impl GroupShard {
     fn commit_records(
         &self,
         request: &OffsetCommitRequest,
-        call: &GroupCall<'_>,
+        call: &Call<'_>,
         now: Timestamp,
     ) -> (Vec<GroupRecord>, OffsetCommitResponse) {
         let expire_timestamp = u64::try_from(request.retention_time_ms)
@@ -142,7 +124,7 @@ impl GroupShard {
         (records, response)
     }
 
-    fn resolve(&self, name: &Text, topic_id: Uuid, call: &GroupCall<'_>) -> Result<(Text, Uuid), ErrorCode> {
+    fn resolve(&self, name: &Text, topic_id: Uuid, call: &Call<'_>) -> Result<(Text, Uuid), ErrorCode> {
         if call.version >= TOPIC_ID_VERSION {
             let name = call.topics.name(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
             return Ok((name.into(), topic_id));

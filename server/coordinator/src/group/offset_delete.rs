@@ -8,16 +8,16 @@ use protocol::messages::offset_delete_response::{
 
 use super::classic::group::GroupState;
 use super::records::GroupRecord;
-use super::request::GroupCall;
 use super::shard::{Effects, GroupShard, respond};
-use super::writes::AfterWrite;
+use super::writes::Undo;
+use crate::shard::Call;
 use crate::shard::Token;
 
 impl GroupShard {
     pub(super) fn offset_delete(
         &mut self,
         request: &OffsetDeleteRequest,
-        call: &GroupCall<'_>,
+        call: &Call<'_>,
         token: Token,
         effects: &mut Effects,
     ) {
@@ -34,7 +34,7 @@ impl GroupShard {
             return;
         }
         let (records, response) = self.offset_tombstones(request, call);
-        self.answer_when_committed(token, response.into(), records, AfterWrite::Nothing, effects);
+        self.answer_when_committed(token, response.into(), records, Undo::new(), effects);
     }
 
     /// Subscriptions are known only for consumers, so other groups must be empty.
@@ -52,7 +52,7 @@ impl GroupShard {
     fn offset_tombstones(
         &self,
         request: &OffsetDeleteRequest,
-        call: &GroupCall<'_>,
+        call: &Call<'_>,
     ) -> (Vec<GroupRecord>, OffsetDeleteResponse) {
         let pending = self
             .writes

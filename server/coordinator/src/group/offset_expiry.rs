@@ -17,7 +17,7 @@ use super::config::TOMBSTONES_PER_WRITE_MAX;
 use super::offset_commit::plus;
 use super::records::{CommittedOffset, GroupRecord};
 use super::shard::{Effects, GroupShard, TimerKey};
-use super::writes::AfterWrite;
+use super::writes::{AfterCommit, Undo};
 use crate::shard::Now;
 
 /// The start of the retention period for a group's offsets.
@@ -112,7 +112,7 @@ impl GroupShard {
     pub(super) fn append_tombstones(&mut self, mut records: Vec<GroupRecord>, effects: &mut Effects) {
         while !records.is_empty() {
             let rest = records.split_off(records.len().min(TOMBSTONES_PER_WRITE_MAX));
-            self.append(records, None, AfterWrite::Nothing, effects);
+            self.writes.append(records, AfterCommit::Nothing, Undo::new(), effects);
             records = rest;
         }
     }
@@ -125,7 +125,7 @@ impl GroupShard {
             });
             let records = records.collect();
             let groups = chunk.iter().filter_map(|group_id| self.take_group(group_id)).collect();
-            self.append(records, None, AfterWrite::Delete { groups }, effects);
+            self.writes.append(records, AfterCommit::Nothing, groups, effects);
         }
     }
 }

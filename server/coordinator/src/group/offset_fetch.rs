@@ -18,39 +18,13 @@ use protocol::messages::offset_fetch_response::{
 };
 
 use super::records::CommittedOffset;
-use super::request::GroupCall;
 use super::shard::GroupShard;
+use crate::shard::Call;
 
 /// The first OffsetFetch version that supports several groups.
 const GROUPS_VERSION: i16 = 8;
 /// The first version that identifies topics by id.
 const TOPIC_ID_VERSION: i16 = 10;
-/// The first version with a group-level error code.
-const GROUP_ERROR_VERSION: i16 = 2;
-
-/// Builds a response with the same error for every group.
-pub(super) fn refusal(request: &OffsetFetchRequest, version: i16, error: ErrorCode) -> OffsetFetchResponse {
-    let groups = groups(request, version).into_iter().map(|group| {
-        let in_partitions = version < GROUP_ERROR_VERSION;
-        let topics = group.topics.filter(|_| in_partitions).unwrap_or_default();
-        let topics = topics.into_iter().map(|topic| OffsetFetchResponseTopics {
-            partitions: topic
-                .partition_indexes
-                .iter()
-                .map(|index| partition_response(*index, None, error))
-                .collect(),
-            name: topic.name,
-            ..OffsetFetchResponseTopics::default()
-        });
-        OffsetFetchResponseGroup {
-            group_id: group.group_id,
-            topics: topics.collect(),
-            error_code: error.code(),
-            ..OffsetFetchResponseGroup::default()
-        }
-    });
-    response(groups.collect(), version)
-}
 
 /// Returns the requested groups for any request version.
 fn groups(request: &OffsetFetchRequest, version: i16) -> Vec<OffsetFetchRequestGroup> {
@@ -128,7 +102,7 @@ fn are_other_topics(one: Uuid, other: Uuid) -> bool {
 }
 
 impl GroupShard {
-    pub(super) fn offset_fetch(&self, request: &OffsetFetchRequest, call: &GroupCall<'_>) -> OffsetFetchResponse {
+    pub(super) fn offset_fetch(&self, request: &OffsetFetchRequest, call: &Call<'_>) -> OffsetFetchResponse {
         let groups = groups(request, call.version).into_iter().map(|group| {
             let topics = match group.topics {
                 Some(topics) => topics
@@ -150,7 +124,7 @@ impl GroupShard {
         &self,
         group_id: &Text,
         topic: &OffsetFetchRequestTopics,
-        call: &GroupCall<'_>,
+        call: &Call<'_>,
     ) -> OffsetFetchResponseTopics {
         let by_id = call.version >= TOPIC_ID_VERSION;
         let name = match by_id {
@@ -178,7 +152,7 @@ impl GroupShard {
     }
 
     /// Returns all committed offsets of the group, except those of deleted topics.
-    fn fetch_all(&self, group_id: &Text, call: &GroupCall<'_>) -> Vec<OffsetFetchResponseTopics> {
+    fn fetch_all(&self, group_id: &Text, call: &Call<'_>) -> Vec<OffsetFetchResponseTopics> {
         let by_id = call.version >= TOPIC_ID_VERSION;
         let topics = self.offsets.topics(group_id).filter_map(|(name, partitions)| {
             let topic_id = call.topics.id(name);

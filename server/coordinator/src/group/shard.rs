@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 
 use model::{ErrorCode, Monotonic, Offset};
-use protocol::Text;
 use protocol::messages::heartbeat_response::HeartbeatResponse;
+use protocol::{ApiKey, Request, Response, Text};
 
 use super::classic::group::{ClassicGroup, GroupState};
 use super::classic::member::MemberId;
 use super::classic::{Classic, Join, leave_refusal, sync_check, sync_refusal};
 use super::config::{GROUPS_MAX, GroupConfig, WRITES_IN_FLIGHT_MAX};
-use super::error_map::append_error;
 use super::offsets::Offsets;
 use super::records::{GroupRecord, GroupSnapshot};
-use super::request::{GroupCall, GroupRequest, GroupResponse, fail, refusal};
-use super::writes::{AfterWrite, Answer, Write, Writes};
-use crate::shard::{Effect, Now, Record, ReplayError, Replayed, Shard, Token, WriteId};
+use super::refusal::{append_error, fail, refusal};
+use super::writes::{AfterCommit, Undo, Write, Writes};
+use crate::shard::{Call, Effect, Now, Record, ReplayError, Replayed, Shard, Token, WriteId};
 use crate::timers::Timers;
 
 /// Identifies a timer.
@@ -31,7 +30,7 @@ pub(super) enum TimerKey {
     OffsetExpiry,
 }
 
-pub(super) type Effects = Vec<Effect<GroupResponse>>;
+pub(super) type Effects = Vec<Effect>;
 
 /// One partition of `__consumer_offsets`.
 #[derive(Debug)]
@@ -55,11 +54,6 @@ impl GroupShard {
         }
     }
 
-    /// Replaces the settings. Running timers keep their deadlines.
-    pub fn reconfigure(&mut self, config: GroupConfig) {
-        self.config = config;
-    }
-
     /// Borrows a group with the shard state that a request or timer can change.
     pub(super) fn classic<'a>(
         &'a mut self,
@@ -78,36 +72,28 @@ impl GroupShard {
         })
     }
 
-    pub(super) fn append(
-        &mut self,
-        records: Vec<GroupRecord>,
-        answer: Option<Answer>,
-        then: AfterWrite,
-        effects: &mut Effects,
-    ) -> WriteId {
-        self.writes.append(records, answer, then, effects)
-    }
-
     /// Responds when the records are committed, or immediately if there are none.
     pub(super) fn answer_when_committed(
         &mut self,
         token: Token,
-        response: GroupResponse,
+        response: Response,
         records: Vec<GroupRecord>,
-        then: AfterWrite,
+        undo: Undo,
         effects: &mut Effects,
     ) {
         if records.is_empty() {
             respond(effects, token, response);
         } else {
-            self.append(records, Some((token, response)), then, effects);
+            self.writes
+                .append(records, AfterCommit::Respond(token, Box::new(response)), undo, effects);
         }
     }
 
     /// Appends a record that no request waits for, such as when the last member times out.
     fn append_own(&mut self, record: Option<GroupRecord>, effects: &mut Effects) {
         if let Some(record) = record {
-            self.append(vec![record], None, AfterWrite::Nothing, effects);
+            self.writes
+                .append(vec![record], AfterCommit::Nothing, Undo::new(), effects);
         }
     }
 
@@ -156,21 +142,19 @@ impl GroupShard {
                 members: Vec::new(),
             }),
         };
-        let then = AfterWrite::Create {
-            group_id: group_id.clone(),
-        };
-        let write = self.append(vec![record], None, then, effects);
+        let (then, undo) = (AfterCommit::Create(group_id.clone()), vec![(group_id.clone(), None)]);
+        let write = self.writes.append(vec![record], then, undo, effects);
         if let Some(group) = self.groups.get_mut(group_id) {
             group.creation = Some(write);
         }
     }
 
-    fn dispatch(&mut self, token: Token, call: &GroupCall<'_>, now: Now, effects: &mut Effects) {
+    fn dispatch(&mut self, token: Token, call: &Call<'_>, now: Now, effects: &mut Effects) {
         match call.request {
-            GroupRequest::JoinGroup(request) => {
+            Request::JoinGroup(request) => {
                 self.join(&Join::new(request, call, token), &request.group_id, token, now, effects);
             }
-            GroupRequest::SyncGroup(request) => {
+            Request::SyncGroup(request) => {
                 let checked = sync_check(request, call.version);
                 match (checked, self.classic(&request.group_id, now, effects)) {
                     (Ok(()), Some(mut group)) => group.sync(request, token),
@@ -178,7 +162,7 @@ impl GroupShard {
                     (Err(error), _) => respond(effects, token, sync_refusal(error)),
                 }
             }
-            GroupRequest::Heartbeat(request) => {
+            Request::Heartbeat(request) => {
                 let result = match self.classic(&request.group_id, now, effects) {
                     _ if request.group_id.is_empty() => Err(ErrorCode::InvalidGroupId),
                     None => Err(ErrorCode::UnknownMemberId),
@@ -194,25 +178,26 @@ impl GroupShard {
                     },
                 );
             }
-            GroupRequest::LeaveGroup(request) if request.group_id.is_empty() => {
+            Request::LeaveGroup(request) if request.group_id.is_empty() => {
                 respond(
                     effects,
                     token,
                     refusal(call.request, call.version, ErrorCode::InvalidGroupId),
                 );
             }
-            GroupRequest::LeaveGroup(request) => match self.classic(&request.group_id, now, effects) {
+            Request::LeaveGroup(request) => match self.classic(&request.group_id, now, effects) {
                 Some(mut group) => group.leave(request, call.version, token),
                 None => respond(effects, token, leave_refusal(request, call.version)),
             },
-            GroupRequest::OffsetCommit(request) => self.offset_commit(request, call, token, now, effects),
-            GroupRequest::OffsetDelete(request) => self.offset_delete(request, call, token, effects),
-            GroupRequest::OffsetFetch(request) => respond(effects, token, self.offset_fetch(request, call)),
-            GroupRequest::DescribeGroups(request) => {
+            Request::OffsetCommit(request) => self.offset_commit(request, call, token, now, effects),
+            Request::OffsetDelete(request) => self.offset_delete(request, call, token, effects),
+            Request::OffsetFetch(request) => respond(effects, token, self.offset_fetch(request, call)),
+            Request::DescribeGroups(request) => {
                 respond(effects, token, self.describe_groups(request, call.version));
             }
-            GroupRequest::ListGroups(request) => respond(effects, token, self.list_groups(request)),
-            GroupRequest::DeleteGroups(request) => self.delete_groups(request, token, effects),
+            Request::ListGroups(request) => respond(effects, token, self.list_groups(request)),
+            Request::DeleteGroups(request) => self.delete_groups(request, token, effects),
+            other => unreachable!("{} is no API of a group coordinator", other.api_key()),
         }
     }
 
@@ -278,72 +263,59 @@ impl GroupShard {
             self.apply(record, true);
         }
         match write.then {
-            AfterWrite::Nothing | AfterWrite::Delete { .. } => {}
-            AfterWrite::Create { group_id } => {
-                if let Some(group) = self.group_created_by(write.id, &group_id) {
-                    group.creation = None;
+            AfterCommit::Nothing => {}
+            AfterCommit::Respond(token, response) => respond(effects, token, *response),
+            AfterCommit::Create(group_id) => {
+                if let Some(group) = self.groups.get_mut(&group_id) {
+                    group.creation.take_if(|it| *it == write.id);
                 }
             }
-            AfterWrite::Assign { group_id, assignments } => {
+            AfterCommit::Assign { group_id, assignments } => {
                 if let Some(mut group) = self.classic(&group_id, now, effects) {
                     group.assignment_committed(write.id, &assignments);
                 }
             }
-            AfterWrite::Rejoin(rejoin) => {
+            AfterCommit::Rejoin(rejoin) => {
                 if let Some(mut group) = self.classic(&rejoin.group_id, now, effects) {
                     group.static_rejoin_committed(&rejoin);
                 }
             }
         }
-        if let Some((token, response)) = write.answer {
-            respond(effects, token, response);
-        }
     }
 
     fn write_failed(&mut self, write: Write, error: ErrorCode, now: Now, effects: &mut Effects) {
+        for (group_id, before) in write.undo {
+            self.restore(&group_id, before, error, now, effects);
+        }
         match write.then {
-            AfterWrite::Nothing => {}
-            AfterWrite::Create { group_id } => {
-                if self.group_created_by(write.id, &group_id).is_some() {
-                    self.forget_group(group_id, append_error(error), now, effects);
-                }
-            }
-            AfterWrite::Assign { group_id, .. } => {
+            AfterCommit::Respond(token, response) => respond(effects, token, fail(*response, error)),
+            AfterCommit::Assign { group_id, .. } => {
                 let record = self
                     .classic(&group_id, now, effects)
                     .and_then(|mut group| group.assignment_failed(write.id, error));
                 self.append_own(record, effects);
             }
-            AfterWrite::Rejoin(rejoin) => {
-                if let Some(mut group) = self.classic(&rejoin.group_id, now, effects) {
-                    group.static_rejoin_failed(&rejoin, error);
-                }
-            }
-            AfterWrite::Delete { groups } => {
-                for (group_id, group) in groups {
-                    self.groups.entry(group_id).or_insert(group);
-                }
-            }
-        }
-        if let Some((token, response)) = write.answer {
-            respond(effects, token, fail(response, append_error(error)));
+            AfterCommit::Nothing | AfterCommit::Create(_) | AfterCommit::Rejoin(_) => {}
         }
     }
 
-    /// Returns the group if `write` is still its pending first write.
-    fn group_created_by(&mut self, write: WriteId, group_id: &Text) -> Option<&mut ClassicGroup> {
-        let group = self.groups.get_mut(group_id)?;
-        (group.creation == Some(write)).then_some(group)
-    }
-
-    /// Discards a group whose first write failed. Offsets committed in the meantime are kept.
-    fn forget_group(&mut self, group_id: Text, error: ErrorCode, now: Now, effects: &mut Effects) {
-        if let Some(mut group) = self.classic(&group_id, now, effects) {
-            group.dissolve(error);
+    /// Undoes a failed write in one group. Members that have joined with it get `error`. Committed offsets are kept.
+    fn restore(
+        &mut self,
+        group_id: &Text,
+        before: Option<ClassicGroup>,
+        error: ErrorCode,
+        now: Now,
+        effects: &mut Effects,
+    ) {
+        if let Some(mut group) = self.classic(group_id, now, effects) {
+            group.go_back_to(before.as_ref(), error);
         }
-        self.groups.remove(&group_id);
-        if self.offsets.has_group(&group_id) {
-            self.keep_committed_group(&group_id);
+        self.groups.remove(group_id);
+        match before {
+            Some(group) => drop(self.groups.insert(group_id.clone(), group)),
+            None if self.offsets.has_group(group_id) => self.keep_committed_group(group_id),
+            None => {}
         }
     }
 
@@ -364,9 +336,6 @@ impl GroupShard {
 }
 
 impl Shard for GroupShard {
-    type Call<'a> = GroupCall<'a>;
-    type Response = GroupResponse;
-
     fn replay(&mut self, record: &Record) -> Result<Replayed, ReplayError> {
         match GroupRecord::decode(record)? {
             Ok(record) => {
@@ -405,8 +374,14 @@ impl Shard for GroupShard {
         self.settle(now, effects);
     }
 
-    fn handle(&mut self, token: Token, call: GroupCall<'_>, now: Now, effects: &mut Effects) {
-        if call.may_write() && self.writes.len() >= WRITES_IN_FLIGHT_MAX {
+    fn handle(&mut self, token: Token, call: Call<'_>, now: Now, effects: &mut Effects) {
+        let only_reads = [
+            ApiKey::Heartbeat,
+            ApiKey::OffsetFetch,
+            ApiKey::DescribeGroups,
+            ApiKey::ListGroups,
+        ];
+        if !only_reads.contains(&call.request.api_key()) && self.writes.len() >= WRITES_IN_FLIGHT_MAX {
             let response = refusal(call.request, call.version, ErrorCode::CoordinatorLoadInProgress);
             respond(effects, token, response);
             return;
@@ -434,7 +409,7 @@ impl Shard for GroupShard {
 
     fn append_failed(&mut self, write: WriteId, error: ErrorCode, now: Now, effects: &mut Effects) {
         if let Some(write) = self.writes.failed(write) {
-            self.write_failed(write, error, now, effects);
+            self.write_failed(write, append_error(error), now, effects);
         }
         self.settle(now, effects);
     }
@@ -448,8 +423,8 @@ impl Shard for GroupShard {
 
     fn resign(&mut self, error: ErrorCode, effects: &mut Effects) {
         for write in self.writes.take_all() {
-            if let Some((token, response)) = write.answer {
-                respond(effects, token, fail(response, error));
+            if let AfterCommit::Respond(token, response) = write.then {
+                respond(effects, token, fail(*response, error));
             }
         }
         let waiting = self.groups.values_mut().flat_map(|group| group.members.values_mut());
@@ -467,7 +442,7 @@ impl Shard for GroupShard {
     }
 }
 
-pub(super) fn respond(effects: &mut Effects, token: Token, response: impl Into<GroupResponse>) {
+pub(super) fn respond(effects: &mut Effects, token: Token, response: impl Into<Response>) {
     let response = response.into();
     effects.push(Effect::Respond { token, response });
 }

@@ -4,38 +4,33 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use model::Offset;
-use protocol::Text;
+use protocol::{Response, Text};
 
 use super::classic::group::ClassicGroup;
 use super::classic::member::MemberId;
 use super::classic::static_rejoin::StaticRejoin;
 use super::records::GroupRecord;
-use super::request::GroupResponse;
 use crate::shard::{Effect, Token, WriteId};
 
-/// The additional action when a write commits or fails.
+/// What happens when a write commits, after its records are applied.
 #[derive(Debug)]
-pub(super) enum AfterWrite {
+pub(super) enum AfterCommit {
     Nothing,
-    /// Makes the group visible. On failure, removes it.
-    Create {
-        group_id: Text,
-    },
-    /// Sends the assignments and makes the group stable. On failure, the members get an error and rejoin.
+    /// If the write fails, the response carries the error.
+    Respond(Token, Box<Response>),
+    /// Makes the group visible.
+    Create(Text),
+    /// Sends the assignments and makes the group stable. If the write fails, the members get the error and rejoin.
     Assign {
         group_id: Text,
         assignments: BTreeMap<MemberId, Bytes>,
     },
-    /// Sends the static member its new id. On failure, restores the old id.
+    /// Sends the static member its new id.
     Rejoin(Box<StaticRejoin>),
-    /// On failure, restores the groups.
-    Delete {
-        groups: Vec<(Text, ClassicGroup)>,
-    },
 }
 
-/// A response that waits for a write.
-pub(super) type Answer = (Token, GroupResponse);
+/// The groups that have changed ahead of a write's commit, as they were before. `None` for a group that did not exist.
+pub(super) type Undo = Vec<(Text, Option<ClassicGroup>)>;
 
 #[derive(Debug)]
 pub(super) struct Write {
@@ -43,8 +38,8 @@ pub(super) struct Write {
     /// The offset after the last record, once appended.
     end: Option<Offset>,
     pub(super) records: Vec<GroupRecord>,
-    pub(super) answer: Option<Answer>,
-    pub(super) then: AfterWrite,
+    pub(super) then: AfterCommit,
+    pub(super) undo: Undo,
 }
 
 /// The uncommitted writes, in log order.
@@ -65,9 +60,9 @@ impl Writes {
     pub(super) fn append(
         &mut self,
         records: Vec<GroupRecord>,
-        answer: Option<Answer>,
-        then: AfterWrite,
-        effects: &mut Vec<Effect<GroupResponse>>,
+        then: AfterCommit,
+        undo: Undo,
+        effects: &mut Vec<Effect>,
     ) -> WriteId {
         self.issued += 1;
         let id = WriteId(self.issued);
@@ -80,8 +75,8 @@ impl Writes {
             id,
             end: None,
             records,
-            answer,
             then,
+            undo,
         });
         id
     }
@@ -92,7 +87,7 @@ impl Writes {
 
     pub(super) fn appended(&mut self, id: WriteId, end: Offset) {
         if let Some(write) = self.in_flight.iter_mut().rev().find(|write| write.id == id) {
-            write.end = Some(end);
+            (write.end, write.undo) = (Some(end), Undo::new());
         }
     }
 

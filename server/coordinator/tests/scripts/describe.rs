@@ -1,7 +1,7 @@
 //! DescribeGroups, ListGroups and DeleteGroups.
 
-use coordinator::group::GroupResponse;
 use model::ErrorCode;
+use protocol::Response;
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use protocol::messages::list_groups_request::ListGroupsRequest;
@@ -15,7 +15,7 @@ fn list(world: &mut World, states: &[&str], types: &[&str]) -> Vec<String> {
         ..ListGroupsRequest::default()
     };
     match world.call(5, request) {
-        GroupResponse::ListGroups(response) => response
+        Response::ListGroups(response) => response
             .groups
             .iter()
             .map(|group| format!("{} {} {}", group.group_id, group.group_state, group.group_type))
@@ -30,9 +30,7 @@ fn delete(world: &mut World, groups: &[&str]) -> Vec<ErrorCode> {
         ..DeleteGroupsRequest::default()
     };
     match world.call(3, request) {
-        GroupResponse::DeleteGroups(response) => {
-            response.results.iter().map(|result| error(result.error_code)).collect()
-        }
+        Response::DeleteGroups(response) => response.results.iter().map(|result| error(result.error_code)).collect(),
         other => panic!("{other:?} is no answer to a delete"),
     }
 }
@@ -79,7 +77,7 @@ fn a_group_that_is_not_there_is_dead_and_from_version_6_on_an_error() {
             groups: vec!["none".into()],
             ..Default::default()
         };
-        let GroupResponse::DescribeGroups(response) = world.call(version, request) else {
+        let Response::DescribeGroups(response) = world.call(version, request) else {
             panic!("no description");
         };
         let group = &response.groups[0];

@@ -1,7 +1,7 @@
 //! Tests of LeaveGroup for single members, batches and removal by an operator.
 
-use coordinator::group::GroupResponse;
 use model::ErrorCode;
+use protocol::Response;
 use protocol::messages::join_group_request::JoinGroupRequest;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use protocol::messages::leave_group_response::LeaveGroupResponse;
@@ -24,7 +24,7 @@ fn leave(world: &mut World, version: i16, group: &str, members: Vec<MemberIdenti
         ..LeaveGroupRequest::default()
     };
     match world.call(version, request) {
-        GroupResponse::LeaveGroup(response) => response,
+        Response::LeaveGroup(response) => response,
         other => panic!("{other:?} is no answer to a leave"),
     }
 }

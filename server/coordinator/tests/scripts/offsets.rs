@@ -1,7 +1,8 @@
 //! OffsetCommit, OffsetFetch and OffsetDelete.
 
-use coordinator::group::{GroupConfig, GroupResponse};
+use coordinator::group::GroupConfig;
 use model::{ErrorCode, Uuid};
+use protocol::Response;
 use protocol::messages::join_group_request::JoinGroupRequest;
 use protocol::messages::offset_commit_request::OffsetCommitRequest;
 use protocol::messages::offset_delete_request::{
@@ -15,7 +16,7 @@ use crate::world::{Member, World, error, fetch, join, member_commit, simple_comm
 
 fn fetched(world: &mut World, version: i16, request: OffsetFetchRequest) -> OffsetFetchResponse {
     match world.call(version, request) {
-        GroupResponse::OffsetFetch(response) => response,
+        Response::OffsetFetch(response) => response,
         other => panic!("{other:?} is no answer to a fetch of offsets"),
     }
 }
@@ -106,7 +107,7 @@ fn what_is_not_a_topic_is_refused_alone() {
     request.topics[1].name = "nothing".into();
     request.topics[1].topic_id = topic_id(9);
     for (version, unknown) in [(9, ErrorCode::UnknownTopicOrPartition), (10, ErrorCode::UnknownTopicId)] {
-        let GroupResponse::OffsetCommit(response) = world.call(version, request.clone()) else {
+        let Response::OffsetCommit(response) = world.call(version, request.clone()) else {
             panic!("no answer to a commit");
         };
         let errors: Vec<_> = response
@@ -192,9 +193,8 @@ fn a_refused_fetch_says_so_where_its_version_can() {
         ..OffsetFetchRequest::default()
     };
     let refuse = |request: &OffsetFetchRequest, version| {
-        let response =
-            coordinator::group::request::refusal(&request.clone().into(), version, ErrorCode::NotCoordinator);
-        let GroupResponse::OffsetFetch(response) = response else {
+        let response = coordinator::group::refusal(&request.clone().into(), version, ErrorCode::NotCoordinator);
+        let Response::OffsetFetch(response) = response else {
             panic!("no answer to a fetch of offsets");
         };
         response
@@ -267,7 +267,7 @@ fn delete(world: &mut World, group: &str, topics: &[&str]) -> OffsetDeleteRespon
         topics: topics.collect(),
     };
     match world.call(0, request) {
-        GroupResponse::OffsetDelete(response) => response,
+        Response::OffsetDelete(response) => response,
         other => panic!("{other:?} is no answer to a delete of offsets"),
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use coordinator::group::{GroupConfig, GroupResponse};
+use coordinator::group::GroupConfig;
 use coordinator::{Shard, Token};
 use model::ErrorCode;
 use proptest::prelude::*;
+use protocol::Response;
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use protocol::messages::join_group_request::JoinGroupRequest;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
@@ -27,9 +28,9 @@ enum Step {
     SimpleCommit,
     Delete,
     Pass(u64),
-    Append,
     Commits,
-    Fails,
+    /// Whether appends fail from now on.
+    Fails(bool),
     FailOver,
     Resign,
 }
@@ -46,9 +47,9 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::SimpleCommit),
         1 => Just(Step::Delete),
         6 => prop_oneof![1..100u64, 3_000..12_000u64].prop_map(Step::Pass),
-        3 => Just(Step::Append),
         5 => Just(Step::Commits),
-        1 => Just(Step::Fails),
+        2 => Just(Step::Fails(true)),
+        6 => Just(Step::Fails(false)),
         1 => Just(Step::FailOver),
         1 => Just(Step::Resign),
     ]
@@ -122,7 +123,7 @@ impl Run {
             Step::Heartbeat(at) => {
                 if let Some(member) = self.processes[at].member.clone() {
                     let answer = self.world.call(4, heartbeat(&member));
-                    let GroupResponse::Heartbeat(answer) = answer else {
+                    let Response::Heartbeat(answer) = answer else {
                         panic!("no answer to a heartbeat")
                     };
                     self.obey(at, error(answer.error_code));
@@ -161,17 +162,8 @@ impl Run {
             Step::Delete => self.delete(),
             Step::Restart(at) => self.processes[at] = Process::default(),
             Step::Pass(millis) => self.world.pass(millis),
-            Step::Append => self.world.append_all(),
-            Step::Commits => {
-                self.world.append_all();
-                self.world.commit_written();
-            }
-            Step::Fails => {
-                self.world.fail_all(ErrorCode::NotEnoughReplicas);
-                // A failed first write resets the group, and a failed deletion restores it.
-                self.generation = 0;
-                self.leaders.clear();
-            }
+            Step::Commits => self.world.commit_written(),
+            Step::Fails(fails) => self.world.refusal = fails.then_some(ErrorCode::NotEnoughReplicas),
             Step::FailOver => self.fail_over(),
             Step::Resign => {
                 let mut effects = Vec::new();
@@ -185,6 +177,12 @@ impl Run {
                 self.fail_over();
             }
             Step::Join(_) | Step::Sync(_) => {}
+        }
+        self.world.append_all();
+        if self.world.refusal.is_some() {
+            // A failed first write resets the group, and a failed deletion restores it.
+            self.generation = 0;
+            self.leaders.clear();
         }
         self.hear();
         self.check();
@@ -236,24 +234,24 @@ impl Run {
             };
             match self.world.answers.remove(&token) {
                 None => continue,
-                Some(GroupResponse::JoinGroup(joined)) if joined.error_code == 0 => {
+                Some(Response::JoinGroup(joined)) if joined.error_code == 0 => {
                     let mut member = Member::of("g", &joined);
                     member.instance = Run::instance(at);
                     self.processes[at].member_id = member.id.clone();
                     self.heard_of_generation(&member, &joined.leader, joined.skip_assignment);
                     self.processes[at].member = Some(member);
                 }
-                Some(GroupResponse::JoinGroup(joined)) if error(joined.error_code) == ErrorCode::MemberIdRequired => {
+                Some(Response::JoinGroup(joined)) if error(joined.error_code) == ErrorCode::MemberIdRequired => {
                     self.processes[at].member_id = joined.member_id.to_string();
                 }
-                Some(GroupResponse::JoinGroup(joined)) => self.obey(at, error(joined.error_code)),
-                Some(GroupResponse::SyncGroup(synced)) if synced.error_code == 0 => {
+                Some(Response::JoinGroup(joined)) => self.obey(at, error(joined.error_code)),
+                Some(Response::SyncGroup(synced)) if synced.error_code == 0 => {
                     let own = self.processes[at].member_id.as_bytes();
                     let stated =
                         Run::instance(at).is_some() || synced.assignment.is_empty() || synced.assignment == own;
                     assert!(stated, "a member was given what is another's");
                 }
-                Some(GroupResponse::SyncGroup(synced)) => self.obey(at, error(synced.error_code)),
+                Some(Response::SyncGroup(synced)) => self.obey(at, error(synced.error_code)),
                 Some(other) => panic!("{other:?} is no answer to a join or sync"),
             }
             self.processes[at].asked = None;
@@ -261,7 +259,7 @@ impl Run {
         let world = &mut self.world;
         self.commits
             .retain(|(token, offset)| match world.answers.remove(token) {
-                Some(GroupResponse::OffsetCommit(response)) => {
+                Some(Response::OffsetCommit(response)) => {
                     if crate::world::commit_error(&response) == ErrorCode::None {
                         self.acknowledged = self.acknowledged.max(*offset);
                     }
@@ -313,6 +311,7 @@ impl Run {
 
     /// Checks that, once failures stop, all pending requests complete and all processes form a stable group.
     fn heal(&mut self) {
+        self.world.refusal = None;
         self.world.commits = true;
         self.world.append_all();
         self.world.commit_written();

@@ -1,10 +1,11 @@
 //! Tests of log replay after a failover, including logs written by Kafka.
 
+use coordinator::group::GroupConfig;
 use coordinator::group::records::GroupRecord;
-use coordinator::group::{GroupConfig, GroupResponse};
 use coordinator::shard::Replayed;
 use coordinator::{GroupShard, Record, Shard};
 use model::{ErrorCode, Timestamp};
+use protocol::Response;
 use protocol::messages::join_group_request::JoinGroupRequest;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use protocol::messages::offset_commit_request::{
@@ -36,7 +37,7 @@ fn a_log_of_kafka_gives_the_groups_and_offsets_that_kafka_told() {
     world.topics.0.insert("orders".into(), golden::orders_id());
     world.log = golden::log();
     world.fail_over();
-    let GroupResponse::OffsetFetch(response) = world.call(9, fetch("dynamic", "orders", &[0, 1])) else {
+    let Response::OffsetFetch(response) = world.call(9, fetch("dynamic", "orders", &[0, 1])) else {
         panic!("no answer to a fetch of offsets");
     };
     let partitions = &response.groups[0].topics[0].partitions;

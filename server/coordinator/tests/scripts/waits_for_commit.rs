@@ -4,8 +4,9 @@ use coordinator::Shard;
 use coordinator::group::GroupConfig;
 use model::ErrorCode;
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
+use protocol::messages::join_group_request::JoinGroupRequest;
 
-use crate::world::{Member, World, error, join, simple_commit, sync};
+use crate::world::{Member, World, error, join, member_commit, simple_commit, sync};
 
 #[test]
 fn an_offset_is_acknowledged_and_visible_when_it_is_committed() {
@@ -330,4 +331,27 @@ fn who_joins_between_a_commit_and_the_deletion_behind_it_founds_a_group_that_sta
     world.pass(3_000);
     assert_eq!(world.joined(joined).generation_id, 1);
     assert_eq!(world.offset("g", 1), -1);
+}
+
+#[test]
+fn a_static_member_keeps_its_old_id_and_its_session_if_the_new_id_cannot_be_stored() {
+    let mut world = World::new();
+    let request = JoinGroupRequest {
+        group_instance_id: Some("first".into()),
+        ..join("g", "")
+    };
+    let token = world.send(9, request.clone());
+    world.pass(3_000);
+    let member = Member::of("g", &world.joined(token));
+    world.call(5, sync(&member, &[&member.id]));
+    world.refusal = Some(ErrorCode::NotEnoughReplicas);
+    let token = world.send(9, request);
+    assert_eq!(
+        error(world.joined(token).error_code),
+        ErrorCode::CoordinatorNotAvailable
+    );
+    world.refusal = None;
+    assert_eq!(world.commit(9, member_commit(&member, 0, 1)), ErrorCode::None);
+    world.pass(600_000);
+    assert_eq!(world.state("g"), "Empty");
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use coordinator::group::{GroupCall, GroupConfig, GroupRequest, GroupResponse, TopicLookup};
-use coordinator::{Effect, GroupShard, Now, Record, Shard, Token, WriteId};
+use coordinator::group::GroupConfig;
+use coordinator::{Call, Effect, GroupShard, Now, Record, Shard, Token, TopicLookup, WriteId};
 use model::{ErrorCode, Monotonic, Offset, Timestamp, Uuid};
 use protocol::messages::heartbeat_request::HeartbeatRequest;
 use protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
@@ -17,6 +17,7 @@ use protocol::messages::offset_commit_response::OffsetCommitResponse;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use protocol::messages::sync_group_response::SyncGroupResponse;
+use protocol::{Request, Response};
 
 /// The wall-clock time at monotonic time 0.
 pub(crate) const EPOCH: i64 = 1_700_000_000_000;
@@ -53,7 +54,9 @@ pub(crate) struct World {
     pub(crate) appends: VecDeque<(WriteId, Vec<Record>)>,
     /// Whether appends reach the log and are committed as soon as they come.
     pub(crate) commits: bool,
-    pub(crate) answers: BTreeMap<Token, GroupResponse>,
+    /// The error with which appends fail as soon as they come.
+    pub(crate) refusal: Option<ErrorCode>,
+    pub(crate) answers: BTreeMap<Token, Response>,
     pub(crate) waiting: BTreeSet<Token>,
     pub(crate) client_id: String,
     pub(crate) client_address: IpAddr,
@@ -75,6 +78,7 @@ impl World {
             log: Vec::new(),
             appends: VecDeque::new(),
             commits: true,
+            refusal: None,
             answers: BTreeMap::new(),
             waiting: BTreeSet::new(),
             client_id: "client".into(),
@@ -99,7 +103,7 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, effects: Vec<Effect<GroupResponse>>) {
+    fn carry_out(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Append { write, records } => self.appends.push_back((write, records)),
@@ -112,7 +116,9 @@ impl World {
                 }
             }
         }
-        if self.commits {
+        if let Some(error) = self.refusal {
+            self.fail_all(error);
+        } else if self.commits {
             self.commit_all();
         }
     }
@@ -133,7 +139,7 @@ impl World {
     }
 
     /// Executes effects from a test's direct call to the shard.
-    pub(crate) fn take(&mut self, effects: Vec<Effect<GroupResponse>>) {
+    pub(crate) fn take(&mut self, effects: Vec<Effect>) {
         self.carry_out(effects);
     }
 
@@ -194,12 +200,12 @@ impl World {
         self.now_ms = now_ms;
     }
 
-    pub(crate) fn send(&mut self, version: i16, request: impl Into<GroupRequest>) -> Token {
+    pub(crate) fn send(&mut self, version: i16, request: impl Into<Request>) -> Token {
         self.tokens += 1;
         let token = Token(self.tokens);
         self.waiting.insert(token);
         let request = request.into();
-        let call = GroupCall {
+        let call = Call {
             request: &request,
             version,
             client_id: &self.client_id,
@@ -213,7 +219,7 @@ impl World {
         token
     }
 
-    pub(crate) fn call(&mut self, version: i16, request: impl Into<GroupRequest>) -> GroupResponse {
+    pub(crate) fn call(&mut self, version: i16, request: impl Into<Request>) -> Response {
         let token = self.send(version, request);
         self.answer(token)
     }
@@ -222,7 +228,7 @@ impl World {
         self.waiting.contains(&token)
     }
 
-    pub(crate) fn answer(&mut self, token: Token) -> GroupResponse {
+    pub(crate) fn answer(&mut self, token: Token) -> Response {
         self.answers
             .remove(&token)
             .unwrap_or_else(|| panic!("{token:?} has no answer"))
@@ -230,14 +236,14 @@ impl World {
 
     pub(crate) fn joined(&mut self, token: Token) -> JoinGroupResponse {
         match self.answer(token) {
-            GroupResponse::JoinGroup(response) => response,
+            Response::JoinGroup(response) => response,
             other => panic!("{other:?} is no answer to a join"),
         }
     }
 
     pub(crate) fn synced(&mut self, token: Token) -> SyncGroupResponse {
         match self.answer(token) {
-            GroupResponse::SyncGroup(response) => response,
+            Response::SyncGroup(response) => response,
             other => panic!("{other:?} is no answer to a sync"),
         }
     }
@@ -286,7 +292,7 @@ impl World {
 
     pub(crate) fn heartbeat(&mut self, member: &Member) -> ErrorCode {
         match self.call(4, heartbeat(member)) {
-            GroupResponse::Heartbeat(response) => error(response.error_code),
+            Response::Heartbeat(response) => error(response.error_code),
             other => panic!("{other:?} is no answer to a heartbeat"),
         }
     }
@@ -294,7 +300,7 @@ impl World {
     /// The committed offset of `orders`, and −1 for none.
     pub(crate) fn offset(&mut self, group: &str, partition: i32) -> i64 {
         match self.call(9, fetch(group, "orders", &[partition])) {
-            GroupResponse::OffsetFetch(response) => response.groups[0].topics[0].partitions[0].committed_offset,
+            Response::OffsetFetch(response) => response.groups[0].topics[0].partitions[0].committed_offset,
             other => panic!("{other:?} is no answer to a fetch of offsets"),
         }
     }
@@ -306,7 +312,7 @@ impl World {
 
     pub(crate) fn committed(&mut self, token: Token) -> ErrorCode {
         match self.answer(token) {
-            GroupResponse::OffsetCommit(response) => commit_error(&response),
+            Response::OffsetCommit(response) => commit_error(&response),
             other => panic!("{other:?} is no answer to a commit"),
         }
     }
@@ -321,7 +327,7 @@ impl World {
             ..Default::default()
         };
         match self.call(6, request) {
-            GroupResponse::DescribeGroups(mut response) => response.groups.remove(0),
+            Response::DescribeGroups(mut response) => response.groups.remove(0),
             other => panic!("{other:?} is no description"),
         }
     }

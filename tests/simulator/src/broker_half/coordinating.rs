@@ -3,28 +3,25 @@
 use std::net::Ipv4Addr;
 
 use bytes::Bytes;
-use coordinator::group::{GroupCall, GroupConfig, GroupRequest, GroupResponse, TopicLookup};
-use coordinator::{Effect, GroupShard, Now, Record, Shard, Token};
-use model::record_batch::{BatchBuilder, BatchOptions, DecompressionLimit, RecordReader};
-use model::{Offset, Uuid};
+use coordinator::group::GroupConfig;
+use coordinator::{Call, Effect, GroupShard, Loader, Log, Now, Runner, Shard, Token, TopicLookup};
+use model::{ErrorCode, Offset, Timestamp, Uuid};
 use protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use protocol::messages::offset_fetch_request::OffsetFetchRequest;
-use replication::{Produced, Replica};
-use storage::{Origin, SimDisk};
+use protocol::{Request, Response};
+use replication::Produced;
+use storage::Origin;
 
-use super::{BrokerHalf, Step};
+use super::{BrokerHalf, Hosted, Step};
 use crate::batches::for_each_batch;
 use crate::scenario::{GROUPS_PARTITION, TOPIC};
 use crate::surroundings::Surroundings;
-use crate::world::World;
 
 const GROUP: &str = "readers";
 
-pub(super) struct Coordinator {
-    shard: GroupShard,
-}
+pub(super) type Coordinator = Runner<GroupShard>;
 
 struct OneTopic;
 
@@ -42,6 +39,24 @@ impl TopicLookup for OneTopic {
     }
 }
 
+impl Log for Hosted {
+    fn batch_bytes_max(&self) -> usize {
+        usize::MAX
+    }
+
+    fn append(&mut self, batch: &Bytes, now: Timestamp) -> Result<Offset, ErrorCode> {
+        let produced = Produced {
+            batch: batch[..].into(),
+            wait: false,
+        };
+        let mut outcomes = self
+            .replica
+            .append_all(&[produced], Origin::Coordinator, now, &mut self.effects)?;
+        let (appended, _) = outcomes.remove(0).map_err(|_| ErrorCode::KafkaStorageError)?;
+        Ok(appended.last_offset.plus(1))
+    }
+}
+
 impl BrokerHalf {
     /// Loads or drops the coordinator, and answers the commits that the high watermark has passed.
     pub(super) fn coordinate(&mut self, around: &mut Surroundings) -> Step {
@@ -53,44 +68,46 @@ impl BrokerHalf {
             self.coordinator = None;
             return Ok(());
         };
-        if let Some(coordinator) = &mut self.coordinator {
-            let mut effects = Vec::new();
-            coordinator
-                .shard
-                .committed(replica.high_watermark(), now(&around.world), &mut effects);
-            for effect in effects {
-                if let Effect::Respond {
-                    token,
-                    response: GroupResponse::OffsetCommit(response),
-                } = effect
-                {
-                    assert_eq!(response.topics[0].partitions[0].error_code, 0);
-                    around
-                        .checkers
-                        .group_offset
-                        .on_acknowledged(token.0 as i64, replica.state().leader_epoch);
-                }
+        let (high_watermark, epoch) = (replica.high_watermark(), replica.state().leader_epoch);
+        if self.coordinator.is_some() {
+            for (token, response) in self.input(around, |shard, now, effects| {
+                shard.committed(high_watermark, now, effects)
+            })? {
+                assert!(matches!(response, Response::OffsetCommit(it) if it.topics[0].partitions[0].error_code == 0));
+                around.checkers.group_offset.on_acknowledged(token.0 as i64, epoch);
             }
         } else if replica.latest_offset().is_ok() {
-            let mut coordinator = Coordinator::load(replica, &around.world)?;
+            let mut loader = Loader::new(GroupShard::new(GroupConfig::default()));
+            for_each_batch(replica.log(), Offset::ZERO..high_watermark, |batch| {
+                Ok(loader.replay(batch)?)
+            })?;
+            self.coordinator = Some(loader.finish());
+            self.input(around, GroupShard::loaded)?;
+            let request = OffsetFetchRequest {
+                group_id: GROUP.into(),
+                topics: None,
+                ..Default::default()
+            };
+            let Some((_, Response::OffsetFetch(response))) = self.call(around, Token(0), &request.into())?.pop() else {
+                panic!("OffsetFetch was not answered");
+            };
+            let offset = response
+                .topics
+                .first()
+                .map_or(0, |topic| topic.partitions[0].committed_offset);
             if !around.checkers.complete_leader.has_lost_records {
-                around
-                    .checkers
-                    .group_offset
-                    .on_loaded(coordinator.offset(&around.world), replica.state().leader_epoch);
+                around.checkers.group_offset.on_loaded(offset, epoch);
             }
-            self.coordinator = Some(coordinator);
         }
         Ok(())
     }
 
     /// Commits the next offset.
     pub(super) fn commit_offset(&mut self, around: &mut Surroundings) -> Step {
-        let hosted = self.hosted.iter_mut().find(|(key, _)| key.1 == GROUPS_PARTITION);
-        let (Some(coordinator), Some((_, hosted))) = (&mut self.coordinator, hosted) else {
+        if self.coordinator.is_none() {
             return Ok(());
-        };
-        let (committed_offset, wall) = (around.workload.next_group_offset(), around.world.moment().wall);
+        }
+        let committed_offset = around.workload.next_group_offset();
         let partitions = vec![OffsetCommitRequestPartition {
             committed_offset,
             ..Default::default()
@@ -104,66 +121,18 @@ impl BrokerHalf {
             }],
             ..Default::default()
         };
-        for effect in coordinator.call(Token(committed_offset as u64), &request.into(), &around.world) {
-            let Effect::Append { write, records } = effect else {
-                panic!("a commit was answered before it was written: {effect:?}");
-            };
-            let mut batch = BatchBuilder::new(BatchOptions::default());
-            for record in &records {
-                batch.append(wall, Some(&record.key), record.value.as_deref(), &[])?;
-            }
-            let batch = batch.build()?;
-            let produced = Produced {
-                batch: batch[..].into(),
-                wait: false,
-            };
-            let outcomes = hosted
-                .replica
-                .append_all(&[produced], Origin::Coordinator, wall, &mut hosted.effects);
-            let (appended, _) = outcomes.map_err(anyhow::Error::msg)?.remove(0)?;
-            coordinator.shard.appended(write, appended.last_offset.plus(1));
-        }
+        let answered = self.call(around, Token(committed_offset as u64), &request.into())?;
+        anyhow::ensure!(answered.is_empty(), "a commit was not written: {answered:?}");
         Ok(())
     }
-}
 
-impl Coordinator {
-    fn load(replica: &Replica<SimDisk>, world: &World) -> anyhow::Result<Self> {
-        let mut shard = GroupShard::new(GroupConfig::default());
-        for_each_batch(replica.log(), Offset::ZERO..replica.high_watermark(), |batch| {
-            let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
-            while let Some(record) = records.next_record()? {
-                shard.replay(&Record {
-                    key: Bytes::copy_from_slice(record.key.unwrap_or_default()),
-                    value: record.value.map(Bytes::copy_from_slice),
-                })?;
-            }
-            Ok(())
-        })?;
-        shard.loaded(now(world), &mut Vec::new());
-        Ok(Coordinator { shard })
-    }
-
-    fn offset(&mut self, world: &World) -> i64 {
-        let request = OffsetFetchRequest {
-            group_id: GROUP.into(),
-            topics: None,
-            ..Default::default()
-        };
-        match self.call(Token(0), &request.into(), world).pop() {
-            Some(Effect::Respond {
-                response: GroupResponse::OffsetFetch(response),
-                ..
-            }) => response
-                .topics
-                .first()
-                .map_or(0, |topic| topic.partitions[0].committed_offset),
-            other => panic!("OffsetFetch was not answered: {other:?}"),
-        }
-    }
-
-    fn call(&mut self, token: Token, request: &GroupRequest, world: &World) -> Vec<Effect<GroupResponse>> {
-        let call = GroupCall {
+    fn call(
+        &mut self,
+        around: &Surroundings,
+        token: Token,
+        request: &Request,
+    ) -> anyhow::Result<Vec<(Token, Response)>> {
+        let call = Call {
             request,
             version: 7,
             client_id: "",
@@ -171,15 +140,26 @@ impl Coordinator {
             entropy: [0; 16],
             topics: &OneTopic,
         };
-        let mut effects = Vec::new();
-        self.shard.handle(token, call, now(world), &mut effects);
-        effects
+        self.input(around, |shard, now, effects| shard.handle(token, call, now, effects))
     }
-}
 
-fn now(world: &World) -> Now {
-    Now {
-        wall: world.moment().wall,
-        monotonic: world.now,
+    fn input(
+        &mut self,
+        around: &Surroundings,
+        input: impl FnOnce(&mut GroupShard, Now, &mut Vec<Effect>),
+    ) -> anyhow::Result<Vec<(Token, Response)>> {
+        let now = Now {
+            wall: around.world.moment().wall,
+            monotonic: around.world.now,
+        };
+        let (hosted, mut responses) = (
+            self.hosted.iter_mut().find(|(key, _)| key.1 == GROUPS_PARTITION),
+            Vec::new(),
+        );
+        if let (Some(runner), Some((_, log))) = (&mut self.coordinator, hosted) {
+            let respond = |token, response| responses.push((token, response));
+            runner.step(log, now, |shard, effects| input(shard, now, effects), respond)?;
+        }
+        Ok(responses)
     }
 }

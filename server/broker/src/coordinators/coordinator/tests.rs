@@ -3,8 +3,10 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use coordinator::group::{GroupRequest, TopicLookup};
+use coordinator::{GroupShard, TopicLookup};
 use model::Uuid;
+use model::record_batch::{BatchBuilder, BatchOptions};
+use protocol::Request;
 use protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -34,10 +36,10 @@ impl TopicLookup for AnyTopic {
 }
 
 /// Waits until the shard is loaded. `None` is what the caller reports as NOT_COORDINATOR.
-async fn call(coordinator: &Arc<GroupCoordinator>, request: GroupRequest) -> Option<GroupResponse> {
+async fn call(coordinator: &Arc<Coordinator<GroupShard>>, request: Request) -> Option<Response> {
     let deadline = Instant::now() + LOAD_WAIT_MAX;
     loop {
-        let answer = coordinator.submit(GroupCall {
+        let answer = coordinator.submit(Call {
             request: &request,
             version: 7,
             client_id: "",
@@ -54,14 +56,14 @@ async fn call(coordinator: &Arc<GroupCoordinator>, request: GroupRequest) -> Opt
     }
 }
 
-async fn committed_offsets(coordinator: &Arc<GroupCoordinator>) -> usize {
+async fn committed_offsets(coordinator: &Arc<Coordinator<GroupShard>>) -> usize {
     let request = OffsetFetchRequest {
         group_id: "g".into(),
         topics: None,
         ..Default::default()
     };
     match call(coordinator, request.into()).await {
-        Some(GroupResponse::OffsetFetch(response)) => response.topics.iter().map(|topic| topic.partitions.len()).sum(),
+        Some(Response::OffsetFetch(response)) => response.topics.iter().map(|topic| topic.partitions.len()).sum(),
         other => panic!("{other:?}"),
     }
 }
@@ -81,9 +83,10 @@ async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() 
         log.append(&builder.build().unwrap(), AppendAs::Follower, now).unwrap();
     });
     let start = || {
-        GroupCoordinator::start(
+        let config = group_config(&broker.settings());
+        Coordinator::start(
             partition.clone(),
-            group_config(&broker.settings()),
+            move || GroupShard::new(config.clone()),
             broker.clock().clone(),
         )
         .0
@@ -107,18 +110,4 @@ async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() 
     let served = committed_offsets(&coordinator).await;
     assert!((1..300).contains(&served), "{served}");
     assert_eq!(committed_offsets(&start()).await, served);
-}
-
-#[tokio::test]
-async fn a_write_with_an_oversized_record_appends_nothing() {
-    let temporary = tempfile::tempdir().unwrap();
-    let broker = broker(temporary.path());
-    let partition = lead(&broker, "offsets", LogOptions::default(), |_| {});
-    let records = [1, 2 << 20].map(|bytes| Record {
-        key: "k".into(),
-        value: Some(vec![0; bytes].into()),
-    });
-    let outcome = append(&partition, &records, broker.clock().now());
-    assert!(matches!(outcome, Err(WriteError::Refused(ErrorCode::MessageTooLarge))));
-    assert_eq!(partition.log_end_offset(), Offset::ZERO);
 }

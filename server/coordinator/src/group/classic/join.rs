@@ -21,8 +21,8 @@ use crate::group::config::{
     PENDING_MEMBERS_MAX,
 };
 use crate::group::records::GroupRecord;
-use crate::group::request::GroupCall;
 use crate::group::shard::TimerKey;
+use crate::shard::Call;
 use crate::shard::Token;
 
 /// The first version that requires a member id before joining.
@@ -31,12 +31,12 @@ const KNOWN_MEMBER_ID_VERSION: i16 = 4;
 /// A JoinGroup request with its connection context.
 pub(in crate::group) struct Join<'a> {
     pub(super) request: &'a JoinGroupRequest,
-    pub(super) call: &'a GroupCall<'a>,
+    pub(super) call: &'a Call<'a>,
     pub(super) waiting: WaitingJoin,
 }
 
 impl<'a> Join<'a> {
-    pub(in crate::group) fn new(request: &'a JoinGroupRequest, call: &'a GroupCall<'a>, token: Token) -> Self {
+    pub(in crate::group) fn new(request: &'a JoinGroupRequest, call: &'a Call<'a>, token: Token) -> Self {
         let waiting = WaitingJoin {
             token,
             version: call.version,
@@ -254,18 +254,5 @@ impl Classic<'_> {
             let refusal = refusal(member_id.clone().into(), ErrorCode::RebalanceInProgress, before.version);
             self.respond(before.token, refusal);
         }
-    }
-
-    /// Removes the members and timers of a group whose first record could not be written.
-    pub(in crate::group) fn dissolve(&mut self, error: ErrorCode) {
-        for id in std::mem::take(&mut self.group.pending_members) {
-            self.timers.cancel(&self.session_key(&id));
-        }
-        let ids: Vec<MemberId> = self.group.members.keys().cloned().collect();
-        for id in ids {
-            self.remove_member(&id, error);
-        }
-        self.timers.cancel(&TimerKey::Join(self.group_id.clone()));
-        self.timers.cancel(&TimerKey::Sync(self.group_id.clone()));
     }
 }

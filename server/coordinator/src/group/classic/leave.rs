@@ -10,7 +10,7 @@ use protocol::messages::leave_group_response::{LeaveGroupResponse, MemberRespons
 use super::Classic;
 use super::group::GroupState;
 use super::member::MemberId;
-use crate::group::writes::AfterWrite;
+use crate::group::writes::AfterCommit;
 use crate::shard::Token;
 
 /// The first version with a list of members.
@@ -66,7 +66,7 @@ impl Classic<'_> {
         let response = response(errors, version);
         match record {
             Some(record) => {
-                self.append(record, Some((token, response.into())), AfterWrite::Nothing);
+                self.append(record, AfterCommit::Respond(token, Box::new(response.into())));
             }
             None => self.respond(token, response),
         }

@@ -8,26 +8,22 @@ use std::collections::BTreeMap;
 
 use model::ErrorCode;
 use protocol::Text;
-use protocol::messages::join_group_response::JoinGroupResponse;
 
 use super::Classic;
 use super::group::GroupState;
 use super::join::{self, Join};
-use super::member::{Member, MemberId, WaitingJoin, client_host};
+use super::member::{MemberId, WaitingJoin, client_host};
 use super::sync;
-use crate::group::error_map::append_error;
 use crate::group::records::GroupRecord;
-use crate::group::writes::AfterWrite;
+use crate::group::writes::AfterCommit;
 
 /// The first version that lets the leader skip the assignment.
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
-/// An uncommitted replacement of a static member's id, with the previous state.
+/// An uncommitted replacement of a static member's id.
 #[derive(Debug)]
 pub(in crate::group) struct StaticRejoin {
     pub(in crate::group) group_id: Text,
-    old_id: MemberId,
-    old: Member,
     new_id: MemberId,
     join: WaitingJoin,
     /// The previous leader id. Responses below version 9 use it, so that the member does not compute an assignment.
@@ -42,6 +38,7 @@ impl Classic<'_> {
         old_id: &MemberId,
         new_id: MemberId,
     ) -> Option<GroupRecord> {
+        let before = (self.group.state() == GroupState::Stable).then(|| self.group.clone());
         let leader = self.group.leader.clone();
         let mut old = self.group.replace_static(old_id, &new_id)?;
         self.timers.cancel(&self.session_key(old_id));
@@ -60,10 +57,8 @@ impl Classic<'_> {
         self.renew_session(&new_id);
         match self.group.state() {
             GroupState::Stable if self.group.select_protocol() == self.group.protocol_name => {
-                let then = AfterWrite::Rejoin(Box::new(StaticRejoin {
+                let then = AfterCommit::Rejoin(Box::new(StaticRejoin {
                     group_id: self.group_id.clone(),
-                    old_id: old_id.clone(),
-                    old,
                     new_id,
                     join: join.waiting,
                     leader,
@@ -76,7 +71,8 @@ impl Classic<'_> {
                 let record = self
                     .group
                     .record(self.group_id, &assignments.collect::<BTreeMap<_, _>>());
-                self.append(record, None, then);
+                let undo = vec![(self.group_id.clone(), before)];
+                self.writes.append(vec![record], then, undo, self.effects);
                 None
             }
             // The leader may be assigning partitions to the old id, so the rebalance must restart.
@@ -89,7 +85,11 @@ impl Classic<'_> {
 
     /// Responds after the new id is committed, unless a rebalance has already responded to the join.
     pub(in crate::group) fn static_rejoin_committed(&mut self, rejoin: &StaticRejoin) {
-        if !self.take_waiting(rejoin) {
+        let member = self.group.members.get_mut(&rejoin.new_id);
+        if member
+            .and_then(|it| it.awaiting_join.take_if(|it| *it == rejoin.join))
+            .is_none()
+        {
             return;
         }
         let mut response = join::joined(self.group, &rejoin.new_id, rejoin.join.version);
@@ -101,43 +101,5 @@ impl Classic<'_> {
         }
         self.respond(rejoin.join.token, response);
         self.renew_session(&rejoin.new_id);
-    }
-
-    /// Restores the old id after a failed write, unless the group or member has changed since.
-    pub(in crate::group) fn static_rejoin_failed(&mut self, rejoin: &StaticRejoin, error: ErrorCode) {
-        if self.take_waiting(rejoin) {
-            let refusal = join::refusal(Text::new(), append_error(error), rejoin.join.version);
-            let response = JoinGroupResponse {
-                generation_id: self.group.generation,
-                protocol_type: self.group.protocol_type.clone(),
-                leader: rejoin.leader.clone().map(Text::from).unwrap_or_default(),
-                ..refusal
-            };
-            self.respond(rejoin.join.token, response);
-        }
-        if self.group.state() != GroupState::Stable || !self.group.members.contains_key(&rejoin.new_id) {
-            return;
-        }
-        self.timers.cancel(&self.session_key(&rejoin.new_id));
-        if self.group.replace_static(&rejoin.new_id, &rejoin.old_id).is_some()
-            && let Some(member) = self.group.members.get_mut(&rejoin.old_id)
-        {
-            member.client_id = rejoin.old.client_id.clone();
-            member.client_host = rejoin.old.client_host.clone();
-            member.join_settings = rejoin.old.join_settings.clone();
-        }
-        self.renew_session(&rejoin.old_id);
-    }
-
-    /// Clears the join that waits for this write. Returns false if it is no longer pending.
-    fn take_waiting(&mut self, rejoin: &StaticRejoin) -> bool {
-        let Some(member) = self.group.members.get_mut(&rejoin.new_id) else {
-            return false;
-        };
-        if member.awaiting_join != Some(rejoin.join) {
-            return false;
-        }
-        member.awaiting_join = None;
-        true
     }
 }

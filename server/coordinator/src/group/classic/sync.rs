@@ -14,10 +14,9 @@ use protocol::messages::sync_group_response::SyncGroupResponse;
 use super::Classic;
 use super::group::GroupState;
 use super::member::MemberId;
-use crate::group::error_map::append_error;
 use crate::group::records::GroupRecord;
 use crate::group::shard::TimerKey;
-use crate::group::writes::AfterWrite;
+use crate::group::writes::AfterCommit;
 use crate::shard::{Token, WriteId};
 
 /// The first version that requires the protocol type and name.
@@ -106,7 +105,7 @@ impl Classic<'_> {
         let assignments: BTreeMap<MemberId, Bytes> = given.collect();
         let record = self.group.record(self.group_id, &assignments);
         let group_id = self.group_id.clone();
-        let write = self.append(record, None, AfterWrite::Assign { group_id, assignments });
+        let write = self.append(record, AfterCommit::Assign { group_id, assignments });
         self.group.assignment_in_flight = Some(write);
     }
 
@@ -153,7 +152,7 @@ impl Classic<'_> {
         if !self.take_assignment(write) {
             return None;
         }
-        self.reset_assignments(append_error(error));
+        self.reset_assignments(error);
         self.rebalance_or_complete()
     }
 
