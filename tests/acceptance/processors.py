@@ -328,7 +328,7 @@ def state_outlives_the_rows_it_was_made_of(node):
     node.trim("d-in", 8)
     node.redeploy("d", deployment, paused=False)
     node.await_latest("d-out", {("k", START): 7})
-    assert "rows were deleted before they were read" in node.log()
+    assert "records were deleted before they were read" in node.log()
 
 
 def a_paused_processor_reads_nothing_and_goes_on(node):

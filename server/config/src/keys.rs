@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_says_what_it_is_for() {
+    fn every_key_has_a_description() {
         for key in SCOPES.into_iter().flat_map(all) {
             assert!(key.documentation.ends_with('.'), "{}", key.name);
         }

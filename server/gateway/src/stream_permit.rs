@@ -9,17 +9,20 @@ use crate::problem::Problem;
 /// A permit for one stream, counted in the metrics while it is held.
 pub(crate) struct StreamPermit {
     pub(crate) gateway: Gateway,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl StreamPermit {
     pub(crate) fn new(gateway: Gateway) -> Result<Self, Problem> {
-        let place = gateway.streams.clone().try_acquire_owned().map_err(|_| {
+        let permit = gateway.streams.clone().try_acquire_owned().map_err(|_| {
             let detail = "too many streams are open; retry later";
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail).retryable()
         })?;
         gateway.metrics.stream_opened();
-        Ok(StreamPermit { gateway, _place: place })
+        Ok(StreamPermit {
+            gateway,
+            _permit: permit,
+        })
     }
 }
 

@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_cannot_be_used_is_left_out_unless_the_metadata_log_lies_there() {
+    fn an_unusable_directory_is_skipped_unless_it_holds_the_metadata_log() {
         let temporary = tempfile::tempdir().unwrap();
         let (first, second) = (temporary.path().join("1"), temporary.path().join("2"));
         let known = ids(&open(&[&first, &second]).unwrap());

@@ -42,7 +42,7 @@ impl Keys {
         Ok(Keys { columns })
     }
 
-    /// `None` keeps the row's key. `Some(None)` means that the row has no key.
+    /// `None` keeps the row's key. `Some(None)` means that the record has no key.
     #[must_use]
     pub fn key(&self, row: usize) -> Option<Option<&[u8]>> {
         let kept = self.columns.spans.is_empty();

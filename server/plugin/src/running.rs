@@ -55,7 +55,7 @@ pub struct TaskStatus {
     pub restore: Option<(Offset, Offset)>,
     /// The greatest event time seen; `None` before the first row.
     pub stream_time: Option<Timestamp>,
-    /// Input rows processed.
+    /// Input records processed.
     pub processed: u64,
     /// Late rows, counted once for each closed window that a row missed.
     pub late: u64,

@@ -15,7 +15,7 @@
 
 mod keys;
 
-pub use keys::{KeySample, PartitionPlace, Partitioner, SampledKey, rank};
+pub use keys::{KeySample, Partitioner, SampledKey, TaskPartition, rank};
 
 use model::Timestamp;
 

@@ -159,8 +159,11 @@ impl Task {
     /// Sets the number of partitions of the input, by which the task checks where its keys belong.
     pub fn set_partition_count(&mut self, count: u32) {
         let core = self.operator.core_mut();
-        core.place.count = count;
-        core.tally.keys.iter_mut().for_each(|sample| sample.move_to(core.place));
+        core.task_partition.count = count;
+        core.tally
+            .keys
+            .iter_mut()
+            .for_each(|sample| sample.move_to(core.task_partition));
     }
 
     /// Sets the time by which the task measures its intervals.

@@ -189,7 +189,7 @@ mod tests {
         }
 
         #[test]
-        fn the_greatest_times_do_not_overflow(size in 1..=TIME_MS_MAX) {
+        fn the_largest_times_do_not_overflow(size in 1..=TIME_MS_MAX) {
             let windows = Windows::Tumbling(Tumbling::new(size).unwrap());
             for window in windows.of(Timestamp::from_millis(TIME_MS_MAX)) {
                 prop_assert_eq!(window.end.millis() - window.start.millis(), size);

@@ -40,7 +40,7 @@ pub(super) async fn run(api: HttpClient, data: &'static DataSet) {
             }
         }
     }
-    tell(&format!("demo: the {} feed has reached its last row", data.topic));
+    tell(&format!("demo: the {} feed has reached its last record", data.topic));
 }
 
 /// Returns the number of rows written.
@@ -59,7 +59,7 @@ async fn write_next(api: &HttpClient, data: &DataSet) -> anyhow::Result<usize> {
     if !records.is_empty() {
         let body = Payload::Json(json!({"records": records}));
         let (status, _) = api.send(Method::POST, &format!("{path}/records"), body).await?;
-        ensure!(status == StatusCode::OK, "some rows were rejected ({status})");
+        ensure!(status == StatusCode::OK, "some records were rejected ({status})");
     }
     Ok(records.len())
 }

@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_is_what_was_asked_for() {
+    fn options_become_the_fields_of_the_request() {
         let line = "delays --module x --input flights --output by-origin --window hopping --size 60m \
                     --advance 15m --emit final --from offset:7 --config a=b=c --config d=";
         let args = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap();

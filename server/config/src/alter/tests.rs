@@ -181,7 +181,7 @@ fn unknown_names_come_with_a_hint() {
 }
 
 #[test]
-fn replacing_deletes_what_is_not_named() {
+fn replacing_deletes_the_keys_that_are_not_named() {
     let current = configs("retention.ms=5|segment.ms=6|flush.ms=7");
     let next = [("retention.ms", Some("5")), ("segment.ms", Some("8"))];
     let changed = replace(Target::Topic, &current, &next, &node()).expect("valid");

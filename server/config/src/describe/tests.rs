@@ -142,7 +142,7 @@ fn a_topics_values_are_those_that_its_settings_have() {
 }
 
 #[test]
-fn the_filter_keeps_the_names_that_were_asked_for() {
+fn the_filter_keeps_the_requested_names() {
     let golden = golden();
     let names = |filter: &[&str]| -> Vec<String> {
         let entries = describe(Described::Topic(&Configs::new()), &golden.broker, Some(filter));

@@ -419,7 +419,7 @@ fn escaped(text: &str) -> String {
 
 proptest! {
     #[test]
-    fn what_java_writes_is_read_back(name in "[^\\s\\x00]{1,12}", value in "\\PC{0,20}") {
+    fn properties_written_by_java_are_read(name in "[^\\s\\x00]{1,12}", value in "\\PC{0,20}") {
         let line = format!("{}={}", escaped(&name), escaped(&value));
         prop_assert_eq!(pairs(&line), [(name, value.trim_end().to_owned())]);
     }

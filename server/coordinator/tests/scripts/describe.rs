@@ -36,7 +36,7 @@ fn delete(world: &mut World, groups: &[&str]) -> Vec<ErrorCode> {
 }
 
 #[test]
-fn a_stable_group_tells_what_its_members_read_and_were_assigned() {
+fn a_stable_group_is_described_with_subscriptions_and_assignments() {
     let mut world = World::new();
     let members = world.stable_group("g", 2);
     let group = world.described("g");
@@ -54,7 +54,7 @@ fn a_stable_group_tells_what_its_members_read_and_were_assigned() {
 }
 
 #[test]
-fn a_group_that_rebalances_tells_only_who_is_in_it() {
+fn a_rebalancing_group_is_described_with_its_members_only() {
     let mut world = World::new();
     let members = world.stable_group("g", 2);
     world.send(9, join("g", &members[0].id));
@@ -70,7 +70,7 @@ fn a_group_that_rebalances_tells_only_who_is_in_it() {
 }
 
 #[test]
-fn a_group_that_is_not_there_is_dead_and_from_version_6_on_an_error() {
+fn an_unknown_group_is_dead_and_from_version_6_an_error() {
     let mut world = World::new();
     for version in 0..=6 {
         let request = DescribeGroupsRequest {

@@ -55,7 +55,7 @@ fn the_group_is_empty_when_the_last_member_has_left() {
 }
 
 #[test]
-fn a_wrong_member_is_told_in_the_place_of_its_version() {
+fn the_error_for_an_unknown_member_is_in_the_field_of_its_version() {
     let mut world = World::new();
     world.stable_group("g", 1);
     for group in ["g", "none"] {
@@ -121,7 +121,7 @@ fn an_id_that_was_never_used_can_leave() {
 }
 
 #[test]
-fn a_member_that_is_removed_while_it_waits_is_told() {
+fn a_waiting_member_that_is_removed_gets_an_error() {
     let mut world = World::new();
     let members = world.stable_group("g", 2);
     let waiting = world.send(9, join("g", &members[0].id));

@@ -22,7 +22,7 @@ fn fetched(world: &mut World, version: i16, request: OffsetFetchRequest) -> Offs
 }
 
 #[test]
-fn a_simple_consumer_commits_to_a_group_that_was_not_there() {
+fn a_simple_consumer_commits_to_a_new_group() {
     for version in 2..=10 {
         let mut world = World::new();
         assert_eq!(world.commit(version, simple_commit("g", 2, 42)), ErrorCode::None);
@@ -100,7 +100,7 @@ fn commits_are_taken_while_members_join_and_not_while_they_wait_to_sync() {
 }
 
 #[test]
-fn what_is_not_a_topic_is_refused_alone() {
+fn an_unknown_topic_fails_only_its_own_offsets() {
     let mut world = World::new();
     let mut request = simple_commit("g", 0, 1);
     request.topics.push(request.topics[0].clone());
@@ -159,7 +159,7 @@ fn metadata_is_limited_by_the_length_that_the_jvm_counts() {
 }
 
 #[test]
-fn what_was_never_committed_is_no_error_in_any_version() {
+fn a_missing_offset_is_no_error_in_any_version() {
     let mut world = World::new();
     for version in 1..8 {
         let request = OffsetFetchRequest {
@@ -181,7 +181,7 @@ fn what_was_never_committed_is_no_error_in_any_version() {
 }
 
 #[test]
-fn a_refused_fetch_says_so_where_its_version_can() {
+fn a_refused_fetch_has_its_error_in_the_field_of_its_version() {
     let request = fetch("g", "orders", &[0]);
     let old = OffsetFetchRequest {
         group_id: "g".into(),
@@ -240,7 +240,7 @@ fn all_offsets_of_several_groups_come_in_one_answer() {
 }
 
 #[test]
-fn an_offset_of_a_topic_that_was_created_anew_is_none() {
+fn an_offset_of_a_recreated_topic_is_ignored() {
     let mut world = World::new();
     world.commit(9, simple_commit("g", 0, 10));
     world.topics.0.insert("orders".into(), topic_id(7));

@@ -356,7 +356,7 @@ proptest! {
     }
 
     #[test]
-    fn a_coordinator_that_takes_over_knows_all_that_was_committed(
+    fn a_new_coordinator_loads_all_committed_state(
         steps in proptest::collection::vec(step(), 1..80),
     ) {
         let mut run = Run::new();

@@ -32,7 +32,7 @@ fn records_of_kafka_are_the_same_bytes_when_written_again() {
 }
 
 #[test]
-fn a_log_of_kafka_gives_the_groups_and_offsets_that_kafka_told() {
+fn a_log_written_by_kafka_gives_the_same_groups_and_offsets() {
     let mut world = World::new();
     world.topics.0.insert("orders".into(), golden::orders_id());
     world.log = golden::log();
@@ -157,7 +157,7 @@ fn the_life_of_a_group_is_written_in_kafkas_bytes() {
 }
 
 #[test]
-fn members_go_on_after_a_fail_over_and_their_sessions_begin_anew() {
+fn members_continue_after_a_failover_with_new_sessions() {
     let mut world = World::new();
     let members = world.stable_group("g", 2);
     world.commit(9, member_commit(&members[0], 0, 5));
@@ -177,7 +177,7 @@ fn members_go_on_after_a_fail_over_and_their_sessions_begin_anew() {
 }
 
 #[test]
-fn a_rebalance_that_was_under_way_begins_again_with_the_generation_that_was_stored() {
+fn an_interrupted_rebalance_restarts_from_the_stored_generation() {
     let mut world = World::new();
     let members = world.stable_group("g", 2);
     let rejoined = world.send(9, join("g", &members[0].id));

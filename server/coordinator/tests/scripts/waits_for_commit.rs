@@ -46,7 +46,7 @@ fn an_offset_that_cannot_be_stored_was_never_committed() {
 }
 
 #[test]
-fn a_group_is_not_told_of_before_its_first_record_is_committed() {
+fn a_group_is_invisible_until_its_first_record_is_committed() {
     let mut world = World::new();
     world.commits = false;
     let id = world.member_id("g");
@@ -59,7 +59,7 @@ fn a_group_is_not_told_of_before_its_first_record_is_committed() {
 }
 
 #[test]
-fn a_group_that_cannot_be_stored_is_gone_with_those_who_wait_in_it() {
+fn a_group_that_cannot_be_stored_is_removed_and_its_joins_fail() {
     let mut world = World::new();
     world.commits = false;
     let token = world.send(3, join("g", ""));
@@ -74,7 +74,7 @@ fn a_group_that_cannot_be_stored_is_gone_with_those_who_wait_in_it() {
 }
 
 #[test]
-fn assignments_are_told_when_they_are_committed() {
+fn assignments_are_sent_when_they_are_committed() {
     let mut world = World::new();
     let id = world.member_id("g");
     let token = world.send(9, join("g", &id));
@@ -110,7 +110,7 @@ fn assignments_that_cannot_be_stored_make_the_members_join_again() {
 }
 
 #[test]
-fn assignments_of_a_generation_that_is_over_are_not_told() {
+fn assignments_of_an_earlier_generation_are_not_sent() {
     let mut world = World::new();
     let ids = [world.member_id("g"), world.member_id("g")];
     let joins = ids.clone().map(|id| world.send(9, join("g", &id)));
@@ -128,7 +128,7 @@ fn assignments_of_a_generation_that_is_over_are_not_told() {
 }
 
 #[test]
-fn a_group_that_could_not_be_deleted_is_back() {
+fn a_failed_deletion_restores_the_group() {
     let mut world = World::new();
     world.commit(9, simple_commit("g", 0, 1));
     world.commits = false;
@@ -148,7 +148,7 @@ fn a_group_that_could_not_be_deleted_is_back() {
 }
 
 #[test]
-fn a_member_that_joins_while_its_group_is_being_deleted_founds_a_new_one() {
+fn a_join_during_a_deletion_creates_a_new_group() {
     let mut world = World::new();
     world.commit(9, simple_commit("g", 0, 1));
     world.commits = false;
@@ -169,7 +169,7 @@ fn a_member_that_joins_while_its_group_is_being_deleted_founds_a_new_one() {
 }
 
 #[test]
-fn an_offset_on_its_way_goes_with_its_group() {
+fn a_pending_offset_is_deleted_with_its_group() {
     let mut world = World::new();
     world.commit(9, simple_commit("g", 0, 1));
     world.commits = false;
@@ -193,7 +193,7 @@ fn an_offset_on_its_way_goes_with_its_group() {
 }
 
 #[test]
-fn a_commit_on_its_way_survives_a_group_that_cannot_be_stored() {
+fn a_pending_commit_survives_a_group_that_cannot_be_stored() {
     let mut world = World::new();
     world.commits = false;
     let committed = world.send(9, simple_commit("g", 0, 1));
@@ -206,7 +206,7 @@ fn a_commit_on_its_way_survives_a_group_that_cannot_be_stored() {
 }
 
 #[test]
-fn a_shard_that_resigns_answers_all_who_wait() {
+fn a_shard_that_resigns_answers_all_pending_requests() {
     let mut world = World::new();
     let members = world.stable_group("g", 2);
     world.commits = false;
@@ -224,7 +224,7 @@ fn a_shard_that_resigns_answers_all_who_wait() {
 }
 
 #[test]
-fn too_many_writes_in_flight_turn_callers_away_for_a_while() {
+fn requests_are_refused_while_too_many_writes_are_pending() {
     let mut world = World::with(GroupConfig::default());
     world.commits = false;
     for _ in 0..10_000 {
@@ -240,7 +240,7 @@ fn too_many_writes_in_flight_turn_callers_away_for_a_while() {
 }
 
 #[test]
-fn a_group_that_is_founded_while_the_last_record_of_the_one_before_is_on_its_way_is_not_deleted_with_it() {
+fn a_pending_deletion_does_not_delete_a_recreated_group() {
     use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
     let mut world = World::new();
     let members = world.stable_group("g", 1);
@@ -306,7 +306,7 @@ fn a_client_id_too_long_for_a_member_id_is_refused() {
 }
 
 #[test]
-fn who_joins_between_a_commit_and_the_deletion_behind_it_founds_a_group_that_stays() {
+fn a_join_between_a_commit_and_a_pending_deletion_creates_a_lasting_group() {
     let mut world = World::new();
     world.commit(9, simple_commit("g", 0, 1));
     world.commits = false;

@@ -33,7 +33,7 @@ fn run(filter: &str, value: &[u8]) -> Result<bool, String> {
 }
 
 #[test]
-fn an_absent_field_is_told_from_other_errors() {
+fn a_missing_field_is_distinguished_from_other_errors() {
     for (filter, value, is_absent) in [
         ("value.a > 1", "{}", true),
         ("value.a > 1", "plain text", true),

@@ -28,7 +28,7 @@ type TaskCounter = (&'static str, &'static str, fn(&TaskStatus) -> u64);
 const TASK_COUNTERS: [TaskCounter; 7] = [
     (
         "millstream_processor_processed_total",
-        "Input rows processed by the tasks on this node.",
+        "Input records processed by the tasks on this node.",
         |task| task.processed,
     ),
     (
@@ -43,7 +43,7 @@ const TASK_COUNTERS: [TaskCounter; 7] = [
     ),
     (
         "millstream_processor_future_rows_total",
-        "Rows rejected because their event time was too far in the future.",
+        "Records rejected because their event time was too far in the future.",
         |task| task.future_rows,
     ),
     (

@@ -232,8 +232,8 @@ impl Controller {
                     "Found multiple manual partition assignments for partition {index}"
                 ));
             }
-            let place = usize::try_from(index).unwrap_or(0);
-            let replicas = self.manual_assignment(place, &assignment.broker_ids, replication_factor)?;
+            let position = usize::try_from(index).unwrap_or(0);
+            let replicas = self.manual_assignment(position, &assignment.broker_ids, replication_factor)?;
             replication_factor = Some(replicas.len());
             assignments.insert(index, replicas);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Fault, incomplete};
 use crate::running::{ProcessorStatus, TaskStatus};
-use crate::tally::{PartitionPlace, Partitioner};
+use crate::tally::{Partitioner, TaskPartition};
 
 /// Two partitioners rarely agree on this many keys.
 const PLACED_KEYS_MIN: usize = 12;
@@ -79,19 +79,20 @@ impl ProcessorStatus {
     fn placed(&self, side: usize, partitioner: Partitioner) -> (usize, usize) {
         let keys = self.tasks.iter().flat_map(|task| {
             let keys = task.tally.keys[side].keys().iter();
-            keys.map(move |key| key.is_placed_by(partitioner, self.place(task)))
+            keys.map(move |key| key.is_placed_by(partitioner, self.task_partition(task)))
         });
         let placed = keys.clone().filter(|is_placed| *is_placed).count();
         (placed, keys.count() - placed)
     }
 
     fn outlier(&self, side: usize, partitioner: Partitioner) -> Option<&TaskStatus> {
-        let has_outlier = |task: &&TaskStatus| task.tally.keys[side].has_outlier(partitioner, self.place(task));
+        let has_outlier =
+            |task: &&TaskStatus| task.tally.keys[side].has_outlier(partitioner, self.task_partition(task));
         self.tasks.iter().find(has_outlier)
     }
 
-    fn place(&self, task: &TaskStatus) -> PartitionPlace {
-        PartitionPlace {
+    fn task_partition(&self, task: &TaskStatus) -> TaskPartition {
+        TaskPartition {
             index: task.partition,
             count: u32::try_from(self.tasks.len()).unwrap_or(u32::MAX),
         }

@@ -6,7 +6,7 @@ use super::*;
 use crate::builtin::partition_for_key;
 use crate::deployment::{ProcessorName, decode_value};
 use crate::running::{Deployed, TaskStatus};
-use crate::tally::PartitionPlace;
+use crate::tally::TaskPartition;
 
 fn join(partitions: i32, allow: &str) -> ProcessorStatus {
     let join = r#""join":{"type":"stream-table","kind":"left","with":"customers","grace_ms":0}"#;
@@ -51,8 +51,8 @@ fn write_with(
     for key in numbers.map(|number| format!("customer-{number}")) {
         let task = &mut status.tasks[(hash(key.as_bytes(), count) % count) as usize];
         let (index, sample) = (task.partition, &mut task.tally.keys[side]);
-        if let Some(key) = sample.candidate(key.as_bytes(), PartitionPlace { index, count }) {
-            sample.add(key, PartitionPlace { index, count });
+        if let Some(key) = sample.candidate(key.as_bytes(), TaskPartition { index, count }) {
+            sample.add(key, TaskPartition { index, count });
         }
     }
 }
@@ -249,7 +249,7 @@ fn a_few_keys_from_another_partitioner_are_found_among_many() {
 }
 
 #[test]
-fn what_is_a_fault_depends_on_the_kind_of_processor() {
+fn faults_depend_on_the_kind_of_processor() {
     let inner = r#""join":{"type":"stream-table","kind":"inner","with":"customers"}"#;
     for (fields, counts, expected) in [
         (inner, r#"{"unmatched":10}"#, &["unmatched_records"][..]),

@@ -16,7 +16,7 @@ pub enum Partitioner {
 
 /// A partition, and the number of partitions of its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PartitionPlace {
+pub struct TaskPartition {
     pub index: PartitionIndex,
     pub count: u32,
 }
@@ -48,14 +48,14 @@ impl Partitioner {
     }
 
     #[inline]
-    fn chooses(self, place: PartitionPlace, hash: u32) -> bool {
+    fn chooses(self, task_partition: TaskPartition, hash: u32) -> bool {
         let hash = if self == Partitioner::Java {
             hash & 0x7fff_ffff
         } else {
             hash
         };
-        hash.checked_rem(place.count)
-            .is_none_or(|index| index == place.index.get().unsigned_abs())
+        hash.checked_rem(task_partition.count)
+            .is_none_or(|index| index == task_partition.index.get().unsigned_abs())
     }
 }
 
@@ -63,20 +63,24 @@ impl KeySample {
     /// Returns the key if it would change the sample.
     #[inline]
     #[must_use]
-    pub fn candidate(&self, key: &[u8], place: PartitionPlace) -> Option<SampledKey> {
+    pub fn candidate(&self, key: &[u8], task_partition: TaskPartition) -> Option<SampledKey> {
         let rank = rank(key);
         let is_low = self.keys.get(SAMPLED_KEYS_MAX - 1).is_none_or(|last| rank < last.rank);
-        let is_outlier = |it: Partitioner| self.outliers[it as usize].is_none() && !it.chooses(place, it.hash(key));
+        let is_outlier =
+            |it: Partitioner| self.outliers[it as usize].is_none() && !it.chooses(task_partition, it.hash(key));
         let is_wanted = (is_low && self.keys.iter().all(|known| known.rank != rank))
-            || (place.count > 1 && Partitioner::ALL.into_iter().any(is_outlier));
+            || (task_partition.count > 1 && Partitioner::ALL.into_iter().any(is_outlier));
         is_wanted.then(|| SampledKey {
             rank,
             hashes: Partitioner::ALL.map(|it| it.hash(key)),
         })
     }
 
-    pub fn add(&mut self, key: SampledKey, place: PartitionPlace) {
-        for partitioner in Partitioner::ALL.into_iter().filter(|it| !key.is_placed_by(*it, place)) {
+    pub fn add(&mut self, key: SampledKey, task_partition: TaskPartition) {
+        for partitioner in Partitioner::ALL
+            .into_iter()
+            .filter(|it| !key.is_placed_by(*it, task_partition))
+        {
             self.outliers[partitioner as usize].get_or_insert(key.hashes[partitioner as usize]);
         }
         if let Err(at) = self.keys.binary_search(&key) {
@@ -86,9 +90,9 @@ impl KeySample {
     }
 
     /// Forgets outliers that were judged by an outdated number of partitions.
-    pub fn move_to(&mut self, place: PartitionPlace) {
+    pub fn move_to(&mut self, task_partition: TaskPartition) {
         for partitioner in Partitioner::ALL {
-            self.outliers[partitioner as usize].take_if(|hash| partitioner.chooses(place, *hash));
+            self.outliers[partitioner as usize].take_if(|hash| partitioner.chooses(task_partition, *hash));
         }
     }
 
@@ -99,15 +103,15 @@ impl KeySample {
 
     /// Whether the partition has a key that the partitioner would have put elsewhere.
     #[must_use]
-    pub fn has_outlier(&self, partitioner: Partitioner, place: PartitionPlace) -> bool {
-        self.outliers[partitioner as usize].is_some_and(|hash| !partitioner.chooses(place, hash))
+    pub fn has_outlier(&self, partitioner: Partitioner, task_partition: TaskPartition) -> bool {
+        self.outliers[partitioner as usize].is_some_and(|hash| !partitioner.chooses(task_partition, hash))
     }
 }
 
 impl SampledKey {
     #[must_use]
-    pub fn is_placed_by(self, partitioner: Partitioner, place: PartitionPlace) -> bool {
-        partitioner.chooses(place, self.hashes[partitioner as usize])
+    pub fn is_placed_by(self, partitioner: Partitioner, task_partition: TaskPartition) -> bool {
+        partitioner.chooses(task_partition, self.hashes[partitioner as usize])
     }
 }
 
@@ -132,9 +136,9 @@ pub fn rank(key: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    fn place(index: i32, count: u32) -> PartitionPlace {
+    fn task_partition(index: i32, count: u32) -> TaskPartition {
         let index = PartitionIndex::new(index);
-        PartitionPlace { index, count }
+        TaskPartition { index, count }
     }
 
     #[test]
@@ -142,8 +146,10 @@ mod tests {
         let sample = |numbers: &mut dyn Iterator<Item = u32>| {
             let mut sample = KeySample::default();
             for number in numbers {
-                if let Some(key) = sample.candidate(format!("customer-{}", number % 500).as_bytes(), place(0, 1)) {
-                    sample.add(key, place(0, 1));
+                if let Some(key) =
+                    sample.candidate(format!("customer-{}", number % 500).as_bytes(), task_partition(0, 1))
+                {
+                    sample.add(key, task_partition(0, 1));
                 }
             }
             sample
@@ -162,9 +168,15 @@ mod tests {
     fn an_outlier_counts_only_under_the_current_number_of_partitions() {
         // The CRC-32 of this key leaves 2 when divided by 3 or by 4.
         let (mut sample, partitioner) = (KeySample::default(), Partitioner::Librdkafka);
-        sample.add(sample.candidate(b"123456789", place(2, 4)).unwrap(), place(1, 4));
-        assert!(sample.has_outlier(partitioner, place(1, 4)) && !sample.has_outlier(partitioner, place(2, 3)));
-        sample.move_to(place(2, 3));
-        assert!(!sample.has_outlier(partitioner, place(1, 4)));
+        sample.add(
+            sample.candidate(b"123456789", task_partition(2, 4)).unwrap(),
+            task_partition(1, 4),
+        );
+        assert!(
+            sample.has_outlier(partitioner, task_partition(1, 4))
+                && !sample.has_outlier(partitioner, task_partition(2, 3))
+        );
+        sample.move_to(task_partition(2, 3));
+        assert!(!sample.has_outlier(partitioner, task_partition(1, 4)));
     }
 }

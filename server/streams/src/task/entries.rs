@@ -301,7 +301,7 @@ impl Entries {
         let checks = [(largest, limits.pane_bytes), (total, limits.call_state_bytes())];
         match checks.into_iter().find(|(size, limit)| size > limit) {
             Some((size, limit)) => Err(Setback::TooLarge(format!(
-                "the row's state needs {size} bytes, the limit is {limit}"
+                "the record's state needs {size} bytes, the limit is {limit}"
             ))),
             None => Ok(()),
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{Arrivals, Monotonic, Offset, Timestamp};
 use plugin::builtin::JsonPairs;
 use plugin::state::{StatePage, StateQuery};
-use plugin::tally::{PartitionPlace, Tally};
+use plugin::tally::{Tally, TaskPartition};
 use plugin::{Batch, CallError, InstanceSettings, Joiner, Module, ModuleError, Transform, WindowAggregator};
 
 use super::cache::Cache;
@@ -112,7 +112,7 @@ pub(super) struct Core {
     pub delays: [Delay; 2],
     pub rows_since_start: [u64; 2],
     pub late_keys: LateKeys,
-    pub place: PartitionPlace,
+    pub task_partition: TaskPartition,
     pub uncommitted: Uncommitted,
     pub schedule: Schedule,
     /// The memory of the pane tombstones that the store has buffered since the last checkpoint.

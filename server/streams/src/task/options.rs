@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wait_doubles_up_to_its_greatest() {
+    fn the_wait_doubles_up_to_its_maximum() {
         let limits = Limits::default();
         let waits: Vec<_> = [1, 2, 3, 9, 10, 40]
             .map(|attempt| limits.back_off(attempt).as_millis())

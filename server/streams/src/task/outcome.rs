@@ -245,7 +245,8 @@ impl Core {
     #[inline]
     fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
         if !matches!(self.options.definition, Definition::Rekey { .. })
-            && let Some(key) = key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.place))
+            && let Some(key) =
+                key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.task_partition))
         {
             outcome.sampled_keys.push(key);
         }
@@ -374,7 +375,7 @@ impl Core {
             self.tally.unused_times[rows.input() as usize] = Some(field);
         }
         for key in &outcome.sampled_keys {
-            self.tally.keys[rows.input() as usize].add(*key, self.place);
+            self.tally.keys[rows.input() as usize].add(*key, self.task_partition);
         }
         self.settle_counted(outcome, count as u64, step);
     }
@@ -446,7 +447,7 @@ impl Core {
             .filter(|refusal| refusal.why == Refused::NullKey);
         let why = match &self.options.definition {
             Definition::Rekey { field: Some(field) } => format!("the value has no field {field:?} to use as the key"),
-            _ => "the row has no key".to_owned(),
+            _ => "the record has no key".to_owned(),
         };
         let keyless = keyless.map(|refusal| (refusal.offset, why.as_str()));
         let reasons: BTreeMap<_, _> = keyless.chain(dead).collect();

@@ -4,7 +4,7 @@
 //! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
 use model::Offset;
-use plugin::tally::{PartitionPlace, Tally};
+use plugin::tally::{Tally, TaskPartition};
 
 use super::aligned::Aggregation;
 use super::cache::Cache;
@@ -168,7 +168,7 @@ impl Restoration {
             delays: Default::default(),
             rows_since_start: [0; 2],
             late_keys: Default::default(),
-            place: PartitionPlace {
+            task_partition: TaskPartition {
                 index: options.partition,
                 count: 0,
             },

@@ -297,7 +297,7 @@ fn a_slow_clock_on_one_side_of_a_join_is_noticed_live_and_in_a_backlog() {
 }
 
 #[test]
-fn two_clocks_within_one_topic_are_told_from_disorder() {
+fn two_clocks_within_one_topic_are_distinguished_from_disorder() {
     let join = r#""type":"stream-table","history_ms":600000"#;
     let skew_ms = |side, delays_s: &[i64]| {
         let delay_ms = |at: i64| 1000 * delays_s[(at / 400) as usize % delays_s.len()];

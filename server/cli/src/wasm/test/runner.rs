@@ -150,5 +150,5 @@ fn skipped(refusal: &Refusal) -> String {
         Refused::Late { .. } => "is late",
     };
     let side = if refusal.input == 0 { "" } else { " of the right side" };
-    format!("the row at offset {}{side} {why}", refusal.offset.get())
+    format!("the record at offset {}{side} {why}", refusal.offset.get())
 }

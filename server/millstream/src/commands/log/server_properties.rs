@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_others_reach_need_not_be_an_own_address() {
+    fn an_advertised_host_need_not_be_a_local_address() {
         assert_eq!(bind_host("127.0.0.1"), "127.0.0.1");
         assert_eq!(bind_host("::1"), "[::1]");
         assert_eq!(bind_host("broker.example"), "");

@@ -84,7 +84,7 @@ impl Aggregation {
             self.admit_row(&row, key, event_time, outcome, panes)?;
             if panes.size_bytes() > self.core.options.limits.call_bytes && batch.len() > 1 {
                 return Err(Setback::TooLarge(
-                    "the windows of these rows are too large for one call".to_owned(),
+                    "the windows of these records are too large for one call".to_owned(),
                 ));
             }
         }
@@ -169,7 +169,7 @@ impl Aggregation {
         let checks = [(largest, limits.pane_bytes), (folded.change_bytes, limits.commit_bytes)];
         if let Some((size, limit)) = checks.into_iter().find(|(size, limit)| size > limit) {
             return Err(Setback::TooLarge(format!(
-                "the row's window state needs {size} bytes, the limit is {limit}"
+                "the record's window state needs {size} bytes, the limit is {limit}"
             )));
         }
         folded.outcome.check_results(&core.options)
