@@ -257,7 +257,7 @@ fn view(partition: &Arc<Partition>) -> Option<View<LogDisk>> {
 fn cleaned_to(broker: &Broker, partition: &Partition) -> Option<Offset> {
     let known = partition.cleaning_state().cleaned_to;
     known.unwrap_or_else(|| {
-        let recorded = broker.directories().cleaned_to(&partition.place());
+        let recorded = broker.directories().cleaned_to(&partition.topic_partition());
         *partition.cleaning_state().cleaned_to.get_or_insert(recorded)
     })
 }
@@ -421,7 +421,7 @@ fn round(cleaner: &Cleaner, job: &Job) -> Result<Tally, RoundError> {
     done?;
     broker
         .directories()
-        .write_cleaned_to(&partition.place(), cleaning.end())?;
+        .write_cleaned_to(&partition.topic_partition(), cleaning.end())?;
     partition.cleaning_state().cleaned_to = Some(Some(cleaning.end()));
     Ok(tally)
 }

@@ -1,11 +1,17 @@
 //! Routes requests to their handlers. This is the only table of the APIs that the broker supports.
+//!
+//! A handler gets only requests that their callers may make.
 
 use std::sync::{Arc, Mutex};
 
 use client::admin::NodeReport;
+use coordinator::TopicLookup;
+use model::Uuid;
+use network::dispatch::produce_each;
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
+use security::Authorizer;
 
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
@@ -65,7 +71,18 @@ impl Dispatch for BrokerDispatch {
         &self.versions
     }
 
+    fn authorizer(&self) -> &Authorizer {
+        self.workers.broker.authorizer()
+    }
+
+    fn topic_name(&self, id: Uuid) -> Option<String> {
+        self.workers.broker.view().name(id)
+    }
+
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
+        if let Some(refusal) = self.refusal(&context.caller, &request, context.api_version) {
+            return Box::pin(std::future::ready(refusal));
+        }
         match request {
             Request::Produce(request) => Box::pin(async move {
                 let answer = produce::handle(&self.workers, vec![(context, request)]).await.pop();
@@ -76,6 +93,16 @@ impl Dispatch for BrokerDispatch {
     }
 
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
+        let is_refused = |(context, request): &(RequestContext, ProduceRequest)| {
+            let caller = &context.caller;
+            !self.authorizer().allows_all(caller)
+                && self
+                    .refusal(caller, &request.clone().into(), context.api_version)
+                    .is_some()
+        };
+        if requests.iter().any(is_refused) {
+            return produce_each(self, requests);
+        }
         // Produce has its own future because it is frequent and the future of `answer` is large.
         Box::pin(async move { produce::handle(&self.workers, requests).await })
     }
@@ -96,9 +123,7 @@ impl BrokerDispatch {
             Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
             Request::AlterReplicaLogDirs(request) => alter_replica_log_dirs::handle(workers, request).await,
-            Request::DescribeLogDirs(request) => {
-                describe_log_dirs::handle(broker, &self.report, context, request).await
-            }
+            Request::DescribeLogDirs(request) => describe_log_dirs::handle(broker, &self.report, request).await,
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
             request if forwarded::is_forwarded(&request) => forwarded::handle(broker, context, request).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.

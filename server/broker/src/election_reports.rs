@@ -16,7 +16,7 @@ pub(crate) fn log_reports(broker: &Broker, image: &Image) -> LogReports {
     }
     LogReports::collect(image, broker.id(), |topic, index| {
         let partition = broker.partitions().get(topic, index).filter(|it| !it.is_offline())?;
-        let in_sync_epoch = broker.directories().in_sync_epoch_of(&partition.place());
+        let in_sync_epoch = broker.directories().in_sync_epoch_of(&partition.topic_partition());
         partition.with_replica(|replica| replica.summary(in_sync_epoch))
     })
 }

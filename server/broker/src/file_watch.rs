@@ -49,7 +49,14 @@ fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
     for partition in &corrupt {
         let damage = partition.damage();
         let named = damage.iter().take(NAMED_MAX - ranges.len());
-        ranges.extend(named.map(|it| format!("{} from offset {} up to {}", partition.place(), it.from, it.to)));
+        ranges.extend(named.map(|it| {
+            format!(
+                "{} from offset {} up to {}",
+                partition.topic_partition(),
+                it.from,
+                it.to
+            )
+        }));
         count += damage.len();
     }
     (!ranges.is_empty()).then(|| ClusterFault {
@@ -64,7 +71,7 @@ fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
              or delete the log up to there with `millstream topic trim`."
         ),
         nodes: vec![id],
-        partitions: corrupt.iter().map(|partition| partition.place()).collect(),
+        partitions: corrupt.iter().map(|partition| partition.topic_partition()).collect(),
     })
 }
 
@@ -87,7 +94,7 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
         }
         // A directory that cannot be listed is a fault of its own.
         let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
-        partitions.extend((!saved.is_empty()).then(|| partition.place()));
+        partitions.extend((!saved.is_empty()).then(|| partition.topic_partition()));
         files.extend(saved);
     }
     files.sort();
@@ -110,10 +117,13 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
 
 fn uncleanable_logs(broker: &Broker) -> Option<ClusterFault> {
     let all = broker.partitions().all().into_iter();
-    let failed = Vec::from_iter(all.filter_map(|it| Some((it.place(), it.cleaning_state().uncleanable.clone()?))));
+    let failed =
+        Vec::from_iter(all.filter_map(|it| Some((it.topic_partition(), it.cleaning_state().uncleanable.clone()?))));
     let (id, causes) = (
         broker.id(),
-        failed.iter().map(|(place, cause)| format!("{place} ({cause})")),
+        failed
+            .iter()
+            .map(|(topic_partition, cause)| format!("{topic_partition} ({cause})")),
     );
     (!failed.is_empty()).then(|| ClusterFault {
         kind: FaultKind::Uncleanable,
@@ -126,7 +136,7 @@ fn uncleanable_logs(broker: &Broker) -> Option<ClusterFault> {
              `millstream topic trim` deletes the log up to there."
         ),
         nodes: vec![id],
-        partitions: failed.iter().map(|(place, _)| place.clone()).collect(),
+        partitions: failed.iter().map(|(topic_partition, _)| topic_partition.clone()).collect(),
     })
 }
 
@@ -162,7 +172,7 @@ fn check_replicas(broker: &Broker) {
         if partition.check_files() {
             error!(topic = %partition.topic(), partition = %partition.index(), "the log's files were deleted; it takes no more records");
         }
-        partitions.extend(partition.is_unlinked().then(|| partition.place()));
+        partitions.extend(partition.is_unlinked().then(|| partition.topic_partition()));
     }
     let id = broker.id();
     let fault = (!partitions.is_empty()).then(|| ClusterFault {
@@ -220,7 +230,7 @@ mod tests {
     async fn a_checkpoint_of_epochs_that_cannot_be_written_is_a_fault_until_it_is_written() {
         let temporary = tempfile::tempdir().unwrap();
         let broker = broker(temporary.path());
-        let name = lead(&broker, "a", LogOptions::default(), |_| {}).place();
+        let name = lead(&broker, "a", LogOptions::default(), |_| {}).topic_partition();
         let checkpoint = temporary.path().join("in-sync-epoch-checkpoint");
         fs::create_dir(&checkpoint).unwrap();
         let failures = broker

@@ -11,7 +11,7 @@ use config::Address;
 use metadata::image::TopicImage;
 use metadata::{Image, mark_millstream_broker};
 use model::{ErrorCode, Uuid};
-use network::Peer;
+use network::Connector;
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
@@ -146,7 +146,11 @@ async fn check_duplicate(broker: &Broker, waited: Duration) -> Result<(), Regist
         port: endpoint.port,
     }
     .to_string();
-    let connected = timeout(DUPLICATE_WAIT_MAX, Peer::connect(&address, &broker.id().to_string())).await;
+    let connected = timeout(
+        DUPLICATE_WAIT_MAX,
+        Connector::new(&broker.id().to_string()).peer(&address),
+    )
+    .await;
     // A new controller starts all sessions again, so one session timeout is not proof enough.
     if matches!(connected, Ok(Ok(_))) || waited > 3 * settings.heartbeat.session_timeout {
         return Err(RegistrationError::Duplicate {

@@ -96,14 +96,21 @@ fn run(mover: &Mover) {
             }
             continue;
         };
-        let Some(partition) = broker.partitions().get(moving.topic_id, moving.place.partition) else {
+        let Some(partition) = broker
+            .partitions()
+            .get(moving.topic_id, moving.topic_partition.partition)
+        else {
             directories.give_up(&moving);
             continue;
         };
         partition.cleaning_state().moving = true;
         let turn = take_turn(mover, &partition, &moving);
         partition.cleaning_state().moving = false;
-        let (topic, index, target) = (&moving.place.topic, moving.place.partition, moving.future.parent());
+        let (topic, index, target) = (
+            &moving.topic_partition.topic,
+            moving.topic_partition.partition,
+            moving.future.parent(),
+        );
         let target = target.map(|path| path.display().to_string()).unwrap_or_default();
         match turn {
             Ok(Turn::Moved) => info!(%topic, partition = %index, directory = target, "the log has moved"),
@@ -155,8 +162,8 @@ fn take_turn(mover: &Mover, partition: &Arc<Partition>, moving: &RequestedMove) 
             Some(Err(MoveError::Exchange(ExchangeError::Copy(CopyError::Behind(_))))) => {}
             Some(Err(error)) => return Err(error),
             Some(Ok(())) => {
-                if let Some(directory) = broker.directories().current_directory(&moving.place) {
-                    let index = moving.place.partition;
+                if let Some(directory) = broker.directories().current_directory(&moving.topic_partition) {
+                    let index = moving.topic_partition.partition;
                     mover.assignments.tell(moving.topic_id, index, directory);
                 }
                 return Ok(Turn::Moved);
@@ -170,9 +177,9 @@ fn take_turn(mover: &Mover, partition: &Arc<Partition>, moving: &RequestedMove) 
 fn is_known_to_controller(broker: &Broker, moving: &RequestedMove) -> bool {
     let image = broker.view().image;
     let topic = image.topics.by_id(moving.topic_id);
-    let partition = topic.and_then(|topic| topic.partitions.get(&moving.place.partition));
+    let partition = topic.and_then(|topic| topic.partitions.get(&moving.topic_partition.partition));
     let known = partition.map(|partition| partition.directory_of(broker.id()));
-    known.is_some() && known == broker.directories().current_directory(&moving.place)
+    known.is_some() && known == broker.directories().current_directory(&moving.topic_partition)
 }
 
 /// Copies until the copy has nearly caught up, then syncs it. Returns false if the thread must stop.

@@ -11,6 +11,7 @@ use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
 use protocol::Text;
+use security::Authorizer;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
@@ -36,6 +37,7 @@ pub struct BrokerParts {
     pub static_configs: Configs,
     pub settings: BrokerSettings,
     pub controller: ControllerClient,
+    pub authorizer: Authorizer,
     pub directories: Arc<LogDirectories>,
 }
 
@@ -47,6 +49,7 @@ pub struct Broker {
     static_configs: Configs,
     settings: ArcSwap<BrokerSettings>,
     controller: ControllerClient,
+    authorizer: Authorizer,
     directories: Arc<LogDirectories>,
     partitions: Partitions,
     faults: Faults,
@@ -64,6 +67,7 @@ impl Broker {
             static_configs,
             settings,
             controller,
+            authorizer,
             directories,
         } = parts;
         Arc::new(Broker {
@@ -73,6 +77,7 @@ impl Broker {
             static_configs,
             settings: ArcSwap::from_pointee(settings),
             controller,
+            authorizer,
             directories,
             partitions: Partitions::default(),
             faults: Faults::default(),
@@ -104,6 +109,10 @@ impl Broker {
 
     pub(crate) fn controller(&self) -> &ControllerClient {
         &self.controller
+    }
+
+    pub(crate) fn authorizer(&self) -> &Authorizer {
+        &self.authorizer
     }
 
     pub(crate) fn directories(&self) -> &LogDirectories {

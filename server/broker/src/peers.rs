@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use config::Address;
 use model::{BrokerId, ErrorCode};
-use network::{CallError, Peer};
+use network::{CallError, Connector, Peer};
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::FetchResponse;
 use protocol::{ApiKey, Response};
@@ -41,7 +41,7 @@ pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Res
         port: endpoint.port,
     };
     let client_id = format!("broker-{}-{purpose}", broker.id());
-    let connected = timeout(CONNECT_WAIT_MAX, Peer::connect(&address.to_string(), &client_id)).await;
+    let connected = timeout(CONNECT_WAIT_MAX, Connector::new(&client_id).peer(&address.to_string())).await;
     Ok(connected.map_err(|_| PeerError::Silent)??)
 }
 

@@ -149,8 +149,12 @@ impl Repairer {
         partition: &Arc<Partition>,
         repair: &Repair<LogDisk>,
     ) -> Result<Offset, RepairError> {
-        let (directories, place, reader) = (self.broker.directories(), partition.place(), partition.reader());
-        let (mut refused, cleaned_to) = (None, directories.cleaned_to(&place));
+        let (directories, topic_partition, reader) = (
+            self.broker.directories(),
+            partition.topic_partition(),
+            partition.reader(),
+        );
+        let (mut refused, cleaned_to) = (None, directories.cleaned_to(&topic_partition));
         let mut copies = |from| {
             let (view, assignment) = (self.broker.view(), partition.assignment());
             let others = assignment.replicas.iter().filter(|id| **id != self.broker.id());
@@ -176,7 +180,7 @@ impl Repairer {
         let end = repaired.end();
         // The copy can have values that the cleaner had removed here. It must find them again before it removes their tombstones.
         if cleaned_to.is_some() {
-            directories.write_cleaned_to(&place, Offset::ZERO)?;
+            directories.write_cleaned_to(&topic_partition, Offset::ZERO)?;
             partition.cleaning_state().cleaned_to = Some(None);
         }
         // The directory may belong to another partition by now.

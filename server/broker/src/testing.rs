@@ -188,6 +188,7 @@ pub(crate) fn broker(log: &Path) -> Arc<Broker> {
         static_configs: configs.static_values,
         settings,
         controller: ControllerClient::new(Arc::new(Controller)),
+        authorizer: security::Authorizer::OPEN,
         directories: Arc::new(LogDirectories::new(vec![opened], Duration::ZERO).unwrap()),
     })
 }

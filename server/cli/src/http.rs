@@ -7,16 +7,15 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use clap::Args;
-use http_body_util::{BodyExt, Full, Limited};
+use client::Connector;
+use client::http::Connection;
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
-use tokio::net::TcpStream;
 
-use crate::options::{ClusterArgs, Session};
+use crate::options::{CLIENT_ID, ClusterArgs, Session};
 
 /// Maximum size of a response body.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -204,15 +203,11 @@ impl HttpClient {
         let authority = self.url.authority().context("the URL has no host")?;
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');
         let address = (host, authority.port_u16().unwrap_or(PORT_DEFAULT));
-        let socket = TcpStream::connect(address).await.map_err(|cause| HttpError::Connect {
+        let opened = Connection::open(&Connector::new(CLIENT_ID), address).await;
+        let mut connection = opened.map_err(|cause| HttpError::Connect {
             url: self.url.to_string(),
             cause,
         })?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(socket))
-            .await
-            .context("opening the connection")?;
-        // Connection errors are reported by `send_request`.
-        tokio::spawn(connection);
         let target = format!("{}{path}", self.url.path().trim_end_matches('/'));
         let mut request = Request::builder()
             .method(method)
@@ -235,8 +230,8 @@ impl HttpClient {
                 bytes
             }
         };
-        let request = request.body(Full::new(body)).context("building the request")?;
-        let response = sender.send_request(request).await.context("waiting for the response")?;
+        let request = request.body(body).context("building the request")?;
+        let response = connection.send(request).await.context("waiting for the response")?;
         let status = response.status();
         if status.as_u16() < 400 {
             return Ok(response);

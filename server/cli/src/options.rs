@@ -8,6 +8,7 @@ use client::{CallContext, Client, Options};
 
 use crate::duration::duration_ms;
 
+pub(crate) const CLIENT_ID: &str = "millstream-cli";
 const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 const TIMEOUT_SECONDS_MAX: u64 = 3600;
 
@@ -50,7 +51,7 @@ impl ClusterArgs {
 
     pub async fn connect(&self) -> anyhow::Result<Session> {
         let options = Options {
-            client_id: "millstream-cli".to_owned(),
+            client_id: CLIENT_ID.to_owned(),
             call_wait_max: Duration::from_secs(self.timeout),
             ..Options::default()
         };

@@ -6,28 +6,28 @@
 //!        ├── this node ──► its dispatch, unencoded, at the highest version that it supports
 //!        └── another  ──► pool ──► network::Peer, encoded at the highest common version
 //! ```
+//! Other nodes see only this node, so a client in a node checks the caller's rights before it sends them a request.
+//!
 //! A call is a single attempt. The caller retries if the operation is safe to repeat. A failure only invalidates the
 //! cached route, so that the next attempt looks it up again.
 
 mod liveness;
-mod pool;
 #[cfg(test)]
 mod tests;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use model::{BrokerId, GroupId, TopicPartition};
-use network::{Answer, CallError, Dispatch, Principal, RequestContext};
+use model::{BrokerId, GroupId, TopicId, TopicName, TopicPartition};
+use network::{Answer, CallError, Connector, Dispatch, Lane, Pool, RequestContext};
 use protocol::{ApiKey, Request, Response, Text};
+use security::{Authorizer, CallContext, Operation, Resource};
 use tokio::time::{Instant, timeout};
 
 use crate::Boxed;
 use crate::Error;
 use crate::routing::Routing;
-use pool::{Lane, Pool};
 
 /// From version 10, OffsetFetch and OffsetCommit identify topics only by id. This client uses names, which stay valid
 /// when a topic is recreated.
@@ -36,28 +36,7 @@ const OFFSETS_BY_NAME_VERSION_MAX: i16 = 9;
 /// unresponsive connection.
 const LIMIT_SLACK: Duration = Duration::from_millis(100);
 
-/// The identity of the caller.
-#[derive(Clone, Debug)]
-pub struct CallContext {
-    pub principal: Principal,
-    /// The caller's address, for the node's log. Internal callers use the loopback address.
-    pub client_address: SocketAddr,
-}
-
-impl CallContext {
-    #[must_use]
-    pub fn new(principal: Principal) -> Self {
-        CallContext {
-            principal,
-            client_address: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
-        }
-    }
-
-    #[must_use]
-    pub fn anonymous() -> Self {
-        CallContext::new(Principal::anonymous())
-    }
-}
+static OPEN: Authorizer = Authorizer::OPEN;
 
 /// Client settings.
 #[derive(Clone, Debug)]
@@ -113,6 +92,7 @@ struct Inner {
     options: Options,
     local: Option<Local>,
     bootstrap: Vec<String>,
+    connector: Connector,
     pool: Pool,
     /// A Produce request waits for followers, so other requests must not queue behind it.
     produce_pool: Pool,
@@ -149,15 +129,16 @@ impl Client {
     }
 
     fn build(bootstrap: Vec<String>, local: Option<Local>, options: Options) -> Self {
-        let pool = Pool::new(&options.client_id);
+        let connector = Connector::new(&options.client_id);
         let routing = Routing::new(options.metadata_age_max);
         Client {
             inner: Arc::new(Inner {
-                produce_pool: Pool::new(&options.client_id),
+                pool: Pool::new(connector.clone()),
+                produce_pool: Pool::new(connector.clone()),
+                connector,
                 options,
                 local,
                 bootstrap,
-                pool,
                 routing,
             }),
         }
@@ -166,6 +147,41 @@ impl Client {
     #[must_use]
     pub fn options(&self) -> &Options {
         &self.inner.options
+    }
+
+    #[must_use]
+    pub fn connector(&self) -> &Connector {
+        &self.inner.connector
+    }
+
+    /// That of the node in which this client runs. Outside a node, the cluster judges the connection instead.
+    #[must_use]
+    pub fn authorizer(&self) -> &Authorizer {
+        self.inner.local.as_ref().map_or(&OPEN, |local| local.node.authorizer())
+    }
+
+    /// # Errors
+    /// If the caller lacks this right on the topic.
+    pub fn authorize(&self, context: &CallContext, operation: Operation, topic: &TopicName) -> Result<(), Error> {
+        Ok(self
+            .authorizer()
+            .check(context, operation, Resource::Topic(topic.as_str()))?)
+    }
+
+    /// Checks a request that is about to leave this node.
+    pub(crate) fn check_outgoing(&self, context: &CallContext, request: &Request) -> Result<(), Error> {
+        let version = version_max(request.api_key());
+        Ok(self
+            .authorizer()
+            .check_request(context, request, version, &|id| self.topic_name(id))?)
+    }
+
+    pub(crate) fn filter_incoming(&self, context: &CallContext, response: &mut Response) {
+        self.authorizer().filter(context, response, &|id| self.topic_name(id));
+    }
+
+    fn topic_name(&self, id: TopicId) -> Option<String> {
+        self.inner.local.as_ref()?.node.topic_name(id)
     }
 
     pub(crate) fn routing(&self) -> &Routing {
@@ -283,12 +299,15 @@ impl Client {
                 }
                 (Route::Local, None) => unreachable!("only a client in process routes to its own node"),
                 (Route::Remote(address), _) => {
+                    self.check_outgoing(context, &request)?;
                     let pool = match request {
                         Request::Produce(_) => &self.inner.produce_pool,
                         _ => &self.inner.pool,
                     };
-                    let call = pool.call(address, lane(&request), request, wait);
-                    call.await.map_err(|source| match source {
+                    let (lane, version_max) = (lane(&request), version_max(request.api_key()));
+                    let mut answer = pool.call(address, lane, request, version_max, wait).await;
+                    answer.iter_mut().for_each(|it| self.filter_incoming(context, it));
+                    answer.map_err(|source| match source {
                         CallError::Unsupported { api_key, .. } => Error::Unsupported(api_key),
                         source => Error::Call {
                             address: address.clone(),
@@ -311,10 +330,9 @@ impl Local {
             .map(|(_, high)| high)
             .ok_or(Error::Unsupported(api_key))?;
         let request_context = RequestContext {
-            principal: context.principal.clone(),
+            caller: context.clone(),
             listener: options.listener.clone(),
             client_id: Some(Text::from(options.client_id.as_str())),
-            client_address: context.client_address,
             correlation_id: self.correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX,
             api_version,
         };

@@ -6,6 +6,7 @@ use model::record_batch::BatchError;
 use model::{BrokerId, ErrorCode, Offset, TopicPartition};
 use network::CallError;
 use protocol::ApiKey;
+use security::Denial;
 
 const NO_COORDINATOR_HINT: &str =
     "if this persists, check that offsets.topic.replication.factor does not exceed the number of brokers";
@@ -105,6 +106,16 @@ fn missing_log(broker: BrokerId, directories: &[String]) -> String {
     format!(
         "its log is in {failed} of broker {broker}, and that directory is offline; repair it and restart the broker"
     )
+}
+
+impl From<Denial> for Error {
+    fn from(Denial { code, reason }: Denial) -> Self {
+        Error::Refused {
+            what: reason,
+            code,
+            message: None,
+        }
+    }
 }
 
 impl Error {
@@ -274,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_node_said_is_shown_behind_the_code() {
+    fn the_nodes_message_follows_the_error_code() {
         let error = Error::refused(36, Some("Topic 'a' already exists."), "creating topic a");
         assert_eq!(
             error.to_string(),

@@ -337,7 +337,7 @@ impl Dispatch for FakeNode {
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
         let api_key = request.api_key();
-        let principal = context.principal.name.to_string();
+        let principal = context.caller.principal.name.to_string();
         self.state().asked.push((api_key, context.api_version, principal));
         let fault = self.state().faults.get_mut(&api_key).and_then(VecDeque::pop_front);
         Box::pin(async move { self.answer(request, fault).await })

@@ -10,6 +10,7 @@ pub mod conditional;
 mod error;
 pub mod fetcher;
 pub mod group_member;
+pub mod http;
 pub mod log_bounds;
 pub mod producer;
 mod retry;
@@ -18,12 +19,14 @@ pub mod routing;
 #[cfg(test)]
 mod fake_node;
 
-pub use call::{CallContext, Client, Options, Target};
+pub use call::{Client, Options, Target};
 pub use error::Error;
 pub use fetcher::{Chunk, FetchLimits, Fetched, Isolation, OutOfRange, Start, Tail, TailOptions};
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
+pub use network::Connector;
 pub use producer::{Acknowledged, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError};
 pub use routing::{Node, Partition, Topic};
+pub use security::CallContext;
 
 /// The future of a call that much code is behind. As an `async fn`, that code would be compiled again in each calling crate.
 pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -27,6 +27,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use model::record_batch::{Compression, RecordHeader};
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use security::Operation;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -137,10 +138,12 @@ impl RecordError {
 /// The delivery result of one record.
 pub type Outcome = Result<Acknowledged, RecordError>;
 
-/// An idempotent producer that acts for one principal. Clones share its sequences.
+/// An idempotent producer. Clones share its sequences.
 #[derive(Clone)]
 pub struct Producer {
     inner: Arc<Inner>,
+    /// Must have the right to write each record. The batches go out on behalf of the producer's creator.
+    caller: CallContext,
 }
 
 pub(crate) struct Inner {
@@ -168,14 +171,26 @@ impl Producer {
         let permits = (options.buffer_bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let inner = Inner {
             client,
-            context,
+            context: context.clone(),
             options,
             room: Arc::new(Semaphore::new(permits)),
             lanes: Mutex::default(),
             sticky: Mutex::default(),
             identities: Identities::default(),
         };
-        Producer { inner: Arc::new(inner) }
+        Producer {
+            inner: Arc::new(inner),
+            caller: context,
+        }
+    }
+
+    /// A clone that writes for another caller.
+    #[must_use]
+    pub fn for_caller(&self, caller: &CallContext) -> Self {
+        Producer {
+            inner: self.inner.clone(),
+            caller: caller.clone(),
+        }
     }
 
     /// The number of partitions that [`Producer::send`] can write to. Creates the topic if `send` would.
@@ -183,7 +198,7 @@ impl Producer {
     /// # Errors
     /// If the topic is unknown or access is denied.
     pub async fn partition_count(&self, topic: &TopicName) -> Result<usize, Error> {
-        Ok(self.inner.topic(topic).await?.partitions.len())
+        Ok(self.inner.topic(&self.caller, topic).await?.partitions.len())
     }
 
     /// Fails the records of stalled partitions, so that their memory is free for others. Returns whether any partition had
@@ -219,7 +234,7 @@ impl Producer {
                 )));
             }
             let deadline = Instant::now() + self.inner.options.delivery_wait_max;
-            let found = self.inner.topic(topic).await?;
+            let found = self.inner.topic(&self.caller, topic).await?;
             let collector = Arc::new(Collector::new(records.len(), deadline));
             let mut records = records.into_iter().enumerate();
             while records.len() > 0 {
@@ -233,13 +248,14 @@ impl Producer {
 }
 
 impl Inner {
-    async fn topic(&self, name: &TopicName) -> Result<Arc<Topic>, Error> {
+    async fn topic(&self, caller: &CallContext, name: &TopicName) -> Result<Arc<Topic>, Error> {
+        self.client.authorize(caller, Operation::Write, name)?;
         if !self.options.auto_create_topics {
             return self.client.topic(&self.context, name).await;
         }
         match self.client.topic(&self.context, name).await {
             Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {
-                let ask = || self.client.ask_topic(&self.context, name, true);
+                let ask = || self.client.ask_topic(caller, name, true);
                 Box::pin(retrying(self.options.delivery_wait_max, ask)).await
             }
             known => known,

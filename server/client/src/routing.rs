@@ -1,7 +1,7 @@
 //! The client's metadata cache: brokers, topics, partition leaders and group coordinators.
 //!
-//! Entries are fetched on demand and kept until they expire or an error invalidates them. They are only hints: the
-//! target node validates and authorizes each request. Principals can therefore share the cache.
+//! Entries are fetched on demand and kept until they expire or an error invalidates them. Callers share the
+//! cache, so each lookup of a topic checks that its caller may describe it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,6 +15,7 @@ use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use protocol::{ApiKey, Request, Response, Text};
+use security::Operation;
 use tokio::time::Instant;
 
 use crate::Boxed;
@@ -228,6 +229,7 @@ impl Client {
     /// # Errors
     /// UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
     pub async fn topic(&self, context: &CallContext, name: &TopicName) -> Result<Arc<Topic>, Error> {
+        self.authorize(context, Operation::Describe, name)?;
         if let Some(topic) = self.routing().topic(name) {
             return Ok(topic);
         }

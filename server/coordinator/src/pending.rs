@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_committed_counts() {
+    fn only_committed_transactions_take_effect() {
         let log = [
             "1 a one",
             "- b two",

@@ -69,7 +69,6 @@ pub struct Record {
 
 /// An action that the runner executes for the shard.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::large_enum_variant, reason = "most effects are responses")]
 pub enum Effect {
     /// Append the records in order, after all earlier appends.
     Append { write: WriteId, records: Vec<Record> },

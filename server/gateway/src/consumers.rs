@@ -11,6 +11,7 @@ mod catalog;
 mod consumer;
 mod definition;
 mod driver;
+mod error;
 mod last_page;
 mod peers;
 mod progress;
@@ -20,15 +21,14 @@ mod source;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::http::StatusCode;
 use client::{CallContext, Client};
 use tokio::sync::{Semaphore, watch};
 
-use crate::problem::Problem;
 use catalog::Catalog;
 use consumer::{Consumer, Lease};
 
 pub(crate) use definition::{Api, ConsumerId, Delivery, Reset, Settings, idle_timeout};
+pub(crate) use error::Error;
 pub(crate) use peers::{FORWARDED_TO, Forwarded, Peers, Search};
 pub(crate) use reading::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadLimits};
 pub(crate) use source::{Source, TOPICS_MAX};
@@ -67,12 +67,12 @@ impl Consumers {
         self.running.borrow().contains_key(id)
     }
 
-    pub(crate) fn get(&self, id: &ConsumerId) -> Result<Lease, Problem> {
+    pub(crate) fn get(&self, id: &ConsumerId) -> Result<Lease, Error> {
         let found = self.running.borrow().get(id).cloned();
         found.and_then(Lease::new).ok_or_else(|| id.unknown())
     }
 
-    pub(crate) fn create(&self, id: &ConsumerId, context: CallContext, settings: Settings) -> Result<Lease, Problem> {
+    pub(crate) fn create(&self, id: &ConsumerId, context: CallContext, settings: Settings) -> Result<Lease, Error> {
         let consumer = Arc::new(Consumer::new(
             id.clone(),
             settings,
@@ -104,7 +104,7 @@ impl Consumers {
         id: &ConsumerId,
         context: CallContext,
         settings: Settings,
-    ) -> Result<Lease, Problem> {
+    ) -> Result<Lease, Error> {
         self.await_predecessor(id).await;
         // The second lookup finds a consumer that a concurrent request has created.
         self.get(id)
@@ -127,7 +127,7 @@ impl Consumers {
     }
 }
 
-fn admit<T>(running: &BTreeMap<ConsumerId, T>, id: &ConsumerId) -> Result<(), Problem> {
+fn admit<T>(running: &BTreeMap<ConsumerId, T>, id: &ConsumerId) -> Result<(), Error> {
     if running.contains_key(id) {
         return Err(id.exists());
     }
@@ -138,8 +138,7 @@ fn admit<T>(running: &BTreeMap<ConsumerId, T>, id: &ConsumerId) -> Result<(), Pr
     } else {
         return Ok(());
     };
-    let detail = format!("this node has reached its limit of {limit}; delete some, or wait until they expire");
-    Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_consumers", detail).retryable())
+    Err(Error::TooMany(limit))
 }
 
 /// Ids are sorted by group first, so the members of a group are the neighbours of `id`.
@@ -159,7 +158,7 @@ mod tests {
         let mut running = BTreeMap::new();
         for group in 0..CONSUMERS_MAX / GROUP_CONSUMERS_MAX {
             running.extend((1..GROUP_CONSUMERS_MAX).map(|name| (id(group, name), ())));
-            assert_eq!(admit(&running, &id(group, 0)), Ok(()));
+            admit(&running, &id(group, 0)).unwrap();
             running.insert(id(group, 0), ());
             assert!(admit(&running, &id(group, 555)).is_err());
         }

@@ -16,6 +16,7 @@ use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::merged_logs::MergedLogs;
 use crate::metrics::{Figure, Metrics};
+use crate::read::Reads;
 use crate::search::Searches;
 
 /// Resource limits of the HTTP API.
@@ -105,14 +106,15 @@ pub type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
 /// State shared by all handlers.
 pub(crate) struct Shared {
     pub(crate) client: Client,
+    /// Writes as the node. A request must use [`Producer::for_caller`].
     pub(crate) producer: Producer,
     pub(crate) consumers: Consumers,
     pub(crate) plugins: Arc<Plugins>,
     /// Lets one test of a processor run at a time.
     pub(crate) trials: Arc<Mutex<()>>,
-    pub(crate) monitor: Monitor,
+    pub(crate) monitor: Arc<Monitor>,
     /// The serdes and partitioners bound to topics.
-    pub(crate) coders: Coders,
+    pub(crate) coders: Arc<Coders>,
     pub(crate) figures: Figures,
     pub(crate) compaction: Compaction,
     pub(crate) build: Build,
@@ -120,7 +122,7 @@ pub(crate) struct Shared {
     pub(crate) limits: Limits,
     pub(crate) allowed_hosts: AllowedHosts,
     pub(crate) access_log: bool,
-    pub(crate) searches: Searches,
+    pub(crate) searches: Arc<Searches>,
     pub(crate) idempotency_keys: Arc<IdempotencyKeys>,
     pub(crate) metrics: Metrics,
     pub(crate) merged_logs: MergedLogs,
@@ -130,8 +132,7 @@ pub(crate) struct Shared {
     pub(crate) uploads: Arc<Semaphore>,
     /// Permits for event streams.
     pub(crate) streams: Arc<Semaphore>,
-    /// Permits for reads that are collecting records.
-    pub(crate) reads: Semaphore,
+    pub(crate) reads: Reads,
     /// Becomes true at shutdown, which ends event streams.
     pub(crate) stop: watch::Receiver<bool>,
 }
@@ -141,26 +142,24 @@ pub(crate) type Gateway = Arc<Shared>;
 
 /// Bytes per body memory permit.
 pub(crate) const BODY_PERMIT_BYTES: usize = 1024;
-/// Maximum reads that collect records concurrently.
-const READS_MAX: usize = 16;
 
 impl Shared {
     pub(crate) fn new(parts: GatewayParts, stop: watch::Receiver<bool>) -> Self {
-        let producer = Producer::new(
-            parts.client.clone(),
-            CallContext::anonymous(),
-            ProducerOptions::default(),
-        );
+        let producer = Producer::new(parts.client.clone(), CallContext::node(), ProducerOptions::default());
         let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let plugins = parts.plugins.clone();
         let processors = Box::new(move || plugins.is_caught_up().then(|| plugins.statuses()));
+        let monitor = Arc::new(Monitor::new(parts.client.clone(), processors, parts.history_file));
+        let coders = Arc::new(Coders::new(parts.plugins.clone()));
         Shared {
             idempotency_keys: IdempotencyKeys::new(parts.client.clone(), producer.clone()),
             producer,
             consumers: Consumers::new(parts.client.clone(), stop.clone()),
-            monitor: Monitor::new(parts.client.clone(), processors, parts.history_file),
+            reads: Reads::new(parts.client.clone(), monitor.clone(), stop.clone()),
+            monitor,
             client: parts.client,
-            coders: Coders::new(parts.plugins.clone()),
+            searches: Arc::new(Searches::new(coders.clone())),
+            coders,
             plugins: parts.plugins,
             trials: Arc::default(),
             metrics: Metrics::new(&parts.build),
@@ -171,11 +170,9 @@ impl Shared {
             readiness: parts.readiness,
             allowed_hosts: parts.allowed_hosts,
             access_log: parts.access_log,
-            searches: Searches::default(),
             bodies: Arc::new(Semaphore::new(permits)),
             uploads: Arc::new(Semaphore::new(parts.limits.uploads_max.max(1))),
             streams: Arc::new(Semaphore::new(parts.limits.streams_max)),
-            reads: Semaphore::new(READS_MAX),
             limits: parts.limits,
             stop,
         }

@@ -14,6 +14,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use client::CallContext;
 
 use crate::cors;
 use crate::gateway::{Gateway, Shared};
@@ -37,10 +38,10 @@ const REQUEST_ID_BYTES_MAX: usize = 128;
 /// Bytes per header for the colon, space and line ending.
 const HEADER_OVERHEAD_BYTES: usize = 4;
 
-/// The addresses of a request's connection.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ConnectionAddresses {
-    pub(crate) remote: SocketAddr,
+/// The two ends of a request's connection.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionEnds {
+    pub(crate) caller: CallContext,
     pub(crate) local: SocketAddr,
 }
 
@@ -56,9 +57,9 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
         .cloned();
     let logged = request
         .extensions()
-        .get::<ConnectionAddresses>()
+        .get::<ConnectionEnds>()
         .filter(|_| gateway.access_log);
-    let logged = logged.map(|ends| (ends.remote, request.uri().clone()));
+    let logged = logged.map(|ends| (ends.caller.address, request.uri().clone()));
     let method = request.method().clone();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
@@ -172,7 +173,7 @@ fn check(request: &Request, gateway: &Shared) -> Result<(), Problem> {
     }
     let local_port = request
         .extensions()
-        .get::<ConnectionAddresses>()
+        .get::<ConnectionEnds>()
         .map(|ends| ends.local.port());
     gateway
         .allowed_hosts
@@ -217,10 +218,10 @@ pub(crate) fn the_host(request: &Request) -> Result<Authority, Problem> {
 }
 
 /// Requires modifying requests to have a content type that is not CORS-safelisted.
-pub(crate) async fn require_content_type(request: Request, next: Next) -> Result<Response, Problem> {
+pub(crate) fn require_content_type(request: &Request) -> Result<(), Problem> {
     let is_change = matches!(*request.method(), Method::POST | Method::PUT | Method::PATCH);
     if !is_change || has_own_content_type(request.headers()) {
-        return Ok(next.run(request).await);
+        return Ok(());
     }
     Err(Problem::new(
         StatusCode::UNSUPPORTED_MEDIA_TYPE,

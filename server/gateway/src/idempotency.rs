@@ -67,6 +67,7 @@ struct Known {
 /// A request with a key.
 pub(crate) struct KeyedRequest {
     keys: Arc<IdempotencyKeys>,
+    /// The node itself: callers have no rights on the topic of the keys.
     context: CallContext,
     key: Hash,
     fingerprint: Hash,
@@ -99,10 +100,16 @@ impl KeyedRequest {
     ) -> Result<Self, Problem> {
         // A cached id could be that of a deleted topic, whose responses must not be replayed.
         let topic_id = keys.client.describe_topic(&context, topic).await?.id;
+        // Each principal has its own keys. Anonymous ones keep the hash that earlier releases stored.
+        let principal = Some(&context.principal)
+            .filter(|it| !it.is_anonymous())
+            .map(ToString::to_string);
+        let mut parts = vec![&topic_id.as_bytes()[..], key.as_bytes()];
+        parts.extend(principal.as_deref().map(str::as_bytes));
         Ok(KeyedRequest {
             keys: keys.clone(),
-            context,
-            key: hash(&[topic_id.as_bytes(), key.as_bytes()]),
+            context: CallContext::node(),
+            key: hash(&parts),
             fingerprint: hash(content),
         })
     }

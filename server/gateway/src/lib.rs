@@ -18,7 +18,6 @@ extern crate schema_attributes as utoipa;
 
 mod bodies;
 mod clock;
-pub mod cluster_documents;
 mod compaction;
 mod consumers;
 mod cors;
@@ -58,5 +57,5 @@ pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionS
 pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;
 pub use metrics::{Figure, OTHER};
-pub use routes::ManagementRoutes;
+pub use routes::{ManagementRoutes, Route, Rule};
 pub use server::{ProbeParts, Server, serve};

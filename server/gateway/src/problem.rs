@@ -14,6 +14,8 @@ use processors::coders::{ItemError, PluginUnavailable};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::{consumers, read};
+
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 /// Seconds that a client should wait before retrying.
 const RETRY_AFTER_SECONDS: HeaderValue = HeaderValue::from_static("1");
@@ -63,12 +65,13 @@ pub(crate) struct Document {
     next: Option<String>,
     /// Errors of individual records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    errors: Vec<PlacedError>,
+    errors: Vec<IndexedError>,
 }
 
 /// The error of one record in a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
-pub(crate) struct PlacedError {
+#[schema(as = PlacedError)]
+pub(crate) struct IndexedError {
     /// The zero-based index of the record in the request.
     index: usize,
     #[serde(flatten)]
@@ -153,7 +156,7 @@ impl Problem {
         problem.0.retryable = Some(first.retryable);
         problem.0.errors = errors
             .into_iter()
-            .map(|(index, error)| PlacedError { index, error })
+            .map(|(index, error)| IndexedError { index, error })
             .collect();
         problem
     }
@@ -246,6 +249,45 @@ impl From<monitor::Error> for Problem {
             monitor::Error::Unavailable(_) => {
                 Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stats_unavailable", error.to_string()).retryable()
             }
+        }
+    }
+}
+
+impl From<consumers::Error> for Problem {
+    fn from(error: consumers::Error) -> Self {
+        use consumers::Error as E;
+        let new = |status, code| Problem::new(status, code, error.to_string());
+        match &error {
+            E::InvalidName(detail) => Problem::invalid(detail),
+            E::InvalidPattern(reason) => Problem::field("topic_pattern", reason),
+            E::Unknown(..) => new(StatusCode::NOT_FOUND, "unknown_consumer"),
+            E::Exists(..) => new(StatusCode::CONFLICT, "consumer_exists"),
+            E::TooMany(_) => new(StatusCode::TOO_MANY_REQUESTS, "too_many_consumers").retryable(),
+            E::IllegalState(_) => new(StatusCode::CONFLICT, "illegal_state"),
+            E::NotDelivered(_) => new(StatusCode::CONFLICT, "not_delivered"),
+            E::NotAssigned(_) => new(StatusCode::CONFLICT, "not_assigned"),
+            E::Rebalancing(_) => new(StatusCode::SERVICE_UNAVAILABLE, "rebalancing").retryable(),
+            E::Unreachable(..) => new(StatusCode::SERVICE_UNAVAILABLE, "node_unreachable").retryable(),
+            E::Client(error) => Problem::from(&**error),
+        }
+    }
+}
+
+impl From<read::Error> for Problem {
+    fn from(error: read::Error) -> Self {
+        use read::Error as E;
+        let new = |status, code| Problem::new(status, code, error.to_string());
+        match &error {
+            E::Invalid(detail) => Problem::invalid(detail),
+            E::InvalidFilter(_) => new(StatusCode::BAD_REQUEST, "invalid_filter").of_field("filter"),
+            E::UnknownPartition(_) => new(StatusCode::NOT_FOUND, "unknown_partition"),
+            E::ForeignCursor(_) => new(StatusCode::CONFLICT, "topic_replaced"),
+            E::TopicReplaced(_) => new(StatusCode::GONE, "topic_replaced"),
+            E::Offline(_) => new(StatusCode::SERVICE_UNAVAILABLE, "leader_not_available").retryable(),
+            E::LeaderBehind(..) => new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available").retryable(),
+            E::Timeout => new(StatusCode::GATEWAY_TIMEOUT, "read_timeout").retryable(),
+            E::Truncated { cause, cursor } => Problem::from(&**cause).with_next(cursor.clone()),
+            E::Client(error) => Problem::from(error),
         }
     }
 }

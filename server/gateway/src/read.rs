@@ -3,22 +3,27 @@
 //! Partitions are merged by timestamp, but the order within a partition is always preserved. Clients continue with a
 //! [`Cursor`], so the gateway keeps no reader state.
 
+mod error;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use client::admin::{ListedOffset, OffsetSpec};
-use client::{CallContext, Chunk, Client, Error, Isolation, Start, Tail, TailOptions};
+use client::{CallContext, Chunk, Client, Isolation, Start, Tail, TailOptions};
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use monitor::Monitor;
 use plugin::calendar::parse_millis;
-use tokio::sync::watch;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
-use crate::gateway::Gateway;
-use crate::problem::Problem;
 use crate::shutdown::stopped;
+pub(crate) use error::Error;
 
+/// Maximum reads that collect records concurrently.
+const READS_MAX: usize = 16;
 /// Maximum stored bytes per response. The first records of a partition may exceed it.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Bounds of the fetch size per partition.
@@ -147,22 +152,39 @@ impl Selected {
 
 /// Reads a topic on behalf of a caller.
 pub(crate) struct Reader<'a> {
-    pub(crate) gateway: &'a Gateway,
+    pub(crate) reads: &'a Reads,
     pub(crate) context: &'a CallContext,
     pub(crate) topic: &'a TopicName,
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(gateway: &'a Gateway, context: &'a CallContext, topic: &'a TopicName) -> Self {
-        Reader {
-            gateway,
-            context,
-            topic,
+/// What all reads of a node share.
+pub(crate) struct Reads {
+    client: Client,
+    monitor: Arc<Monitor>,
+    /// Held while records are collected.
+    pub(crate) turns: Semaphore,
+    /// Becomes true at shutdown, which ends the waits.
+    pub(crate) stop: watch::Receiver<bool>,
+}
+
+impl Reads {
+    pub(crate) fn new(client: Client, monitor: Arc<Monitor>, stop: watch::Receiver<bool>) -> Self {
+        Reads {
+            client,
+            monitor,
+            turns: Semaphore::new(READS_MAX),
+            stop,
         }
     }
+}
 
-    fn client(&self) -> &Client {
-        &self.gateway.client
+impl<'a> Reader<'a> {
+    pub(crate) fn new(reads: &'a Reads, context: &'a CallContext, topic: &'a TopicName) -> Self {
+        Reader { reads, context, topic }
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        &self.reads.client
     }
 
     pub(crate) fn partition(&self, index: PartitionIndex) -> TopicPartition {
@@ -173,23 +195,22 @@ impl<'a> Reader<'a> {
     }
 
     /// Fetches go by name, so a long read would continue at its offsets in a new topic of that name.
-    pub(crate) async fn check_same_topic(&self, id: TopicId) -> Result<(), Problem> {
+    pub(crate) async fn check_same_topic(&self, id: TopicId) -> Result<(), Error> {
         if self.client().topic(self.context, self.topic).await?.id == id {
             return Ok(());
         }
-        let detail = format!("topic {} was deleted and created again; start a new read", self.topic);
-        Err(Problem::new(axum::http::StatusCode::GONE, "topic_replaced", detail))
+        Err(Error::TopicReplaced(self.topic.clone()))
     }
 
     /// Returns the partitions of a read that needs all of them.
-    pub(crate) async fn select(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
+    pub(crate) async fn select(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Error> {
         let selected = self.select_online(only, from).await?;
         self.check_none_offline(&selected.offline)?;
         Ok(selected)
     }
 
     /// Returns the partitions of a read that can go on without the offline ones.
-    pub(crate) async fn select_online(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
+    pub(crate) async fn select_online(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Error> {
         let deadline = Instant::now() + ELECTION_WAIT_MAX;
         loop {
             let selected = self.select_now(only, from).await?;
@@ -201,7 +222,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A read that has left out partitions ends with this error, so that no client takes it for complete.
-    pub(crate) fn check_none_offline(&self, offline: &[PartitionIndex]) -> Result<(), Problem> {
+    pub(crate) fn check_none_offline(&self, offline: &[PartitionIndex]) -> Result<(), Error> {
         let named = offline.iter().take(OFFLINE_NAMED_MAX);
         let names: Vec<String> = named.map(|index| self.partition(*index).to_string()).collect();
         let subject = match offline.len() {
@@ -209,43 +230,28 @@ impl<'a> Reader<'a> {
             1 => format!("{} is", names[0]),
             count => format!("{count} partitions, among them {}, are", names.join(", ")),
         };
-        let detail =
-            format!("{subject} offline; select another partition with `partition`, or see /api/v1/cluster/health");
-        Err(Problem::new(
-            axum::http::StatusCode::SERVICE_UNAVAILABLE,
-            "leader_not_available",
-            detail,
-        )
-        .retryable())
+        Err(Error::Offline(subject))
     }
 
-    async fn select_now(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Problem> {
+    async fn select_now(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Error> {
         let topic = self.client().describe_topic(self.context, self.topic).await?;
         if let From::Cursor(Cursor { topic: Some(mark), .. }) = from {
-            self.gateway.monitor.note_full_cursor();
+            self.reads.monitor.note_full_cursor();
             if *mark != TopicMark::of(topic.id) {
-                let detail = format!(
-                    "the cursor belongs to another topic, or {} was deleted and created again; start a new read",
-                    self.topic
-                );
-                return Err(Problem::new(axum::http::StatusCode::CONFLICT, "topic_replaced", detail));
+                return Err(Error::ForeignCursor(self.topic.clone()));
             }
         }
         let there: Vec<PartitionIndex> = topic.partitions.iter().map(|partition| partition.index).collect();
         let (all, wanted) = wanted(&there, only, from)?;
         if let Some(lacking) = wanted.iter().find(|index| !there.contains(index)) {
-            return Err(Problem::new(
-                axum::http::StatusCode::NOT_FOUND,
-                "unknown_partition",
-                format!(
-                    "topic {} has no partition {lacking}; its partition count is {}",
-                    self.topic,
-                    there.len()
-                ),
-            ));
+            return Err(Error::UnknownPartition(format!(
+                "topic {} has no partition {lacking}; its partition count is {}",
+                self.topic,
+                there.len()
+            )));
         }
         if wanted.len() > PARTITIONS_MAX {
-            return Err(Problem::invalid(format!(
+            return Err(Error::Invalid(format!(
                 "topic {} has {} partitions, but one request can read at most {PARTITIONS_MAX}; select one with \
                  `partition`",
                 self.topic,
@@ -263,7 +269,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Resolves `from` to offsets in the online partitions.
-    pub(crate) async fn resolve(&self, selected: &Selected, from: &From) -> Result<Cursor, Problem> {
+    pub(crate) async fn resolve(&self, selected: &Selected, from: &From) -> Result<Cursor, Error> {
         let (all, wanted, topic) = (selected.all, &selected.online, Some(TopicMark::of(selected.topic_id)));
         if matches!(from, From::Offset(_)) && wanted.len() > 1 {
             let detail = format!(
@@ -271,7 +277,7 @@ impl<'a> Reader<'a> {
                 self.topic,
                 wanted.len()
             );
-            return Err(Problem::invalid(detail));
+            return Err(Error::Invalid(detail));
         }
         let (positions, epochs) = match from {
             From::Earliest => self.locate(wanted, OffsetSpec::Earliest).await?,
@@ -305,7 +311,7 @@ impl<'a> Reader<'a> {
         &self,
         wanted: &[PartitionIndex],
         spec: OffsetSpec,
-    ) -> Result<(Positions, Epochs), Problem> {
+    ) -> Result<(Positions, Epochs), Error> {
         let mut listed = BTreeMap::new();
         if let OffsetSpec::Time(_) = spec {
             // The ends come first: otherwise a record appended between the two lookups would be skipped.
@@ -325,7 +331,7 @@ impl<'a> Reader<'a> {
         ))
     }
 
-    pub(crate) async fn list(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<Positions, Problem> {
+    pub(crate) async fn list(&self, wanted: &[PartitionIndex], spec: OffsetSpec) -> Result<Positions, Error> {
         Ok(self.locate(wanted, spec).await?.0)
     }
 
@@ -333,7 +339,7 @@ impl<'a> Reader<'a> {
         &self,
         wanted: &[PartitionIndex],
         spec: OffsetSpec,
-    ) -> Result<BTreeMap<PartitionIndex, Option<ListedOffset>>, Problem> {
+    ) -> Result<BTreeMap<PartitionIndex, Option<ListedOffset>>, Error> {
         let specs = wanted.iter().map(|index| (self.partition(*index), spec)).gather();
         let listed = self
             .client()
@@ -348,7 +354,7 @@ impl<'a> Reader<'a> {
 
     /// Checks that the positions are in range and that no later leader has lost records before them. Partitions without a
     /// position start at the log start offset.
-    async fn within_logs(&self, selected: &Selected, cursor: &Cursor) -> Result<(Positions, Epochs), Problem> {
+    async fn within_logs(&self, selected: &Selected, cursor: &Cursor) -> Result<(Positions, Epochs), Error> {
         let starts = self.list(&selected.online, OffsetSpec::Earliest).await?;
         let (ends, mut current_epochs) = self.locate(&selected.online, OffsetSpec::Latest).await?;
         self.check_not_truncated(cursor, &current_epochs).await?;
@@ -358,7 +364,7 @@ impl<'a> Reader<'a> {
             let log_end = ends.get(&index).copied().unwrap_or(log_start);
             let offset = *positions.entry(index).or_insert(log_start);
             if offset < log_start || offset > log_end {
-                return Err(Problem::from(Error::OutOfRange {
+                return Err(Error::from(client::Error::OutOfRange {
                     partition: self.partition(index),
                     offset,
                     log_start,
@@ -373,10 +379,10 @@ impl<'a> Reader<'a> {
 
     /// Fails if a leader that is later than the cursor has lost records before one of its positions. The error names the first
     /// such partition, and has a cursor that is corrected in all of them.
-    pub(crate) async fn check_not_truncated(&self, cursor: &Cursor, current_epochs: &Epochs) -> Result<(), Problem> {
+    pub(crate) async fn check_not_truncated(&self, cursor: &Cursor, current_epochs: &Epochs) -> Result<(), Error> {
         let (mut corrected, mut first) = (cursor.clone(), None);
         for (index, epoch) in &cursor.epochs {
-            self.gateway.monitor.note_full_cursor();
+            self.reads.monitor.note_full_cursor();
             let offset = cursor.positions.get(index);
             let Some(offset) = offset.filter(|_| Some(epoch) < current_epochs.get(index)) else {
                 continue;
@@ -388,7 +394,7 @@ impl<'a> Reader<'a> {
                 .await
             {
                 Err(
-                    error @ Error::OutOfRange {
+                    error @ client::Error::OutOfRange {
                         truncated_to: Some(end),
                         ..
                     },
@@ -397,18 +403,20 @@ impl<'a> Reader<'a> {
                     corrected.epochs.insert(*index, current_epochs[index]);
                     first.get_or_insert(error);
                 }
-                Ok(()) | Err(Error::OutOfRange { .. }) => {}
+                Ok(()) | Err(client::Error::OutOfRange { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        first.map_or(
-            Ok(()),
-            |error| Err(Problem::from(error).with_next(corrected.text(true))),
-        )
+        first.map_or(Ok(()), |error| {
+            Err(Error::Truncated {
+                cause: Box::new(error),
+                cursor: corrected.text(true),
+            })
+        })
     }
 
     /// Opens a tail at the cursor, sized for about `limit` records.
-    async fn tail(&self, cursor: &Cursor, limit: usize, wait: Duration) -> Result<Tail, Problem> {
+    async fn tail(&self, cursor: &Cursor, limit: usize, wait: Duration) -> Result<Tail, Error> {
         let share = READ_BYTES_MAX / cursor.positions.len().max(1);
         let guess = limit.saturating_mul(RECORD_BYTES_GUESS).min(share);
         let partition_bytes_max = guess.clamp(*PARTITION_BYTES.start(), *PARTITION_BYTES.end());
@@ -416,7 +424,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Opens a tail at the cursor for a reader that may stall.
-    pub(crate) async fn long_tail(&self, cursor: &Cursor, wait: Duration) -> Result<Tail, Problem> {
+    pub(crate) async fn long_tail(&self, cursor: &Cursor, wait: Duration) -> Result<Tail, Error> {
         self.tail_by(cursor, LONG_TAIL_BYTES, LONG_TAIL_BYTES, wait).await
     }
 
@@ -426,7 +434,7 @@ impl<'a> Reader<'a> {
         partition_bytes_max: usize,
         bytes_max: usize,
         wait: Duration,
-    ) -> Result<Tail, Problem> {
+    ) -> Result<Tail, Error> {
         let options = TailOptions {
             partition_bytes_max,
             bytes_max,
@@ -440,19 +448,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads up to `limit` records. If there are none, waits up to `wait` for the first.
-    pub(crate) async fn gather(&self, cursor: Cursor, limit: usize, wait: Duration) -> Result<RecordPage, Problem> {
+    pub(crate) async fn gather(&self, cursor: Cursor, limit: usize, wait: Duration) -> Result<RecordPage, Error> {
         let until = Instant::now() + wait;
         let there = {
-            let _turn = self
-                .gateway
-                .reads
-                .acquire()
-                .await
-                .expect("the semaphore is never closed");
+            let _turn = self.reads.turns.acquire().await.expect("the semaphore is never closed");
             let mut tail = self.tail(&cursor, limit, Duration::ZERO).await?;
             let mut gathering = PageBuilder::new(cursor, limit);
             let gathered = timeout(GATHER_WAIT_MAX, gathering.take_all(&mut tail)).await;
-            gathered.map_err(|_| gathering_took_too_long())??;
+            gathered.map_err(|_| Error::Timeout)??;
             gathering.merge()
         };
         if !there.records.is_empty() || wait.is_zero() {
@@ -461,7 +464,7 @@ impl<'a> Reader<'a> {
         let poll_wait = POLL_WAIT.min(wait);
         let mut tail = self.tail(&there.next, limit, poll_wait).await?;
         let mut gathering = PageBuilder::new(there.next, limit);
-        let mut stop: watch::Receiver<bool> = self.gateway.stop.clone();
+        let mut stop: watch::Receiver<bool> = self.reads.stop.clone();
         let first = async {
             tokio::select! {
                 first = gathering.take_first(&mut tail) => first,
@@ -475,31 +478,22 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn gathering_took_too_long() -> Problem {
-    Problem::new(
-        axum::http::StatusCode::GATEWAY_TIMEOUT,
-        "read_timeout",
-        "timed out reading records",
-    )
-    .retryable()
-}
-
 /// Returns whether the read covers the whole topic, and the partitions to read.
 fn wanted(
     there: &[PartitionIndex],
     only: Option<PartitionIndex>,
     from: &From,
-) -> Result<(bool, Vec<PartitionIndex>), Problem> {
+) -> Result<(bool, Vec<PartitionIndex>), Error> {
     let of_cursor = match from {
         From::Cursor(cursor) if !cursor.all => Some(cursor.positions.keys().copied().collect::<Vec<_>>()),
         _ => None,
     };
     match (only, of_cursor, from) {
-        (Some(only), Some(of_cursor), _) if of_cursor != [only] => {
-            Err(Problem::invalid("the cursor's partitions do not match `partition`"))
-        }
-        (Some(_), None, From::Cursor(_)) => Err(Problem::invalid(
-            "the cursor covers all partitions and cannot be combined with `partition`",
+        (Some(only), Some(of_cursor), _) if of_cursor != [only] => Err(Error::Invalid(
+            "the cursor's partitions do not match `partition`".to_owned(),
+        )),
+        (Some(_), None, From::Cursor(_)) => Err(Error::Invalid(
+            "the cursor covers all partitions and cannot be combined with `partition`".to_owned(),
         )),
         (Some(only), _, _) => Ok((false, vec![only])),
         (None, Some(of_cursor), _) => Ok((false, of_cursor)),
@@ -545,7 +539,7 @@ impl PageBuilder {
     }
 
     /// Reads until every partition has enough records or is at its end, or one fails.
-    async fn take_all(&mut self, tail: &mut Tail) -> Result<(), Problem> {
+    async fn take_all(&mut self, tail: &mut Tail) -> Result<(), Error> {
         while !self.has_enough() {
             match tail.next().await {
                 Some(Ok(chunk)) => self.take(chunk),
@@ -559,7 +553,7 @@ impl PageBuilder {
     }
 
     /// Waits for a chunk with records, then adds any chunks that are already available.
-    async fn take_first(&mut self, tail: &mut Tail) -> Result<(), Problem> {
+    async fn take_first(&mut self, tail: &mut Tail) -> Result<(), Error> {
         while self.bytes == 0 {
             match tail.next().await {
                 Some(chunk) => self.take(chunk?),
@@ -656,7 +650,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_knows_whether_it_is_of_all_partitions() {
+    fn a_cursor_records_whether_it_covers_all_partitions() {
         for text in ["*5,7", "5,7", "3:1", "*", "*5@1,7~00c0ffee", "*~00000000"] {
             assert_eq!(Cursor::parse(text).unwrap().text(true), text);
         }
@@ -712,7 +706,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_is_read_out_goes_on_past_what_is_not_for_readers() {
+    fn the_cursor_of_a_fully_read_partition_passes_trailing_control_records() {
         let mut gathering = PageBuilder::new(Cursor::parse("3:0").unwrap(), 10);
         assert!(!gathering.has_enough());
         gathering.take(chunk(3, vec![record(0, 10)], 4, 4));

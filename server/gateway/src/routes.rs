@@ -1,5 +1,6 @@
-//! The route table. Both the router and the OpenAPI document are built from [`table`].
+//! The route table. The router, the access checks and the OpenAPI document are all built from it.
 
+mod access;
 mod cluster;
 mod configs;
 mod consume;
@@ -43,110 +44,94 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::MethodRouter;
 use axum::{Router, middleware};
+use security::Operation::*;
 
 use crate::gateway::Gateway;
 use crate::guard;
 use crate::metrics::count_body_bytes;
 use crate::problem::Problem;
+use access::Rule::*;
 use reprocessing::{comparison, replay, rollback, shadow};
 
+pub use access::Rule;
 pub(crate) use export::ExportFormat;
 pub(crate) use produce::Reports;
 pub(crate) use record::RecordPart;
 
-/// The handlers of one path.
-pub(crate) struct Route {
-    pub(crate) path: &'static str,
-    methods: MethodRouter<Gateway>,
-    /// The consumer's node must serve the route.
-    is_forwarded: bool,
+/// One method of a path. A handler cannot be routed without its access rule.
+#[derive(Clone)]
+pub struct Route {
+    /// In lowercase.
+    pub method: &'static str,
+    pub path: String,
+    pub rule: Rule,
+    handler: MethodRouter<Gateway>,
     #[cfg(test)]
-    pub(crate) documentation: utoipa_axum::router::UtoipaMethodRouter<Gateway>,
+    pub(crate) documentation: Option<utoipa_axum::router::UtoipaMethodRouter<Gateway>>,
 }
 
-impl Route {
-    fn forwarded(self) -> Self {
-        Route {
-            is_forwarded: true,
-            ..self
-        }
+/// The rows `method "path" => handler, rule;`. Those that are `documented` are in the OpenAPI document.
+macro_rules! routes {
+    ($kind:ident $($method:ident $path:literal => $($handler:ident)::+, $rule:expr;)+) => {
+        vec![$($crate::routes::Route {
+            method: stringify!($method),
+            path: $path.to_owned(),
+            rule: $rule,
+            handler: axum::routing::$method($($handler)::+),
+            #[cfg(test)]
+            documentation: routes!(@$kind $($handler)::+),
+        }),+]
+    };
+    (@documented $($handler:ident)::+) => { Some(utoipa_axum::routes!($($handler)::+)) };
+    (@undocumented $($handler:ident)::+) => { None };
+}
+use routes;
+
+/// The routes that handle records, or that programs and the web UI poll.
+fn busy_routes() -> Vec<Route> {
+    routes! { documented
+        get "/api/v1/topics" => topics::list, Filtered;
+        post "/api/v1/topics" => topics::create, InBody;
+        get "/api/v1/topics/{topic}" => topics::describe, Topic(Describe);
+        delete "/api/v1/topics/{topic}" => topics::delete, Topic(Delete);
+        get "/api/v1/topics/{topic}/records" => consume::consume, Topic(Read);
+        post "/api/v1/topics/{topic}/records" => produce::produce, Topic(Write);
+        delete "/api/v1/topics/{topic}/records" => truncate::truncate, Topic(Delete);
+        get "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}" => record::read, Topic(Read);
+        get "/api/v1/topics/{topic}/search" => search::search, Topic(Read);
+        get "/api/v1/topics/{topic}/export" => export::export, Topic(Read);
+        get "/api/v1/topics/{topic}/timeline" => timeline::timeline, Topic(Describe);
+        get "/api/v1/groups" => groups::list, Filtered;
+        get "/api/v1/groups/{group}/consumers/{name}" => consumers::describe, Group(Read);
+        delete "/api/v1/groups/{group}/consumers/{name}" => consumers::delete, Group(Read);
+        post "/api/v1/groups/{group}/consumers/{name}/poll" => consumers::poll, Group(Read);
+        post "/api/v1/groups/{group}/consumers/{name}/commit" => consumers::commit, Group(Read);
+        get "/api/v1/processors" => processors::list, Filtered;
+        get "/api/v1/processors/{name}/status" => processor_status::status, Processor(Describe);
+        get "/api/v1/processors/{name}/state" => processor_state::read, ProcessorRecords;
+        get "/api/v1/processors/{name}/logs" => processor_logs::logs, ProcessorRecords;
+        get "/api/v1/processors/{name}/rejections" => rejections::list, ProcessorRecords;
+        get "/api/v1/stats/overview" => stats::overview::overview, Cluster(Describe);
+        get "/api/v1/stats/history" => stats::overview::history, Cluster(Describe);
+        get "/api/v1/stats/topics" => stats::topics::list, Filtered;
+        get "/api/v1/stats/topics/{topic}" => stats::topics::describe, Topic(Describe);
+        get "/api/v1/stats/groups" => stats::groups::list, Filtered;
+        get "/api/v1/stats/groups/{group}" => stats::groups::describe, Group(Describe);
+        get "/api/v1/stats/processors" => stats::processors::list, Filtered;
+        get "/health/live" => operations::live, Open;
+        options "/health/live" => operations::live_options, Open;
+        get "/health/ready" => operations::ready, Open;
+        options "/health/ready" => operations::ready_options, Open;
+        get "/metrics" => operations::metrics, Cluster(Describe);
+        get "/" => ui::root, Open;
+        get "/ui" => ui::without_slash, Open;
+        get "/ui/" => ui::page, Open;
+        get "/ui/{*path}" => ui::file, Open;
     }
 }
 
-macro_rules! route {
-    ($path:literal, $($method:ident($($handler:ident)::+)),+) => {
-        Route {
-            path: $path,
-            methods: MethodRouter::new()$(.$method($($handler)::+))+,
-            is_forwarded: false,
-            #[cfg(test)]
-            documentation: utoipa_axum::routes!($($($handler)::+),+),
-        }
-    };
-}
-
-/// The routes that handle records, or that programs and the web UI poll.
-pub(crate) fn busy_routes() -> Vec<Route> {
-    vec![
-        route!("/api/v1/topics", get(topics::list), post(topics::create)),
-        route!("/api/v1/topics/{topic}", get(topics::describe), delete(topics::delete)),
-        route!(
-            "/api/v1/topics/{topic}/records",
-            get(consume::consume),
-            post(produce::produce),
-            delete(truncate::truncate)
-        ),
-        route!(
-            "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
-            get(record::read)
-        ),
-        route!("/api/v1/topics/{topic}/search", get(search::search)),
-        route!("/api/v1/topics/{topic}/export", get(export::export)),
-        route!("/api/v1/topics/{topic}/timeline", get(timeline::timeline)),
-        route!("/api/v1/groups", get(groups::list)),
-        route!(
-            "/api/v1/groups/{group}/consumers/{name}",
-            get(consumers::describe),
-            delete(consumers::delete)
-        )
-        .forwarded(),
-        route!("/api/v1/groups/{group}/consumers/{name}/poll", post(consumers::poll)).forwarded(),
-        route!(
-            "/api/v1/groups/{group}/consumers/{name}/commit",
-            post(consumers::commit)
-        )
-        .forwarded(),
-        route!("/api/v1/processors", get(processors::list)),
-        route!("/api/v1/processors/{name}/status", get(processor_status::status)),
-        route!("/api/v1/processors/{name}/state", get(processor_state::read)),
-        route!("/api/v1/processors/{name}/logs", get(processor_logs::logs)),
-        route!("/api/v1/processors/{name}/rejections", get(rejections::list)),
-        route!("/api/v1/stats/overview", get(stats::overview::overview)),
-        route!("/api/v1/stats/history", get(stats::overview::history)),
-        route!("/api/v1/stats/topics", get(stats::topics::list)),
-        route!("/api/v1/stats/topics/{topic}", get(stats::topics::describe)),
-        route!("/api/v1/stats/groups", get(stats::groups::list)),
-        route!("/api/v1/stats/groups/{group}", get(stats::groups::describe)),
-        route!("/api/v1/stats/processors", get(stats::processors::list)),
-        route!("/health/live", get(operations::live), options(operations::live_options)),
-        route!(
-            "/health/ready",
-            get(operations::ready),
-            options(operations::ready_options)
-        ),
-        route!("/metrics", get(operations::metrics)),
-        route!("/", get(ui::root)),
-        route!("/ui", get(ui::without_slash)),
-        route!("/ui/", get(ui::page)),
-        route!("/ui/{*path}", get(ui::file)),
-    ]
-}
-
 /// The routes that mostly wait for other nodes or for people.
-pub struct ManagementRoutes {
-    pub(crate) native: Vec<Route>,
-    rest_proxy: rest_proxy::Routes,
-}
+pub struct ManagementRoutes(Vec<Route>);
 
 impl ManagementRoutes {
     /// The crate that calls this compiles the handlers, because it is `inline` and they are `async`. See the crate
@@ -154,114 +139,91 @@ impl ManagementRoutes {
     #[inline]
     #[must_use]
     pub fn compile_here() -> Self {
-        ManagementRoutes {
-            native: management_routes(),
-            rest_proxy: rest_proxy::management_routes(),
-        }
+        ManagementRoutes([management_routes(), rest_proxy::management_routes()].concat())
+    }
+
+    /// The whole table.
+    #[must_use]
+    pub fn with_all_others(self) -> Vec<Route> {
+        [busy_routes(), rest_proxy::busy_routes(), self.0].concat()
     }
 }
 
 #[inline]
 fn management_routes() -> Vec<Route> {
-    vec![
-        route!("/api/v1/cluster", get(cluster::describe)),
-        route!("/api/v1/cluster/status", get(cluster::status)),
-        route!("/api/v1/cluster/health", get(cluster::health)),
-        route!("/api/v1/cluster/voters", get(cluster::voters)),
-        route!(
-            "/api/v1/cluster/voters/{node}",
-            put(cluster::add_voter),
-            delete(cluster::remove_voter)
-        ),
-        route!("/api/v1/cluster/brokers/{node}", delete(cluster::unregister)),
-        route!(
-            "/api/v1/cluster/moves",
-            get(replicas::moves),
-            post(replicas::start),
-            delete(replicas::cancel)
-        ),
-        route!("/api/v1/cluster/throttles", delete(replicas::clear_throttles)),
-        route!(
-            "/api/v1/cluster/brokers/{node}/drain",
-            put(replicas::drain),
-            delete(replicas::undrain)
-        ),
-        route!("/api/v1/cluster/elections", post(replicas::elect)),
-        route!("/api/v1/topics/{topic}/partitions", post(topics::add_partitions)),
-        route!("/api/v1/topics/{topic}/usage", get(topic_usage::usage)),
-        route!(
-            "/api/v1/topics/{topic}/configs",
-            get(configs::describe),
-            patch(configs::alter)
-        ),
-        route!("/api/v1/groups/{group}", get(groups::describe), delete(groups::delete)),
-        route!("/api/v1/groups/{group}/reset", post(group_reset::reset)),
-        route!("/api/v1/modules", get(modules::list), post(modules::upload)),
-        route!(
-            "/api/v1/modules/{sha256}",
-            get(modules::describe),
-            delete(modules::delete)
-        ),
-        route!(
-            "/api/v1/processors/{name}",
-            get(processors::describe),
-            put(processors::deploy),
-            delete(processors::delete)
-        ),
-        route!("/api/v1/processors/{name}/pause", post(processors::pause)),
-        route!("/api/v1/processors/{name}/resume", post(processors::resume)),
-        route!("/api/v1/processors/{name}/replay", post(replay::replay)),
-        route!("/api/v1/processors/{name}/rollback", post(rollback::roll_back)),
-        route!(
-            "/api/v1/processors/{name}/shadow",
-            get(shadow::describe),
-            put(shadow::deploy),
-            delete(shadow::delete)
-        ),
-        route!("/api/v1/processors/{name}/shadow/promote", post(shadow::promote)),
-        route!("/api/v1/processors/{name}/shadow/comparison", get(comparison::compare)),
-        route!("/api/v1/processors/{name}/test", post(processor_trial::test)),
-        route!("/api/v1/processors/{name}/redrive", post(rejections::redrive)),
-        route!(
-            "/api/v1/topics/{topic}/plugins",
-            get(topic_plugins::describe),
-            put(topic_plugins::bind),
-            delete(topic_plugins::unbind)
-        ),
-        route!("/openapi.json", get(docs::document)),
-        route!("/docs", get(docs::page)),
-        route!("/docs/{file}", get(docs::asset)),
-    ]
+    routes! { documented
+        get "/api/v1/cluster" => cluster::describe, Open;
+        get "/api/v1/cluster/status" => cluster::status, Cluster(Describe);
+        get "/api/v1/cluster/health" => cluster::health, Cluster(Describe);
+        get "/api/v1/cluster/voters" => cluster::voters, Cluster(Describe);
+        put "/api/v1/cluster/voters/{node}" => cluster::add_voter, Cluster(Alter);
+        delete "/api/v1/cluster/voters/{node}" => cluster::remove_voter, Cluster(Alter);
+        delete "/api/v1/cluster/brokers/{node}" => cluster::unregister, Cluster(Alter);
+        get "/api/v1/cluster/moves" => replicas::moves, Cluster(Describe);
+        post "/api/v1/cluster/moves" => replicas::start, Cluster(Alter);
+        delete "/api/v1/cluster/moves" => replicas::cancel, Cluster(Alter);
+        delete "/api/v1/cluster/throttles" => replicas::clear_throttles, Cluster(Alter);
+        put "/api/v1/cluster/brokers/{node}/drain" => replicas::drain, Cluster(Alter);
+        delete "/api/v1/cluster/brokers/{node}/drain" => replicas::undrain, Cluster(Alter);
+        post "/api/v1/cluster/elections" => replicas::elect, Cluster(Alter);
+        post "/api/v1/topics/{topic}/partitions" => topics::add_partitions, Topic(Alter);
+        get "/api/v1/topics/{topic}/usage" => topic_usage::usage, Topic(Describe);
+        get "/api/v1/topics/{topic}/configs" => configs::describe, Topic(DescribeConfigs);
+        patch "/api/v1/topics/{topic}/configs" => configs::alter, Topic(AlterConfigs);
+        get "/api/v1/groups/{group}" => groups::describe, Group(Describe);
+        delete "/api/v1/groups/{group}" => groups::delete, Group(Delete);
+        post "/api/v1/groups/{group}/reset" => group_reset::reset, Group(Read);
+        get "/api/v1/modules" => modules::list, Open;
+        post "/api/v1/modules" => modules::upload, Modules(Write);
+        get "/api/v1/modules/{sha256}" => modules::describe, Open;
+        delete "/api/v1/modules/{sha256}" => modules::delete, Modules(Delete);
+        get "/api/v1/processors/{name}" => processors::describe, Processor(Describe);
+        put "/api/v1/processors/{name}" => processors::deploy, Processor(Alter);
+        delete "/api/v1/processors/{name}" => processors::delete, Processor(Alter);
+        post "/api/v1/processors/{name}/pause" => processors::pause, Processor(Alter);
+        post "/api/v1/processors/{name}/resume" => processors::resume, Processor(Alter);
+        post "/api/v1/processors/{name}/replay" => replay::replay, Processor(Alter);
+        post "/api/v1/processors/{name}/rollback" => rollback::roll_back, Processor(Alter);
+        get "/api/v1/processors/{name}/shadow" => shadow::describe, Processor(Describe);
+        put "/api/v1/processors/{name}/shadow" => shadow::deploy, Processor(Alter);
+        delete "/api/v1/processors/{name}/shadow" => shadow::delete, Processor(Alter);
+        post "/api/v1/processors/{name}/shadow/promote" => shadow::promote, Processor(Alter);
+        get "/api/v1/processors/{name}/shadow/comparison" => comparison::compare, ProcessorRecords;
+        post "/api/v1/processors/{name}/test" => processor_trial::test, Processor(Alter);
+        post "/api/v1/processors/{name}/redrive" => rejections::redrive, Processor(Alter);
+        get "/api/v1/topics/{topic}/plugins" => topic_plugins::describe, Topic(DescribeConfigs);
+        put "/api/v1/topics/{topic}/plugins" => topic_plugins::bind, TopicPlugins;
+        delete "/api/v1/topics/{topic}/plugins" => topic_plugins::unbind, TopicPlugins;
+        get "/openapi.json" => docs::document, Open;
+        get "/docs" => docs::page, Open;
+        get "/docs/{file}" => docs::asset, Open;
+    }
 }
 
 /// The router with its middleware.
 pub(crate) fn router(gateway: Gateway, management: ManagementRoutes) -> Router {
     let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
-    native_router(management.native, |methods| methods.route_layer(to_owner.clone()))
-        .merge(rest_proxy::router(&gateway, management.rest_proxy))
+    let mut router = Router::new();
+    for Route {
+        path,
+        rule,
+        mut handler,
+        ..
+    } in management.with_all_others()
+    {
+        if forwarding::names_consumer(&path) {
+            handler = handler.route_layer(to_owner.clone());
+        }
+        handler = handler.route_layer(middleware::from_fn_with_state((gateway.clone(), rule), access::admit));
+        for spelling in rest_proxy::spellings(&path) {
+            router = router.route(&spelling, handler.clone());
+        }
+    }
+    router
         .fallback(no_route)
         .layer(middleware::from_fn_with_state(gateway.clone(), guard::finish))
         .layer(middleware::from_fn_with_state(gateway.clone(), count_body_bytes))
         .with_state(gateway)
-}
-
-fn native_router(
-    management: Vec<Route>,
-    forward: impl Fn(MethodRouter<Gateway>) -> MethodRouter<Gateway>,
-) -> Router<Gateway> {
-    busy_routes()
-        .into_iter()
-        .chain(management)
-        .fold(Router::new(), |router, route| {
-            let methods = match route.is_forwarded {
-                true => forward(route.methods),
-                false => route.methods,
-            };
-            router.route(
-                route.path,
-                methods.route_layer(middleware::from_fn(guard::require_content_type)),
-            )
-        })
 }
 
 async fn no_route(request: Request) -> Result<Response, Problem> {

@@ -18,15 +18,15 @@ use std::time::Duration;
 use client::admin::OffsetSpec;
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId};
+use processors::coders::Coders;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
 use crate::cursor::{Epochs, Positions, TopicMark};
-use crate::problem::Problem;
-use crate::read::{Cursor, From, Reader};
-pub(crate) use matcher::{Conditions, Matcher, invalid_filter};
+use crate::read::{Cursor, Error, From, Reader};
+pub(crate) use matcher::{Conditions, Matcher};
 use scan::{PartitionScan, Room};
 
 /// Stored bytes per page. The last record may exceed it.
@@ -50,6 +50,7 @@ pub(crate) struct Searches {
     pages: Semaphore,
     /// Threads that evaluate conditions. Half of the cores stay free for producers and consumers.
     threads: Arc<Semaphore>,
+    coders: Arc<Coders>,
 }
 
 pub(crate) struct Search {
@@ -94,7 +95,7 @@ pub(crate) struct Remaining {
 
 impl Search {
     /// Finds the offsets between `from` and the current end of the logs in the search's direction.
-    pub(crate) async fn start(&self, reader: &Reader<'_>, from: Option<From>) -> Result<Remaining, Problem> {
+    pub(crate) async fn start(&self, reader: &Reader<'_>, from: Option<From>) -> Result<Remaining, Error> {
         let from = from.unwrap_or(match self.order {
             Order::Newest => From::Latest,
             Order::Oldest => From::Earliest,
@@ -160,8 +161,8 @@ impl Search {
         remaining: &mut Remaining,
         limit: usize,
         wait: Duration,
-    ) -> Result<Page, Problem> {
-        let _turn = reader.gateway.searches.pages.acquire().await;
+    ) -> Result<Page, Error> {
+        let _turn = self.matcher.searches.pages.acquire().await;
         let (deadline, offsets_before) = (Instant::now() + wait, remaining.offsets());
         let rank = |(at, scan): (usize, &PartitionScan)| Some((scan.rank()?, at));
         let mut turns: BinaryHeap<_> = remaining.scans.iter().enumerate().filter_map(rank).collect();
@@ -175,7 +176,7 @@ impl Search {
                 bytes += crate::read::size_bytes(&record);
                 page.records.push((remaining.scans[at].index(), record));
             } else {
-                let is_late = Instant::now() >= deadline || *reader.gateway.stop.borrow();
+                let is_late = Instant::now() >= deadline || *reader.reads.stop.borrow();
                 if is_late && remaining.offsets() < offsets_before {
                     break;
                 }
@@ -222,10 +223,11 @@ impl Remaining {
     }
 }
 
-impl Default for Searches {
-    fn default() -> Self {
+impl Searches {
+    pub(crate) fn new(coders: Arc<Coders>) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         Searches {
+            coders,
             pages: Semaphore::new(PAGES_MAX),
             threads: Arc::new(Semaphore::new(cores.div_ceil(2))),
         }

@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
-use crate::guard::ConnectionAddresses;
+use crate::guard::ConnectionEnds;
 use crate::receipt::Receipt;
 use crate::routes::{self, ManagementRoutes};
 use crate::shutdown::stopped;
@@ -57,6 +57,7 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
         figures: parts.figures.clone(),
         limits: parts.limits.clone(),
         allowed_hosts: parts.allowed_hosts.clone(),
+        authorizer: parts.client.authorizer().clone(),
     };
     let mut server = Server::start(listeners, probes, stop)?;
     server.open(parts, ManagementRoutes::compile_here());
@@ -129,10 +130,10 @@ impl Front {
         self.api.borrow().as_ref().map(|(_, router)| router.clone())
     }
 
-    async fn answer(&self, mut request: Request, ends: ConnectionAddresses) -> Result<Response, Infallible> {
+    async fn answer(&self, mut request: Request, ends: ConnectionEnds) -> Result<Response, Infallible> {
         let mut router = self.router();
         if router.is_none() {
-            if let Some(response) = self.probes.answer(&request, ends.local.port()) {
+            if let Some(response) = self.probes.answer(&request, &ends) {
                 return Ok(response);
             }
             drop(timeout(START_WAIT_MAX, self.api.subscribe().wait_for(Option::is_some)).await);
@@ -198,6 +199,10 @@ async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Recei
     let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
     let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
     let (front, requests) = (&*front, &AtomicU64::new(0));
+    let ends = &ConnectionEnds {
+        caller: front.probes.parts.authorizer.identify(remote),
+        local,
+    };
     let receipt = &Mutex::new(None::<Receipt>);
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
@@ -205,9 +210,7 @@ async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Recei
         requests.fetch_add(1, Ordering::Relaxed);
         replace_receipt(None);
         Box::pin(async move {
-            let answer = front
-                .answer(request.map(Body::new), ConnectionAddresses { remote, local })
-                .await;
+            let answer = front.answer(request.map(Body::new), ends.clone()).await;
             answer.inspect(|response| drop(replace_receipt(response.extensions().get().cloned())))
         })
     });

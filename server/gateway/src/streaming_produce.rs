@@ -15,14 +15,14 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use bytes::{Bytes, BytesMut};
-use client::{Acknowledged, ProduceRecord};
+use client::{Acknowledged, CallContext, ProduceRecord, Producer};
 use futures_util::stream::{self, StreamExt};
 use model::TopicName;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::bodies::StreamedBody;
-use crate::gateway::{Gateway, Shared};
+use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};
 use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
@@ -61,16 +61,19 @@ pub(crate) trait Codec: Send + 'static {
 /// sending when a response begins.
 pub(crate) async fn respond(
     gateway: &Gateway,
+    caller: &CallContext,
     topic: TopicName,
     request: Request,
     codec: impl Codec,
 ) -> Result<Body, Problem> {
     let permit = StreamPermit::new(gateway.clone())?;
-    gateway.producer.partition_count(&topic).await?;
+    let producer = gateway.producer.for_caller(caller);
+    producer.partition_count(&topic).await?;
     let input = StreamedBody::open(request, gateway).await?;
     let (reports, mut receiver) = mpsc::channel(REPORTS_QUEUED_MAX);
     let stream = Stream {
         permit,
+        producer,
         topic,
         input,
         codec,
@@ -83,13 +86,17 @@ pub(crate) async fn respond(
 }
 
 /// Produces the valid records. Returns the outcomes of all, in order.
-pub(crate) async fn send(gateway: &Shared, topic: &TopicName, drafts: Vec<Drafted>) -> Result<Vec<Settled>, Problem> {
+pub(crate) async fn send(
+    producer: &Producer,
+    topic: &TopicName,
+    drafts: Vec<Drafted>,
+) -> Result<Vec<Settled>, Problem> {
     let mut valid = Vec::with_capacity(drafts.len());
     let drafts = drafts.into_iter();
     let checks: Vec<Result<(), RecordProblem>> = drafts.map(|draft| draft.map(|record| valid.push(record))).collect();
     let mut sent = match valid.is_empty() {
         true => Vec::new().into_iter(),
-        false => gateway.producer.send(topic, valid).await?.into_iter(),
+        false => producer.send(topic, valid).await?.into_iter(),
     };
     let mut next = |()| Ok(sent.next().expect("the producer returns an outcome for every record")?);
     Ok(checks.into_iter().map(|check| check.and_then(&mut next)).collect())
@@ -97,6 +104,7 @@ pub(crate) async fn send(gateway: &Shared, topic: &TopicName, drafts: Vec<Drafte
 
 struct Stream<C> {
     permit: StreamPermit,
+    producer: Producer,
     topic: TopicName,
     input: StreamedBody,
     codec: C,
@@ -132,7 +140,7 @@ impl<C: Codec> Stream<C> {
                 return Err(Problem::new(StatusCode::BAD_REQUEST, "reports_not_read", detail));
             };
             let (notes, drafts): (Vec<_>, Vec<_>) = self.codec.prepare(texts).await?.into_iter().unzip();
-            let mut sending = pin!(send(&gateway, &self.topic, drafts));
+            let mut sending = pin!(send(&self.producer, &self.topic, drafts));
             let outcomes = tokio::select! {
                 biased;
                 outcomes = &mut sending => outcomes?,

@@ -8,7 +8,7 @@ use broker::Advertised;
 use config::{Address, BrokerSettings};
 use metadata::image::ConfigResourceType;
 use model::BrokerId;
-use network::{Listener, Pool};
+use network::{Connector, Lane, Listener, Pool};
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_cluster_response::DescribeClusterResponse;
 use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -215,8 +215,10 @@ async fn describe(address: &Address) -> Option<DescribeClusterResponse> {
 }
 
 async fn ask(address: &Address, request: Request) -> Option<Response> {
-    let pool = Pool::new("millstream-startup".to_owned());
-    pool.call(&address.to_string(), request, PROBE_WAIT_MAX).await.ok()
+    let pool = Pool::eager(Connector::new("millstream-startup"));
+    pool.call(&address.to_string(), Lane::Exclusive, request, i16::MAX, PROBE_WAIT_MAX)
+        .await
+        .ok()
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use broker::{Broker, Clock, LogDirectories, LogDisk};
 use cli::output;
 use gateway::Readiness;
 use quorum::{ControllerDispatch, ControllerHandle, Quorum};
+use security::Authorizer;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::info;
 
@@ -55,13 +56,17 @@ pub(crate) fn run_with(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + 
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .build()
         .context("cannot start the async runtime")?;
-    let result = runtime.block_on(serve(config, on_ready));
+    let result = runtime.block_on(serve(config, Authorizer::OPEN, on_ready));
     runtime.shutdown_timeout(RUNTIME_WAIT_MAX);
     result
 }
 
-async fn serve(config: NodeConfig, on_ready: impl FnOnce(Option<String>)) -> anyhow::Result<()> {
-    let Some((mut node, prepared)) = Node::start(config).await? else {
+async fn serve(
+    config: NodeConfig,
+    authorizer: Authorizer,
+    on_ready: impl FnOnce(Option<String>),
+) -> anyhow::Result<()> {
+    let Some((mut node, prepared)) = Node::start(config, authorizer).await? else {
         return Ok(());
     };
     let (quorum, settings) = (node.quorum.handle(), &prepared.config.settings);
@@ -174,14 +179,20 @@ impl StopSignals {
 
 impl Node {
     /// Returns `None` if a stop signal comes while the node waits for a copy of the metadata.
-    async fn start(config: NodeConfig) -> anyhow::Result<Option<(Self, Prepared)>> {
+    async fn start(config: NodeConfig, authorizer: Authorizer) -> anyhow::Result<Option<(Self, Prepared)>> {
         let mut signals = StopSignals::install()?;
         let (settings, clock, incarnation_id) = (&config.settings, Clock::start(), draw()?);
         let mut listeners = Listeners::bind(&config).await?;
         let advertised = listeners.advertised(settings)?;
         let (http_url, hosts) = (listeners.http_url(), allowed_hosts(settings, &advertised));
         let kafka = listeners.metrics();
-        let http = Http::start(std::mem::take(&mut listeners.http), kafka, settings, hosts)?;
+        let http = Http::start(
+            std::mem::take(&mut listeners.http),
+            kafka,
+            settings,
+            hosts,
+            authorizer.clone(),
+        )?;
         let endpoints = &advertised.controller;
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;
@@ -215,7 +226,7 @@ impl Node {
         };
         http.quorum.get_or_init(|| quorum.handle());
         let mut controller_listeners = RunningListeners::new();
-        let dispatch = Arc::new(ControllerDispatch::new(quorum.handle()));
+        let dispatch = Arc::new(ControllerDispatch::new(quorum.handle(), authorizer.clone()));
         controller_listeners.serve(std::mem::take(&mut listeners.controller), &dispatch);
         let node = Node {
             quorum,
@@ -230,6 +241,7 @@ impl Node {
             node,
             Prepared {
                 config,
+                authorizer,
                 clock,
                 incarnation_id,
                 listeners,
@@ -281,3 +293,6 @@ impl Node {
 fn mark_clean(directories: &LogDirectories, clean_epoch: Option<i64>) -> anyhow::Result<()> {
     Ok(clean_epoch.map_or(Ok(()), |epoch| directories.mark_clean(epoch))?)
 }
+
+#[cfg(test)]
+mod tests;

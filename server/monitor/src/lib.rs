@@ -3,6 +3,7 @@
 #[cfg(not(feature = "testing"))]
 extern crate schema_attributes as utoipa;
 
+pub mod cluster_documents;
 mod history_file;
 pub mod lookups;
 mod sampler;

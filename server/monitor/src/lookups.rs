@@ -65,10 +65,7 @@ pub(crate) async fn date_positions(client: &Client, stats: &RwLock<Stats>, only:
         return;
     }
     let addresses = wanted.iter().map(|(_, address)| address.clone()).collect();
-    let found = records_at(client, &CallContext::anonymous(), addresses, |_, it| {
-        it.timestamp.millis()
-    })
-    .await;
+    let found = records_at(client, &CallContext::node(), addresses, |_, it| it.timestamp.millis()).await;
     let stats = &mut *stats.write().await;
     for (name, address) in wanted {
         if let Some((group, timestamp)) = stats.groups.by_name.get_mut(&name).zip(found.get(&address)) {
@@ -122,7 +119,7 @@ pub(crate) async fn date_topics(client: &Client, stats: &RwLock<Stats>) {
         }
     }
     let listed = client
-        .list_available_offsets(&CallContext::anonymous(), &specs, Isolation::default())
+        .list_available_offsets(&CallContext::node(), &specs, Isolation::default())
         .await;
     let stats = &mut *stats.write().await;
     for (partition, found) in listed {

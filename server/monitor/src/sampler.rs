@@ -173,7 +173,7 @@ impl Monitor {
     async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Error> {
         let sample = self
             .client
-            .sample_cluster(&CallContext::anonymous(), groups)
+            .sample_cluster(&CallContext::node(), groups)
             .await
             .map_err(Arc::new)?;
         if !sample.reports.is_empty() {

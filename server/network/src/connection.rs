@@ -20,6 +20,7 @@ use protocol::header::{HeaderError, decode_request_header};
 use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, DecodeError, Reader, Request};
+use security::CallContext;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -27,7 +28,7 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use crate::answers::{AnswerError, Answers, Next, Outgoing, RequestIdentity};
-use crate::dispatch::{Answer, Dispatch, DispatchFuture, Principal, RequestContext};
+use crate::dispatch::{Answer, Dispatch, DispatchFuture, RequestContext};
 use crate::frame::{FrameError, FrameReader, LENGTH_BYTES, write_frames};
 use crate::idle_timer::{IdleTimer, Silence};
 use crate::metrics::{ConnectionMetrics, ListenerMetrics};
@@ -100,7 +101,7 @@ enum Decoded {
 pub(crate) struct Connection<N> {
     node: Arc<N>,
     metrics: ConnectionMetrics,
-    client_address: SocketAddr,
+    caller: CallContext,
     frames: FrameReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
     idle_timer: IdleTimer,
@@ -124,9 +125,9 @@ impl<N: Dispatch> Connection<N> {
         let frames = FrameReader::new(reader, limits.frame_bytes_max);
         let idle_timer = IdleTimer::new(limits.first_request_wait_max);
         Connection {
+            caller: node.authorizer().identify(client_address),
             node,
             metrics: listener.connection(client_address),
-            client_address,
             frames,
             writer,
             idle_timer,
@@ -140,7 +141,7 @@ impl<N: Dispatch> Connection<N> {
     /// Serves requests until the client disconnects, violates the protocol or times out, or the node stops.
     pub(crate) async fn run(mut self) {
         let listener = self.metrics.listener().clone();
-        let client = self.client_address;
+        let client = self.caller.address;
         match self.serve().await {
             Ok(()) => debug!(%listener, %client, "connection ended"),
             Err(ConnectionError::Frame(FrameError::Io(error))) => debug!(%listener, %client, %error, "connection lost"),
@@ -345,10 +346,9 @@ impl<N: Dispatch> Connection<N> {
             }
         })?;
         let context = RequestContext {
-            principal: Principal::anonymous(),
+            caller: self.caller.clone(),
             listener: self.metrics.listener().clone(),
             client_id: header.client_id,
-            client_address: self.client_address,
             correlation_id,
             api_version: version,
         };

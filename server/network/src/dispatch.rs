@@ -1,40 +1,24 @@
 //! The interface between connections and a node: request context, dispatch and responses.
 
 use std::future::Future;
-use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use model::Uuid;
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
+use security::{Authorizer, CallContext};
 
-/// A client identity: a type and a name, as in Kafka (`User:ANONYMOUS`).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Principal {
-    pub kind: Arc<str>,
-    pub name: Arc<str>,
-}
-
-impl Principal {
-    /// The principal of an unauthenticated client.
-    #[must_use]
-    pub fn anonymous() -> Self {
-        Principal {
-            kind: "User".into(),
-            name: "ANONYMOUS".into(),
-        }
-    }
-}
+static OPEN: Authorizer = Authorizer::OPEN;
 
 /// The information about a request other than its body.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
-    pub principal: Principal,
+    pub caller: CallContext,
     /// The name of the listener that received the request, such as `PLAINTEXT`.
     pub listener: Arc<str>,
     pub client_id: Option<Text>,
-    pub client_address: SocketAddr,
     pub correlation_id: i32,
     pub api_version: i16,
 }
@@ -86,6 +70,26 @@ pub trait Dispatch: Send + Sync + 'static {
     /// Returns the supported APIs, sorted by key. As in Kafka, any other request closes the connection.
     fn api_versions(&self) -> &[ApiVersionRange];
 
+    fn authorizer(&self) -> &Authorizer {
+        &OPEN
+    }
+
+    /// For the authorizer, which judges topics by their names.
+    fn topic_name(&self, _id: Uuid) -> Option<String> {
+        None
+    }
+
+    /// The answer to a request that the caller may not make. [`Dispatch::dispatch`] asks this first.
+    fn refusal(&self, caller: &CallContext, request: &Request, version: i16) -> Option<Answer> {
+        let denial = self
+            .authorizer()
+            .check_request(caller, request, version, &|id| self.topic_name(id))
+            .err()?;
+        let expects_answer = !matches!(request, Request::Produce(it) if it.acks == 0);
+        let response = request.refusal(version, denial.code, Some(&denial.reason));
+        Some(response.filter(|_| expects_answer).map_or(Answer::Close, Answer::now))
+    }
+
     /// Starts a request. Resolves when the response is ready or the connection's next request may start
     /// ([`Answer::Later`]).
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture;
@@ -93,12 +97,20 @@ pub trait Dispatch: Send + Sync + 'static {
     /// Starts produce requests that arrived together, in order, so that their batches can be written together. Returns
     /// one answer per request, like [`Dispatch::dispatch`].
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
-        Box::pin(async move {
-            let mut answers = Vec::with_capacity(requests.len());
-            for (context, request) in requests {
-                answers.push(self.clone().dispatch(context, Request::Produce(request)).await);
-            }
-            answers
-        })
+        produce_each(self, requests)
     }
+}
+
+/// Dispatches produce requests one after the other.
+pub fn produce_each<N: Dispatch + ?Sized>(
+    node: Arc<N>,
+    requests: Vec<(RequestContext, ProduceRequest)>,
+) -> DispatchFuture<Vec<Answer>> {
+    Box::pin(async move {
+        let mut answers = Vec::with_capacity(requests.len());
+        for (context, request) in requests {
+            answers.push(node.clone().dispatch(context, Request::Produce(request)).await);
+        }
+        answers
+    })
 }

@@ -5,8 +5,8 @@
 
 mod admission;
 mod answers;
-mod authorization;
 pub mod connection;
+mod connector;
 mod counted_reader;
 pub mod dispatch;
 pub mod frame;
@@ -18,11 +18,11 @@ mod pool;
 mod process_watch;
 
 pub use admission::{Admission, ConnectionQuotas};
-pub use authorization::authorize_cluster_action;
 pub use connection::ConnectionLimits;
-pub use dispatch::{Answer, ApiVersionRange, Dispatch, DispatchFuture, Principal, RequestContext};
+pub use connector::{Connector, Stream};
+pub use dispatch::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 pub use listener::{BindError, Listener, ListenerLimits, SocketOptions};
 pub use metrics::ListenerMetrics;
 pub use peer::{CallError, Peer};
-pub use pool::Pool;
+pub use pool::{Lane, Pool};
 pub use process_watch::{Liveness, ProcessWatch};

@@ -15,7 +15,7 @@ use model::ErrorCode;
 use protocol::header::{decode_response_header, encode_request_header};
 use protocol::messages::api_versions_request::ApiVersionsRequest;
 use protocol::{ApiKey, DecodeError, EncodeError, Reader, Request, Response, Text, Writer};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -26,8 +26,6 @@ use crate::frame::{FrameReader, write_frame};
 const CALLS_WAITING_MAX: usize = 64;
 /// The maximum response size: the largest fetch plus overhead.
 const ANSWER_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// How long connecting and the exchange of versions may take.
-const CONNECT_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The ApiVersions version tried first. Kafka has supported it since 2.4.
 const API_VERSIONS_VERSION: i16 = 3;
 
@@ -69,6 +67,17 @@ impl CallError {
     pub fn is_connection_refused(&self) -> bool {
         matches!(self, CallError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
     }
+
+    pub(crate) async fn within<T>(
+        wait: Duration,
+        address: &str,
+        call: impl Future<Output = Result<T, Self>>,
+    ) -> Result<T, Self> {
+        timeout(wait, call).await.map_err(|_| CallError::Timeout {
+            address: address.to_owned(),
+            wait,
+        })?
+    }
 }
 
 struct Outgoing {
@@ -87,33 +96,21 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Connects to `host:port` and fetches its supported API versions.
+    /// Fetches the supported API versions over a new stream. `address` names the node in errors.
     ///
     /// # Errors
-    /// If the connection fails or times out, or the peer is not a Kafka node.
-    pub async fn connect(address: &str, client_id: &str) -> Result<Self, CallError> {
-        let wait = CONNECT_WAIT_MAX;
-        timeout(wait, Self::open(address, client_id))
-            .await
-            .map_err(|_| CallError::Timeout {
-                address: address.to_owned(),
-                wait,
-            })?
-    }
-
-    async fn open(address: &str, client_id: &str) -> Result<Self, CallError> {
-        let error = |source| CallError::Connect {
-            address: address.to_owned(),
-            source,
-        };
-        let stream = TcpStream::connect(address).await.map_err(error)?;
-        stream.set_nodelay(true).map_err(error)?;
+    /// If the stream fails, or the peer is not a Kafka node.
+    pub async fn over(
+        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        address: &str,
+        client_id: Text,
+    ) -> Result<Self, CallError> {
         let (outgoing, queue) = mpsc::channel(CALLS_WAITING_MAX);
         let received = Arc::<AtomicUsize>::default();
         tokio::spawn(exchange(stream, queue, received.clone()));
         let mut peer = Peer {
             address: address.to_owned(),
-            client_id: Text::from(client_id),
+            client_id,
             versions: BTreeMap::new(),
             outgoing,
             correlation: Mutex::new(0),
@@ -188,12 +185,12 @@ impl Peer {
             })
     }
 
-    /// Sends a request with the highest common version and waits up to `wait` for the response.
+    /// Sends a request with the highest common version up to `version_max`, and waits up to `wait` for the response.
     ///
     /// # Errors
     /// If there is no common version, the connection closes, the call times out or the response cannot be decoded.
-    pub async fn call(&self, request: Request, wait: Duration) -> Result<Response, CallError> {
-        let version = self.version(request.api_key(), i16::MAX)?;
+    pub async fn call(&self, request: Request, version_max: i16, wait: Duration) -> Result<Response, CallError> {
+        let version = self.version(request.api_key(), version_max)?;
         self.call_version(request, version, wait).await
     }
 
@@ -202,12 +199,7 @@ impl Peer {
     /// # Errors
     /// See [`Peer::call`].
     pub async fn call_version(&self, request: Request, version: i16, wait: Duration) -> Result<Response, CallError> {
-        timeout(wait, self.exchange(request, version))
-            .await
-            .map_err(|_| CallError::Timeout {
-                address: self.address.clone(),
-                wait,
-            })?
+        CallError::within(wait, &self.address, self.exchange(request, version)).await
     }
 
     async fn exchange(&self, request: Request, version: i16) -> Result<Response, CallError> {
@@ -261,8 +253,12 @@ impl Peer {
 
 /// Writes queued requests and passes each response to the oldest waiting caller. Ends when the socket fails or the peer
 /// is dropped, which fails all pending calls.
-async fn exchange(stream: TcpStream, mut queue: mpsc::Receiver<Outgoing>, received: Arc<AtomicUsize>) {
-    let (stream, mut writer) = stream.into_split();
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite,
+    mut queue: mpsc::Receiver<Outgoing>,
+    received: Arc<AtomicUsize>,
+) {
+    let (stream, mut writer) = tokio::io::split(stream);
     let mut frames = FrameReader::new(CountedReader { stream, received }, ANSWER_BYTES_MAX);
     let (waiting, mut turns) = mpsc::channel::<oneshot::Sender<Bytes>>(CALLS_WAITING_MAX);
     let read = async move {

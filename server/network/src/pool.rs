@@ -1,79 +1,219 @@
-//! Connections to other nodes, each with at most one request in flight.
+//! The connection pool. For each address, short requests share one connection and each long request gets its own.
 //!
-//! No request queues behind another. A connection whose request fails, times out or is abandoned is closed, so a
-//! network partition leaves no connection behind that waits for TCP to retransmit.
+//! The next request that needs a broken connection replaces it. Failed connection attempts back off exponentially.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use protocol::{Request, Response};
-use tokio::time::timeout;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep_until};
 
+use crate::connector::Connector;
 use crate::peer::{CallError, Peer};
 
-/// The maximum number of idle connections. The one that has been idle longest is closed first.
-const IDLE_MAX: usize = 16;
-/// The maximum time to connect. TCP repeats an attempt at growing intervals, so a new one succeeds sooner.
-const CONNECT_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The maximum number of concurrent long requests per address. Further requests wait.
+const EXCLUSIVE_CALLS_MAX: usize = 256;
+/// The maximum number of idle connections kept for long requests.
+const EXCLUSIVE_IDLE_MAX: usize = 16;
+/// The number of addresses at which entries without an open connection are evicted.
+const ADDRESSES_MAX: usize = 1024;
+const PAUSE_FIRST: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// TCP repeats an attempt to connect at growing intervals, so after a network partition a new one succeeds sooner.
+const EAGER_CONNECT_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The caller bounds the number of concurrent calls, and with it the number of connections.
+/// Whether a call may queue behind others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lane {
+    Shared,
+    /// A connection whose request fails, times out or is abandoned is closed.
+    Exclusive,
+}
+
 pub struct Pool {
-    client_id: String,
+    connector: Connector,
+    is_eager: bool,
+    slots: Mutex<BTreeMap<String, Arc<Slot>>>,
+}
+
+struct Slot {
+    address: String,
+    shared: tokio::sync::Mutex<Option<Arc<Peer>>>,
     idle: Mutex<Vec<Peer>>,
+    permits: Semaphore,
+    pacing: Mutex<ReconnectBackoff>,
+}
+
+/// The reconnect backoff state.
+#[derive(Default)]
+struct ReconnectBackoff {
+    failures: u32,
+    not_before: Option<Instant>,
 }
 
 impl Pool {
     #[must_use]
-    pub fn new(client_id: String) -> Self {
+    pub fn new(connector: Connector) -> Self {
         Pool {
-            client_id,
-            idle: Mutex::default(),
+            connector,
+            is_eager: false,
+            slots: Mutex::default(),
         }
     }
 
-    /// Sends a request in the highest common version. `wait` includes the time to connect.
+    /// A pool that does not back off, for callers that pace their own attempts.
+    #[must_use]
+    pub fn eager(connector: Connector) -> Self {
+        Pool {
+            is_eager: true,
+            ..Pool::new(connector)
+        }
+    }
+
+    /// The shared connection to `address`, opened if there is none.
     ///
     /// # Errors
-    /// See [`Peer::connect`] and [`Peer::call`].
-    pub async fn call(&self, address: &str, request: Request, wait: Duration) -> Result<Response, CallError> {
-        let exchange = async {
-            let peer = match self.take(address) {
-                Some(peer) => peer,
-                None => within(CONNECT_WAIT_MAX, address, Peer::connect(address, &self.client_id)).await?,
-            };
-            let response = peer.call(request, wait).await?;
-            let mut idle = self.lock();
-            if idle.len() == IDLE_MAX {
-                idle.remove(0);
+    /// See [`Connector::peer`].
+    pub async fn shared(&self, address: &str) -> Result<Arc<Peer>, CallError> {
+        let slot = self.slot(address);
+        let mut shared = slot.shared.lock().await;
+        if let Some(peer) = shared.as_ref().filter(|peer| peer.is_open()) {
+            return Ok(peer.clone());
+        }
+        let peer = Arc::new(slot.open(self).await?);
+        *shared = Some(peer.clone());
+        Ok(peer)
+    }
+
+    /// Sends a request in the highest common version up to `version_max`.
+    ///
+    /// # Errors
+    /// See [`Connector::peer`] and [`Peer::call`].
+    pub async fn call(
+        &self,
+        address: &str,
+        lane: Lane,
+        request: Request,
+        version_max: i16,
+        wait: Duration,
+    ) -> Result<Response, CallError> {
+        if lane == Lane::Shared {
+            let peer = self.shared(address).await?;
+            let result = peer.call(request, version_max, wait).await;
+            if matches!(result, Err(CallError::Timeout { .. })) {
+                self.slot(address).give_up(&peer).await;
             }
-            idle.push(peer);
-            Ok(response)
+            return result;
+        }
+        let slot = self.slot(address);
+        let exchange = async {
+            let _permit = slot.permits.acquire().await.expect("the semaphore is never closed");
+            let peer = match slot.take_idle() {
+                Some(peer) => peer,
+                None => slot.open(self).await?,
+            };
+            peer.call(request, version_max, wait).await.inspect(|_| slot.keep(peer))
         };
         // The other connections to that node are likely to be broken too.
-        within(wait, address, exchange)
-            .await
-            .inspect_err(|_| self.lock().retain(|peer| peer.address() != address))
+        let result = CallError::within(wait, address, exchange).await;
+        result.inspect_err(|_| slot.idle.lock().unwrap_or_else(PoisonError::into_inner).clear())
     }
 
-    fn take(&self, address: &str) -> Option<Peer> {
-        let mut idle = self.lock();
-        idle.retain(Peer::is_open);
-        let index = idle.iter().rposition(|peer| peer.address() == address)?;
-        Some(idle.remove(index))
+    /// Makes later calls open new connections to `address`.
+    pub fn forget(&self, address: &str) {
+        self.slots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(address);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Peer>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    fn slot(&self, address: &str) -> Arc<Slot> {
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(slot) = slots.get(address) {
+            return slot.clone();
+        }
+        if slots.len() >= ADDRESSES_MAX {
+            slots.retain(|_, slot| slot.is_in_use());
+        }
+        let slot = Arc::new(Slot {
+            address: address.to_owned(),
+            shared: tokio::sync::Mutex::default(),
+            idle: Mutex::default(),
+            permits: Semaphore::new(EXCLUSIVE_CALLS_MAX),
+            pacing: Mutex::default(),
+        });
+        slots.insert(address.to_owned(), slot.clone());
+        slot
     }
 }
 
-async fn within<T>(
-    wait: Duration,
-    address: &str,
-    call: impl Future<Output = Result<T, CallError>>,
-) -> Result<T, CallError> {
-    timeout(wait, call).await.map_err(|_| CallError::Timeout {
-        address: address.to_owned(),
-        wait,
-    })?
+impl Slot {
+    fn is_in_use(&self) -> bool {
+        let shared = self.shared.try_lock();
+        shared.map_or(true, |peer| peer.as_ref().is_some_and(|peer| peer.is_open()))
+    }
+
+    /// Discards an unresponsive shared connection, so that the next call opens a new one.
+    async fn give_up(&self, silent: &Arc<Peer>) {
+        let mut shared = self.shared.lock().await;
+        if shared.as_ref().is_some_and(|peer| Arc::ptr_eq(peer, silent)) {
+            *shared = None;
+        }
+    }
+
+    fn take_idle(&self) -> Option<Peer> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(Peer::is_open);
+        idle.pop()
+    }
+
+    fn keep(&self, peer: Peer) {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle.len() < EXCLUSIVE_IDLE_MAX && peer.is_open() {
+            idle.push(peer);
+        }
+    }
+
+    async fn open(&self, pool: &Pool) -> Result<Peer, CallError> {
+        if pool.is_eager {
+            return CallError::within(
+                EAGER_CONNECT_WAIT_MAX,
+                &self.address,
+                pool.connector.peer(&self.address),
+            )
+            .await;
+        }
+        let not_before = self.pacing.lock().unwrap_or_else(PoisonError::into_inner).not_before;
+        if let Some(not_before) = not_before {
+            sleep_until(not_before).await;
+        }
+        let opened = pool.connector.peer(&self.address).await;
+        let mut pacing = self.pacing.lock().unwrap_or_else(PoisonError::into_inner);
+        *pacing = match &opened {
+            Ok(_) => ReconnectBackoff::default(),
+            Err(_) => ReconnectBackoff {
+                not_before: Some(Instant::now() + pause_after(pacing.failures)),
+                failures: pacing.failures.saturating_add(1),
+            },
+        };
+        opened
+    }
+}
+
+fn pause_after(failures: u32) -> Duration {
+    PAUSE_FIRST.saturating_mul(2u32.saturating_pow(failures)).min(PAUSE_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_between_attempts_double_up_to_a_second() {
+        let pauses: Vec<u128> = (0..7).map(|failures| pause_after(failures).as_millis()).collect();
+        assert_eq!(pauses, [50, 100, 200, 400, 800, 1000, 1000]);
+        assert_eq!(pause_after(u32::MAX), PAUSE_MAX);
+    }
 }

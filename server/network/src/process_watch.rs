@@ -6,8 +6,9 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::connector::{Connector, Stream};
 
 /// A connection is replaced after this time, because it can break unnoticed during a network partition.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(8);
@@ -22,11 +23,11 @@ pub enum Liveness {
     Ended,
 }
 
-/// Holds an idle connection to one address. It sends nothing, so it works with any security protocol.
+/// Holds an idle connection to one address. It sends no request.
 pub struct ProcessWatch {
     host: String,
     port: u16,
-    connection: Option<TcpStream>,
+    connection: Option<Box<dyn Stream>>,
     is_listening: bool,
 }
 
@@ -54,7 +55,12 @@ impl ProcessWatch {
             }
             sleep(backoff).await;
             backoff = BACKOFF_MAX.min(2 * backoff);
-            match timeout(CONNECT_WAIT_MAX, TcpStream::connect((self.host.as_str(), self.port))).await {
+            match timeout(
+                CONNECT_WAIT_MAX,
+                Connector::new("").stream((self.host.as_str(), self.port)),
+            )
+            .await
+            {
                 Ok(Ok(connection)) => self.connection = Some(connection),
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
                 Ok(Err(_)) | Err(_) => continue,

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use network::{
-    Answer, ApiVersionRange, CallError, ConnectionLimits, Dispatch, DispatchFuture, Listener, ListenerLimits, Peer,
-    RequestContext,
+    Answer, ApiVersionRange, CallError, ConnectionLimits, Connector, Dispatch, DispatchFuture, Listener,
+    ListenerLimits, Peer, RequestContext,
 };
 use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -162,10 +162,10 @@ async fn exchange(address: SocketAddr, frame: &[u8]) -> Vec<u8> {
 #[tokio::test]
 async fn answers_leave_in_the_order_of_the_requests() {
     let running = start(10).await;
-    let peer = Arc::new(Peer::connect(&running.address.to_string(), "test").await.unwrap());
+    let peer = Arc::new(Connector::new("test").peer(&running.address.to_string()).await.unwrap());
     let call = |peer: Arc<Peer>| async move {
         let request = Request::from(DescribeClusterRequest::default());
-        match peer.call(request, Duration::from_secs(60)).await.unwrap() {
+        match peer.call(request, i16::MAX, Duration::from_secs(60)).await.unwrap() {
             Response::DescribeCluster(response) => response.controller_id,
             other => panic!("{other:?}"),
         }
@@ -312,7 +312,7 @@ async fn a_version_of_api_versions_from_the_future_is_answered_in_version_0() {
 }
 
 #[tokio::test]
-async fn what_is_not_served_ends_the_connection_and_no_other() {
+async fn an_unsupported_request_closes_only_its_own_connection() {
     let running = start(10).await;
     // An unknown API key, an unsupported version, a truncated body and a truncated header.
     let hostile: [&[u8]; 4] = [
@@ -324,16 +324,16 @@ async fn what_is_not_served_ends_the_connection_and_no_other() {
     for frame in hostile {
         assert_eq!(exchange(running.address, frame).await, b"", "{frame:?}");
     }
-    assert!(Peer::connect(&running.address.to_string(), "test").await.is_ok());
+    assert!(Connector::new("test").peer(&running.address.to_string()).await.is_ok());
 }
 
 #[tokio::test]
 async fn connections_beyond_the_limit_are_refused_until_one_ends() {
     let running = start(1).await;
     let address = running.address.to_string();
-    let first = Peer::connect(&address, "test").await.unwrap();
+    let first = Connector::new("test").peer(&address).await.unwrap();
     assert!(matches!(
-        Peer::connect(&address, "test").await,
+        Connector::new("test").peer(&address).await,
         Err(CallError::Disconnected { .. } | CallError::Connect { .. })
     ));
     drop(first);
@@ -343,9 +343,9 @@ async fn connections_beyond_the_limit_are_refused_until_one_ends() {
 /// Waits until the connection that filled the limit has been released.
 async fn place_is_given_back(address: SocketAddr) {
     let mut tries = 0;
-    while Peer::connect(&address.to_string(), "test").await.is_err() {
+    while Connector::new("test").peer(&address.to_string()).await.is_err() {
         tries += 1;
-        assert!(tries < 1000, "the place was not given back");
+        assert!(tries < 1000, "the permit was not released");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -353,12 +353,12 @@ async fn place_is_given_back(address: SocketAddr) {
 #[tokio::test]
 async fn stopping_ends_every_connection() {
     let running = start(10).await;
-    let peer = Peer::connect(&running.address.to_string(), "test").await.unwrap();
+    let peer = Connector::new("test").peer(&running.address.to_string()).await.unwrap();
     running.stop.send(true).unwrap();
     running.served.await.unwrap();
     let request = Request::from(DescribeClusterRequest::default());
     assert!(matches!(
-        peer.call(request, Duration::from_secs(60)).await,
+        peer.call(request, i16::MAX, Duration::from_secs(60)).await,
         Err(CallError::Disconnected { .. })
     ));
 }
@@ -388,7 +388,7 @@ async fn a_stop_leaves_no_answer_owed() {
 }
 
 #[tokio::test]
-async fn what_is_malformed_takes_no_answer_from_what_came_before_it() {
+async fn requests_before_a_malformed_one_are_answered() {
     let malformed: [&[u8]; 3] = [&framed(b"\x7f\xff\0\0\0\0\0\x01\xff\xff"), &framed(b"\0"), &[0xff; 4]];
     for last in malformed {
         let running = start(10).await;
@@ -428,4 +428,14 @@ async fn wait_until(mut done: impl FnMut() -> bool) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("it did not come to pass within ten seconds");
+}
+
+#[tokio::test]
+async fn a_peer_works_over_any_stream() {
+    let running = start(10).await;
+    let (near, mut far) = tokio::io::duplex(64);
+    let mut socket = TcpStream::connect(running.address).await.unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut far, &mut socket).await });
+    let peer = Peer::over(near, "pipe", "test".into()).await.unwrap();
+    assert!(peer.version(ApiKey::DescribeCluster, i16::MAX).is_ok());
 }

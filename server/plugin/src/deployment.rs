@@ -19,6 +19,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -191,6 +192,18 @@ pub struct Deployment {
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub allow: Vec<Allowance>,
+    /// On whose behalf the tasks read and write. `None` for an anonymous caller.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub owner: Option<Owner>,
+}
+
+/// The caller that has last deployed, replayed, rolled back or promoted a processor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    /// The principal's type and name, such as `User` and `ada`.
+    pub kind: String,
+    pub name: String,
+    pub address: IpAddr,
 }
 
 /// The module and configuration of a processor before their last change.
@@ -434,6 +447,7 @@ mod tests {
             paused: false,
             previous: None,
             is_shadow: false,
+            owner: None,
             first_partitions: None,
             allow: Vec::new(),
         }

@@ -48,7 +48,8 @@ pub enum Stored {
     Existing,
 }
 
-/// One change to modules or deployments, made on behalf of a caller. Dropping it ends its turn.
+/// One change to modules or deployments. The node makes it, because the caller needs no rights on the internal topics. Dropping it
+/// ends its turn.
 pub(crate) struct Writer<'a> {
     plugins: &'a Plugins,
     context: &'a CallContext,
@@ -62,8 +63,8 @@ pub(crate) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// Waits for its turn, and until this node has applied all earlier changes.
-    pub(crate) async fn begin(plugins: &'a Plugins, context: &'a CallContext) -> Result<Self, Error> {
-        let client = &plugins.client;
+    pub(crate) async fn begin(plugins: &'a Plugins) -> Result<Self, Error> {
+        let (client, context) = (&plugins.client, &plugins.context);
         let mut writer = Writer {
             plugins,
             context,
@@ -214,7 +215,7 @@ impl Plugins {
 /// Waits until this node has applied the changes that other nodes have acknowledged. A topic whose leader does not
 /// answer is skipped, so that reads go on during a failover.
 async fn follow_other_nodes(plugins: &Plugins) -> Result<(), Error> {
-    let context = &CallContext::anonymous();
+    let context = &plugins.context;
     if !has_other_brokers(plugins, context).await {
         return Ok(());
     }

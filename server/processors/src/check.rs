@@ -324,6 +324,7 @@ mod tests {
             paused: false,
             previous: None,
             is_shadow: false,
+            owner: None,
             first_partitions: None,
             allow: Vec::new(),
         }

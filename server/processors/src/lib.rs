@@ -24,6 +24,7 @@ mod follower;
 mod health;
 mod incoming;
 mod modules;
+mod owner;
 mod plugins;
 mod recent_lookup;
 mod reporter;

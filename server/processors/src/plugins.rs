@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use client::{Client, Producer};
+use client::{CallContext, Client, Producer};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
@@ -29,6 +29,8 @@ use crate::tasks::{TaskBoard, check_kept, input_id};
 pub struct Plugins {
     pub(crate) client: Client,
     /// Writes the copies of redrives.
+    /// The node itself.
+    pub(crate) context: CallContext,
     pub(crate) producer: Producer,
     pub(crate) placement: Arc<dyn Placement>,
     pub(crate) host: Arc<dyn Host>,

@@ -58,7 +58,7 @@ impl Runtime {
             host,
             data_directory,
         } = parts;
-        let context = CallContext::anonymous();
+        let context = CallContext::node();
         let board = Arc::new(TaskBoard::new(placement.node()));
         let modules = Arc::new(Modules::new(data_directory.join(MODULES_FOLDER), host.clone()));
         let reports = Arc::new(Reports::default());
@@ -104,7 +104,8 @@ impl Runtime {
             Arc::new(stores),
         ));
         let plugins = Arc::new(Plugins {
-            producer: Producer::new(client.clone(), context, ProducerOptions::default()),
+            producer: Producer::new(client.clone(), context.clone(), ProducerOptions::default()),
+            context,
             client,
             placement,
             host,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use metadata::Refusal;
 use model::{ErrorCode, Offset};
-use network::{CallError, Pool, RequestContext};
+use network::{CallError, Connector, Lane, Pool, RequestContext};
 use protocol::{ApiKey, Request, Response};
 use raft::Address;
 use tokio::sync::Semaphore;
@@ -53,7 +53,7 @@ impl Channel {
     #[must_use]
     pub fn new(handle: ControllerHandle) -> Self {
         Channel {
-            pool: Pool::new(handle.node_id().to_string()),
+            pool: Pool::eager(Connector::new(&handle.node_id().to_string())),
             handle,
             client_requests: Semaphore::new(CLIENT_REQUESTS_MAX),
             remote_committed: AtomicI64::new(0),
@@ -182,7 +182,12 @@ impl Channel {
             Some(client) => envelope::wrap(request, client).map_err(|_| unsupported)?.into(),
             None => request.clone(),
         };
-        match (self.pool.call(&address.to_string(), outgoing, wait).await, client) {
+        match (
+            self.pool
+                .call(&address.to_string(), Lane::Exclusive, outgoing, i16::MAX, wait)
+                .await,
+            client,
+        ) {
             (Ok(Response::Envelope(response)), Some(client)) => {
                 match envelope::open_response(response, api_key, client.api_version) {
                     Err(ErrorCode::NotController) => Ok(None),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use metadata::Entropy;
 use model::{Monotonic, Timestamp};
-use network::{CallError, Pool};
+use network::{CallError, Connector, Lane, Pool};
 use protocol::Response;
 use raft::{Address, CallId, RequestId, SendError, SnapshotId};
 use storage::{Disk, GuardedDisk, RealDisk, SyncDone};
@@ -78,7 +78,10 @@ fn start_on<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Res
         waiting,
         failures: Failures::default(),
         publisher: handle.publisher.clone(),
-        pool: Arc::new(Pool::new(format!("raft-client-{}", handle.node_id()))),
+        pool: Arc::new(Pool::eager(Connector::new(&format!(
+            "raft-client-{}",
+            handle.node_id()
+        )))),
         request_timeout: handle.options.tuning.request_timeout,
         callers: BTreeMap::new(),
         calls: 0,
@@ -303,7 +306,9 @@ impl<D: Disk> Driver<D> {
                 Output::Send { id, to, request } => {
                     let (pool, wait) = (self.pool.clone(), self.request_timeout);
                     self.requests.spawn(async move {
-                        let outcome = pool.call(&to.to_string(), *request, wait).await;
+                        let outcome = pool
+                            .call(&to.to_string(), Lane::Exclusive, *request, i16::MAX, wait)
+                            .await;
                         (id, to, outcome)
                     });
                 }

@@ -6,12 +6,13 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use metadata::FORWARDED_APIS;
 use model::ErrorCode;
-use network::{Principal, RequestContext};
+use network::RequestContext;
 use protocol::header::{decode_request_header, decode_response_header, encode_request_header, encode_response_header};
 use protocol::messages::default_principal_data::DefaultPrincipalData;
 use protocol::messages::envelope_request::EnvelopeRequest;
 use protocol::messages::envelope_response::EnvelopeResponse;
 use protocol::{ApiKey, EncodeError, Message, Reader, Request, Response, Writer};
+use security::{CallContext, Principal};
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=0;
 const PRINCIPAL_VERSION: i16 = 0;
@@ -29,15 +30,15 @@ pub(crate) fn wrap(request: &Request, client: &RequestContext) -> Result<Envelop
     request.encode(&mut data, client.api_version)?;
     principal.i16(PRINCIPAL_VERSION);
     let identity = DefaultPrincipalData {
-        r#type: client.principal.kind.clone().into(),
-        name: client.principal.name.clone().into(),
+        r#type: client.caller.principal.kind.clone().into(),
+        name: client.caller.principal.name.clone().into(),
         ..Default::default()
     };
     identity.encode(&mut principal, PRINCIPAL_VERSION)?;
     Ok(EnvelopeRequest {
         request_data: data.into_bytes(),
         request_principal: Some(principal.into_bytes()),
-        client_host_address: match client.client_address.ip() {
+        client_host_address: match client.caller.address.ip() {
             IpAddr::V4(address) => Bytes::copy_from_slice(&address.octets()),
             IpAddr::V6(address) => Bytes::copy_from_slice(&address.octets()),
         },
@@ -66,10 +67,12 @@ pub(crate) fn open(envelope: &EnvelopeRequest, outer: &RequestContext) -> Result
         return Err(ErrorCode::UnsupportedVersion);
     }
     let context = RequestContext {
-        principal,
+        caller: CallContext::new(
+            principal,
+            SocketAddr::new(host.map_err(|_| ErrorCode::InvalidRequest)?, 0),
+        ),
         listener: outer.listener.clone(),
         client_id: header.client_id,
-        client_address: SocketAddr::new(host.map_err(|_| ErrorCode::InvalidRequest)?, 0),
         correlation_id: header.correlation_id,
         api_version: header.request_api_version,
     };
@@ -115,19 +118,14 @@ mod tests {
     #[test]
     fn an_envelope_carries_the_client_and_only_requests_that_clients_may_send() {
         let client = RequestContext {
-            principal: Principal {
-                kind: "User".into(),
-                name: "ann".into(),
-            },
+            caller: CallContext::new(Principal::user("ann"), "[::1]:0".parse().unwrap()),
             listener: "PLAINTEXT".into(),
             client_id: Some("admin".into()),
-            client_address: "[::1]:0".parse().unwrap(),
             correlation_id: 7,
             api_version: 4,
         };
         let broker = RequestContext {
-            principal: Principal::anonymous(),
-            client_address: "127.0.0.1:1".parse().unwrap(),
+            caller: CallContext::anonymous(),
             api_version: 0,
             ..client.clone()
         };

@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
-use metadata::Refusal;
-use model::ErrorCode;
-use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext, authorize_cluster_action};
+use model::{ErrorCode, Uuid};
+use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::envelope_request::EnvelopeRequest;
 use protocol::messages::envelope_response::EnvelopeResponse;
 use protocol::{ApiKey, Request, Response};
+use security::Authorizer;
 
 use crate::handle::ControllerHandle;
-use crate::operations::{self, OPERATIONS, is_not_controller, refused};
+use crate::operations::{OPERATIONS, is_not_controller};
 use crate::{describe_quorum, envelope};
 
 mod api_versions;
@@ -22,12 +22,13 @@ mod describe_configs;
 /// Dispatches the requests of the controller listener.
 pub struct ControllerDispatch {
     handle: ControllerHandle,
+    authorizer: Authorizer,
     versions: Vec<ApiVersionRange>,
 }
 
 impl ControllerDispatch {
     #[must_use]
-    pub fn new(handle: ControllerHandle) -> Self {
+    pub fn new(handle: ControllerHandle, authorizer: Authorizer) -> Self {
         let own = [
             (ApiKey::ApiVersions, api_versions::VERSIONS),
             (ApiKey::DescribeQuorum, describe_quorum::VERSIONS),
@@ -41,7 +42,11 @@ impl ControllerDispatch {
             .map(|(api_key, versions)| ApiVersionRange::plain(api_key, versions))
             .collect();
         versions.sort_by_key(|range| range.api_key);
-        ControllerDispatch { handle, versions }
+        ControllerDispatch {
+            handle,
+            authorizer,
+            versions,
+        }
     }
 
     /// `None` if the node has stopped.
@@ -76,7 +81,7 @@ impl ControllerDispatch {
                     })
                     .into()
             }
-            _ => return self.ask_node(context, request).await,
+            _ => return handle.call(request, context.api_version).await.ok(),
         })
     }
 
@@ -85,27 +90,17 @@ impl ControllerDispatch {
         context: &RequestContext,
         request: &EnvelopeRequest,
     ) -> Result<EnvelopeResponse, ErrorCode> {
-        authorize_cluster_action(context)?;
         let (context, request) = envelope::open(request, context)?;
         if !self.handle.status().is_leader {
             return Err(ErrorCode::NotController);
         }
-        let response = self
-            .ask_node(&context, request)
-            .await
-            .filter(|response| !is_not_controller(response));
-        envelope::wrap_response(&response.ok_or(ErrorCode::NotController)?, &context)
-    }
-
-    async fn ask_node(&self, context: &RequestContext, request: Request) -> Option<Response> {
-        let is_between_nodes = match operations::find(request.api_key()) {
-            Some(operation) => operation.is_between_nodes,
-            None => request.api_key() != ApiKey::DescribeQuorum,
+        let response = match self.refusal(&context.caller, &request, context.api_version) {
+            Some(Answer::Response(refusal)) => Some(*refusal),
+            Some(_) => return Err(ErrorCode::ClusterAuthorizationFailed),
+            None => self.handle.call(request, context.api_version).await.ok(),
         };
-        if is_between_nodes && let Err(code) = authorize_cluster_action(context) {
-            return refused(&request, context.api_version, &Refusal { code, message: None });
-        }
-        self.handle.call(request, context.api_version).await.ok()
+        let response = response.filter(|response| !is_not_controller(response));
+        envelope::wrap_response(&response.ok_or(ErrorCode::NotController)?, &context)
     }
 }
 
@@ -114,7 +109,18 @@ impl Dispatch for ControllerDispatch {
         &self.versions
     }
 
+    fn authorizer(&self) -> &Authorizer {
+        &self.authorizer
+    }
+
+    fn topic_name(&self, id: Uuid) -> Option<String> {
+        self.handle.image().topics.by_id(id).map(|it| it.name.to_string())
+    }
+
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
+        if let Some(refusal) = self.refusal(&context.caller, &request, context.api_version) {
+            return Box::pin(std::future::ready(refusal));
+        }
         Box::pin(async move { self.answer(&context, request).await.map_or(Answer::Close, Answer::now) })
     }
 }

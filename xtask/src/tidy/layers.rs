@@ -40,6 +40,7 @@ const fn shell(name: &'static str, may_use: &'static [&'static str]) -> Layer {
 const LAYERS: &[Layer] = &[
     deterministic("model", &[]),
     deterministic("protocol", &["model"]),
+    deterministic("security", &["model", "protocol"]),
     deterministic("plugin", &["model"]),
     deterministic("storage", &["model", "protocol"]),
     deterministic("raft", &["model", "protocol"]),
@@ -51,8 +52,8 @@ const LAYERS: &[Layer] = &[
     deterministic("streams", &["model", "plugin"]),
     shell("schema-attributes", &[]),
     shell("wasm", &["model", "plugin"]),
-    shell("network", &["model", "protocol"]),
-    shell("client", &["model", "protocol", "network"]),
+    shell("network", &["model", "protocol", "security"]),
+    shell("client", &["model", "protocol", "security", "network"]),
     shell(
         "broker",
         &[
@@ -64,15 +65,18 @@ const LAYERS: &[Layer] = &[
             "config",
             "metadata",
             "coordinator",
+            "security",
             "network",
             "client",
         ],
     ),
     shell(
         "quorum",
-        &["model", "protocol", "storage", "raft", "config", "metadata", "network"],
+        &[
+            "model", "protocol", "storage", "raft", "config", "metadata", "security", "network",
+        ],
     ),
-    shell("processors", &["model", "plugin", "streams", "client"]),
+    shell("processors", &["model", "plugin", "streams", "security", "client"]),
     shell("monitor", &["model", "plugin", "client", "schema-attributes"]),
     shell("registry", &["model", "client"]),
     shell(
@@ -84,12 +88,13 @@ const LAYERS: &[Layer] = &[
             "processors",
             "monitor",
             "registry",
+            "security",
             "client",
             "schema-attributes",
         ],
     ),
     shell("management-routes", &["gateway"]),
-    shell("cli", &["model", "plugin", "streams", "wasm", "client", "gateway"]),
+    shell("cli", &["model", "plugin", "streams", "wasm", "client", "monitor"]),
     Layer {
         name: "millstream",
         deterministic: false,

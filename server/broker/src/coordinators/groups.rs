@@ -146,7 +146,7 @@ impl Groups {
             request,
             version,
             client_id: context.client_id.as_deref().unwrap_or_default(),
-            client_address: context.client_address.ip(),
+            client_address: context.caller.address.ip(),
             entropy,
             topics: view,
         });

@@ -18,6 +18,7 @@ use protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 };
+use security::{Operation, Resource};
 
 use crate::node::Broker;
 use crate::view::View;
@@ -30,11 +31,17 @@ pub(crate) fn handle(
     request: &DescribeTopicPartitionsRequest,
 ) -> Answer {
     let view = broker.view();
+    let is_visible = |name: &str| {
+        broker
+            .authorizer()
+            .allows(&context.caller, Operation::Describe, Resource::Topic(name))
+    };
     let names: BTreeSet<Text> = if request.topics.is_empty() {
         view.image
             .topics
             .iter()
             .map(|topic| Text::from(topic.name.as_str()))
+            .filter(|name| is_visible(name))
             .gather()
     } else {
         request.topics.iter().map(|topic| topic.name.clone()).gather()
@@ -60,12 +67,9 @@ pub(crate) fn handle(
             break;
         }
         let first = if *name == from_topic { from_partition } else { 0 };
-        let topic = match view.image.topics.by_name(name) {
-            Some(topic) => topic,
-            None => {
-                response.topics.push(refuse(name));
-                continue;
-            }
+        let Some(topic) = view.image.topics.by_name(name).filter(|_| is_visible(name)) else {
+            response.topics.push(refuse(name, is_visible(name)));
+            continue;
         };
         let (rendered, next) = render(&view, context, topic, first, room);
         room -= rendered.partitions.len();
@@ -94,8 +98,9 @@ fn invalid_request(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPar
     }
 }
 
-fn refuse(name: &Text) -> DescribeTopicPartitionsResponseTopic {
+fn refuse(name: &Text, is_visible: bool) -> DescribeTopicPartitionsResponseTopic {
     let code = match TopicName::new(name) {
+        _ if !is_visible => ErrorCode::TopicAuthorizationFailed,
         Ok(_) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
     };

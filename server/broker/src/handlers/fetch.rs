@@ -99,7 +99,6 @@ async fn answer(
         request.replica_id
     };
     if replica_id >= 0 || replica_id == DEBUGGING_REPLICA_ID {
-        network::authorize_cluster_action(context)?;
         let follower = FollowerIdentity::of(&request, &broker.view().image);
         if let Some(follower) = follower.filter(|_| context.api_version >= FIRST_WITH_TOPIC_IDS) {
             return follower::handle(workers, follower, &request).await;

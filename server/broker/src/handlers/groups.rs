@@ -5,6 +5,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use coordinator::TopicLookup;
 use model::ErrorCode;
 use network::{Answer, RequestContext};
 use protocol::authorized_operations::GROUP_OPERATIONS;
@@ -28,6 +29,10 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
 pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
     let wants_operations = matches!(&request, Request::DescribeGroups(it) if it.include_authorized_operations);
     let mut response = workers.groups.call(context, request).await;
+    let broker = &workers.broker;
+    broker
+        .authorizer()
+        .filter(&context.caller, &mut response, &|id| broker.view().name(id));
     if wants_operations && let Response::DescribeGroups(described) = &mut response {
         for group in &mut described.groups {
             if group.error_code == ErrorCode::None.code() {

@@ -19,6 +19,7 @@ use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic
 use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
+use security::{Operation, Resource};
 
 use crate::errors::Refusal;
 use crate::node::Broker;
@@ -53,13 +54,18 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     };
     let mut topics = Vec::new();
     let mut missing = Vec::new();
+    let may = |operation, name: &str| {
+        broker
+            .authorizer()
+            .allows(&context.caller, operation, Resource::Topic(name))
+    };
     if all {
-        topics.extend(
-            view.image
-                .topics
-                .iter()
-                .map(|topic| render_topic(&view, context, topic)),
-        );
+        let visible = view
+            .image
+            .topics
+            .iter()
+            .filter(|it| may(Operation::Describe, it.name.as_str()));
+        topics.extend(visible.map(|topic| render_topic(&view, context, topic)));
     } else {
         let mut seen = BTreeSet::new();
         for asked in requested {
@@ -67,11 +73,18 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
             if (by_id && asked.topic_id.is_zero()) || !seen.insert((asked.topic_id, &asked.name)) {
                 continue;
             }
-            match find(&view, asked) {
+            let found = find(&view, asked);
+            let name = found
+                .as_ref()
+                .map_or(asked.name.as_deref(), |it| Some(it.name.as_str()));
+            match found {
+                _ if name.is_some_and(|it| !may(Operation::Describe, it)) => {
+                    topics.push(refuse(version, asked, ErrorCode::TopicAuthorizationFailed));
+                }
                 Ok(topic) => topics.push(render_topic(&view, context, topic)),
                 Err((refusal, name)) => {
                     if refusal.code == ErrorCode::UnknownTopicOrPartition {
-                        missing.extend(name);
+                        missing.extend(name.filter(|it| may(Operation::Create, it.as_str())));
                     }
                     topics.push(refuse(version, asked, refusal.code));
                 }

@@ -63,7 +63,7 @@ type BatchPosition = (usize, usize, usize);
 
 /// A batch that may be appended.
 struct Accepted {
-    place: BatchPosition,
+    position: BatchPosition,
     partition: Arc<Partition>,
     batch: Bytes,
     sequence: Option<BatchSequence>,
@@ -75,7 +75,7 @@ struct Accepted {
 
 /// A pending wait for the high watermark to pass a batch.
 struct Wait {
-    place: BatchPosition,
+    position: BatchPosition,
     partition: Arc<Partition>,
     reached: Committed,
 }
@@ -135,7 +135,7 @@ async fn accept(
                         Box::pin(validators.judge(broker, &partition, &batch, validated, &mut load_deadline)).await?;
                 }
                 Ok(Accepted {
-                    place: (request_at, topic_at, partition_at),
+                    position: (request_at, topic_at, partition_at),
                     partition,
                     batch,
                     sequence,
@@ -233,7 +233,7 @@ fn append_in_order(workers: &Workers, together: &[Accepted], started: &mut [Star
             Ok(()) => append(workers, std::slice::from_ref(accepted), started),
             Err(refusal) => {
                 note_outcome(workers, accepted.sequence, Some(&refusal));
-                started[accepted.place.0].refuse(accepted.place, &refusal);
+                started[accepted.position.0].refuse(accepted.position, &refusal);
             }
         }
     }
@@ -264,22 +264,22 @@ fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
         workers.broker.clock().now(),
     );
     let log_start_offset = partition.ends().log_start_offset.get();
-    for (Accepted { place, sequence, .. }, outcome) in together.iter().zip(outcomes) {
+    for (Accepted { position, sequence, .. }, outcome) in together.iter().zip(outcomes) {
         note_outcome(workers, *sequence, outcome.as_ref().err());
-        let started = &mut started[place.0];
-        let response = &mut started.response.responses[place.1].partition_responses[place.2];
+        let started = &mut started[position.0];
+        let response = &mut started.response.responses[position.1].partition_responses[position.2];
         match outcome {
             Ok((appended, reached)) => {
                 response.base_offset = appended.first_offset.get();
                 response.log_append_time_ms = appended.log_append_time.map_or(-1, |time| time.millis());
                 response.log_start_offset = log_start_offset;
                 started.waits.extend(reached.map(|reached| Wait {
-                    place: *place,
+                    position: *position,
                     partition: partition.clone(),
                     reached,
                 }));
             }
-            Err(refusal) => started.refuse(*place, &refusal),
+            Err(refusal) => started.refuse(*position, &refusal),
         }
     }
 }
@@ -310,7 +310,7 @@ impl Started {
                 Ok(Err(_)) => ErrorCode::NotLeaderOrFollower,
                 Err(_) => ErrorCode::RequestTimedOut,
             };
-            self.refuse(wait.place, &error.into());
+            self.refuse(wait.position, &error.into());
             drop(wait.partition);
         }
         self.respond(&broker)

@@ -146,7 +146,7 @@ struct State {
     missing: Vec<PathBuf>,
     metadata_directory: Option<PathBuf>,
     /// The index of each partition's directory.
-    places: BTreeMap<TopicPartition, usize>,
+    locations: BTreeMap<TopicPartition, usize>,
     pending_deletions: Vec<(Monotonic, PendingDeletion)>,
     strays: Vec<Stray>,
     moves: Moves,
@@ -204,7 +204,7 @@ impl LogDirectories {
                 directories,
                 missing: Vec::new(),
                 metadata_directory: None,
-                places: BTreeMap::new(),
+                locations: BTreeMap::new(),
                 pending_deletions,
                 strays,
                 moves,
@@ -227,13 +227,13 @@ impl LogDirectories {
     /// Returns the id of the directory that holds a partition, whether or not its log is open.
     pub(crate) fn directory_of(
         &self,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         topic_id: TopicId,
     ) -> Result<Option<DirectoryId>, LogDirectoriesError> {
         let mut state = self.lock();
-        let at = match state.places.get(place) {
+        let at = match state.locations.get(topic_partition) {
             Some(at) => Some(*at),
-            None => state.holder(place, topic_id, None)?,
+            None => state.holder(topic_partition, topic_id, None)?,
         };
         Ok(at.and_then(|at| state.directories[at].id()))
     }
@@ -241,7 +241,7 @@ impl LogDirectories {
     /// Whether a log is gone although the checkpoint in its directory says that it had committed records.
     pub(crate) fn has_lost(
         &self,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         topic_id: TopicId,
         directory: DirectoryId,
     ) -> Result<bool, LogDirectoriesError> {
@@ -253,9 +253,9 @@ impl LogDirectories {
         let Some(Directory { log_directory, .. }) = assigned else {
             return Ok(false);
         };
-        Ok(log_directory.high_watermark_of(place).get() > 0
-            && !log_directory.has_folder(place)?
-            && state.holders(place, topic_id)?.is_empty())
+        Ok(log_directory.high_watermark_of(topic_partition).get() > 0
+            && !log_directory.has_folder(topic_partition)?
+            && state.holders(topic_partition, topic_id)?.is_empty())
     }
 
     /// Whether all of `log.dirs` are online and none of them is this one.
@@ -301,12 +301,16 @@ impl LogDirectories {
     /// [`LogDirectoriesError::Foreign`] if the partition directory has the id of another existing topic. In that case
     /// an id was overwritten or directories were swapped, and a new log would reuse acknowledged offsets. A directory
     /// left by a deleted and recreated topic is different: no topic has its id, so it is marked as stray.
-    pub(crate) fn refuse_foreign(&self, place: &TopicPartition, image: &Image) -> Result<(), LogDirectoriesError> {
+    pub(crate) fn refuse_foreign(
+        &self,
+        topic_partition: &TopicPartition,
+        image: &Image,
+    ) -> Result<(), LogDirectoriesError> {
         let state = self.lock();
         for directory in state.directories.iter().filter(|it| it.is_readable()) {
-            let found = directory.log_directory.topic_id_of(place)?;
-            if found.is_some_and(|id| names_another(image, id, &place.topic)) {
-                let folder = directory.log_directory.partition_path(place);
+            let found = directory.log_directory.topic_id_of(topic_partition)?;
+            if found.is_some_and(|id| names_another(image, id, &topic_partition.topic)) {
+                let folder = directory.log_directory.partition_path(topic_partition);
                 return Err(LogDirectoriesError::Foreign(folder));
             }
         }
@@ -341,7 +345,7 @@ impl LogDirectories {
     /// and it has no move marker. Returns `None` otherwise. Several calls can run in parallel.
     pub(crate) fn open_settled(
         &self,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         topic_id: TopicId,
         options: &LogOptions,
         now: Timestamp,
@@ -351,7 +355,7 @@ impl LogDirectories {
             let disks = state.directories.iter().map(|it| it.log_directory.disk());
             disks.cloned().collect()
         };
-        let name = place.to_string();
+        let name = topic_partition.to_string();
         let mut home = None;
         for (at, disk) in disks.iter().enumerate() {
             if disk.failure_kind() == Some(FailureKind::Dead) {
@@ -372,19 +376,19 @@ impl LogDirectories {
         }
         open_files::check_for_log()?;
         let state = self.lock();
-        state.warn_of_strays(place, topic_id)?;
-        open_at(state, at, place.clone(), options.clone(), now).map(Some)
+        state.warn_of_strays(topic_partition, topic_id)?;
+        open_at(state, at, topic_partition.clone(), options.clone(), now).map(Some)
     }
 
     /// Removes all partitions of a deleted topic from the checkpoints at once. Removing them one by one would rewrite
     /// the checkpoint files for each partition.
-    pub(crate) fn forget(&self, places: &[TopicPartition], topic_id: TopicId) -> Result<(), LogDirectoriesError> {
+    pub(crate) fn forget(&self, locations: &[TopicPartition], topic_id: TopicId) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
         for directory in state.directories.iter_mut().filter(|it| it.is_writable()) {
-            let mut theirs = Vec::with_capacity(places.len());
-            for place in places {
-                if directory.log_directory.topic_id_of(place)? == Some(topic_id) {
-                    theirs.push(place.clone());
+            let mut theirs = Vec::with_capacity(locations.len());
+            for topic_partition in locations {
+                if directory.log_directory.topic_id_of(topic_partition)? == Some(topic_id) {
+                    theirs.push(topic_partition.clone());
                 }
             }
             directory.log_directory.forget(&theirs)?;
@@ -396,24 +400,24 @@ impl LogDirectories {
     /// does not have to be open. Does nothing if the directory is missing or belongs to another topic.
     pub(crate) fn delete(
         &self,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         topic_id: TopicId,
         now: Monotonic,
     ) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
-        state.moves.abandon(place);
-        let holders = state.holders(place, topic_id)?;
+        state.moves.abandon(topic_partition);
+        let holders = state.holders(topic_partition, topic_id)?;
         if holders.is_empty() {
             return Ok(());
         }
-        if let Some(at) = state.places.remove(place) {
+        if let Some(at) = state.locations.remove(topic_partition) {
             let directory = &mut state.directories[at];
             directory.partitions = directory.partitions.saturating_sub(1);
         }
         let mut outcome = Ok(());
         for at in holders {
             let directory = &mut state.directories[at];
-            match directory.log_directory.delete_partition(place, unique()?) {
+            match directory.log_directory.delete_partition(topic_partition, unique()?) {
                 Ok(path) => state
                     .pending_deletions
                     .push((self.due(now), PendingDeletion::Folder { directory: at, path })),
@@ -554,7 +558,7 @@ fn open_at(
     let (disk, path) = (directory.disk().clone(), directory.partition_path(&partition));
     let start = directory.start_of(&partition);
     let was_compacted = directory.cleaned_to(&partition).is_some();
-    if state.places.insert(partition.clone(), at).is_none() {
+    if state.locations.insert(partition.clone(), at).is_none() {
         state.directories[at].partitions += 1;
     }
     drop(state);

@@ -210,7 +210,7 @@ impl Partition {
         **self.throttles.load()
     }
 
-    pub(crate) fn place(&self) -> TopicPartition {
+    pub(crate) fn topic_partition(&self) -> TopicPartition {
         TopicPartition {
             topic: self.topic.clone(),
             partition: self.index,

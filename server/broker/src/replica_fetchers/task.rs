@@ -297,7 +297,7 @@ async fn leader_log_start(
         }],
         ..ListOffsetsRequest::default()
     };
-    let Response::ListOffsets(response) = peer.call(request.into(), SILENCE_MAX).await? else {
+    let Response::ListOffsets(response) = peer.call(request.into(), i16::MAX, SILENCE_MAX).await? else {
         return Ok(None);
     };
     let answer = response.topics.first().and_then(|topic| topic.partitions.first());

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::admin::Election;
-use gateway::cluster_documents::LeaderElections;
+use monitor::cluster_documents::LeaderElections;
 use serde_json::json;
 
 use super::arguments::FilterArgs;

@@ -3,8 +3,8 @@
 use anyhow::Context;
 use clap::Args;
 use client::admin::{Destination, Move, MoveOptions, Selection};
-use gateway::cluster_documents::PartitionMoves;
 use model::{BrokerId, PartitionIndex, TopicName};
+use monitor::cluster_documents::PartitionMoves;
 use serde_json::json;
 
 use super::arguments::{FilterArgs, node_id, partition};

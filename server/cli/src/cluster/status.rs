@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use client::admin::ClusterState;
-use gateway::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
+use monitor::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
 use serde_json::json;
 
 use crate::options::{OutputArgs, Session};

@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 use client::admin::FaultKind;
-use gateway::cluster_documents::QuorumStatus;
 use model::BrokerId;
+use monitor::cluster_documents::QuorumStatus;
 use serde_json::json;
 
 use super::arguments::node_id;

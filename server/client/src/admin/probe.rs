@@ -76,15 +76,19 @@ impl Session {
                 .await
                 .ok();
         };
+        self.client.check_outgoing(&self.context, &request).ok()?;
         let call = async {
             let peer = match &mut self.peer {
                 Some(peer) => peer,
-                none => none.insert(Peer::connect(address, &self.client.options().client_id).await?),
+                none => none.insert(self.client.connector().peer(address).await?),
             };
-            let version = peer.version(request.api_key(), version_max(request.api_key()))?;
-            peer.call_version(request, version, PROBE_WAIT_MAX).await
+            let version_max = version_max(request.api_key());
+            peer.call(request, version_max, PROBE_WAIT_MAX).await
         };
-        let answer = timeout(PROBE_WAIT_MAX, call).await.ok()?;
+        let mut answer = timeout(PROBE_WAIT_MAX, call).await.ok()?;
+        answer
+            .iter_mut()
+            .for_each(|it| self.client.filter_incoming(&self.context, it));
         answer.inspect_err(|error| tracing::debug!(%error, "probe failed")).ok()
     }
 }

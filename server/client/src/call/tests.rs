@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{BrokerId, ErrorCode};
-use network::{ConnectionLimits, Listener, ListenerLimits, Principal};
+use network::{ConnectionLimits, Listener, ListenerLimits};
 use protocol::ApiKey;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use protocol::messages::metadata_request::MetadataRequest;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use security::Principal;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -21,22 +22,19 @@ fn group(id: &str) -> GroupId {
 }
 
 #[tokio::test]
-async fn a_call_in_process_is_made_at_the_greatest_version_and_for_its_principal() {
+async fn an_in_process_call_has_the_highest_version_and_its_callers_principal() {
     let node = FakeNode::with_partitions(1);
-    let principal = Principal {
-        kind: "User".into(),
-        name: "alice".into(),
-    };
+    let context = CallContext::new(Principal::user("alice"), CallContext::anonymous().address);
     let request = MetadataRequest::default();
     node.client()
-        .call(&CallContext::new(principal), Target::AnyBroker, request.into())
+        .call(&context, Target::AnyBroker, request.into())
         .await
         .unwrap();
     assert_eq!(node.state().asked, [(ApiKey::Metadata, 13, "alice".to_owned())]);
 }
 
 #[tokio::test]
-async fn offsets_of_groups_are_asked_for_by_name() {
+async fn group_offsets_are_requested_by_topic_name() {
     let node = FakeNode::with_partitions(1);
     let wanted = OffsetFetchRequestGroup {
         group_id: "g".into(),
@@ -58,7 +56,7 @@ async fn offsets_of_groups_are_asked_for_by_name() {
 }
 
 #[tokio::test]
-async fn an_api_that_is_not_served_is_an_error_of_its_own() {
+async fn an_unsupported_api_has_its_own_error() {
     let node = FakeNode::serving_only(ApiKey::Metadata, 0..=5);
     let request = DescribeClusterRequest::default();
     let error = node
@@ -90,7 +88,7 @@ async fn a_node_that_ends_the_exchange_leaves_the_outcome_open() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_is_asked_for_once_until_it_is_too_old() {
+async fn topic_metadata_is_cached_until_it_expires() {
     let node = FakeNode::with_partitions(1);
     let client = node.client();
     let context = CallContext::anonymous();
@@ -226,7 +224,7 @@ async fn a_connection_that_broke_is_replaced_by_the_next_call() {
 }
 
 #[tokio::test]
-async fn who_cannot_be_reached_is_named() {
+async fn an_error_names_the_unreachable_address() {
     let unbound = std::net::TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()

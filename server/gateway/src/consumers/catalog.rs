@@ -21,7 +21,7 @@ impl Catalog {
         let (listed_at, counts) = &mut *guard;
         if *listed_at < Some(since) {
             let now = Instant::now();
-            let topics = client.list_topics(&CallContext::anonymous()).await?.into_iter();
+            let topics = client.list_topics(&CallContext::node()).await?.into_iter();
             let current = topics.map(|topic| (topic.name, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)));
             let current = Arc::new(current.gather());
             if *counts != current {

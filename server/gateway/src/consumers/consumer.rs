@@ -7,19 +7,18 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::group_member::{Commit, Membership};
-use client::{CallContext, Client, Error, Isolation, Start};
+use client::{CallContext, Client, Isolation, Start};
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::definition::{ConsumerId, Delivery, Reset, Settings};
+use super::error::Error;
 use super::last_page::{Fate, LastPage};
 use super::progress::{Offsets, Progress};
 use super::source::Source;
-use crate::problem::Problem;
 
 /// How long a request other than a read waits for a rebalance.
 const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -50,7 +49,7 @@ pub(super) struct State {
     pub(super) phase: Phase,
     pub(super) membership: Option<Arc<Membership>>,
     /// Why the consumer cannot get an assignment.
-    pub(super) failure: Option<Problem>,
+    pub(super) failure: Option<Error>,
     pub(super) progress: Progress,
     /// Counts assignments and seeks. Records that were fetched in an earlier epoch are not sent.
     pub(super) epoch: u64,
@@ -110,12 +109,12 @@ impl Consumer {
     }
 
     /// Changes what the consumer reads. The driver applies the change.
-    pub(crate) fn set_source(&self, source: Source) -> Result<(), Problem> {
+    pub(crate) fn set_source(&self, source: Source) -> Result<(), Error> {
         self.update(|state| {
             if !state.source.can_become(&source) {
                 let detail = "a list of topics, a pattern and assigned partitions exclude each other; delete the \
                               subscription first";
-                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+                return Err(Error::IllegalState(detail.into()));
             }
             if state.source != source {
                 self.settle_last_page(state, None);
@@ -141,7 +140,7 @@ impl Consumer {
     }
 
     /// Waits until the consumer has the assignment for its source.
-    pub(crate) async fn await_assignment(&self) -> Result<(), Problem> {
+    pub(crate) async fn await_assignment(&self) -> Result<(), Error> {
         let is_stable = self
             .reaches(Instant::now() + REBALANCE_WAIT_MAX, State::is_stable)
             .await?;
@@ -149,7 +148,7 @@ impl Consumer {
     }
 
     /// Moves all of the positions, or none.
-    pub(crate) async fn seek(&self, starts: Vec<(TopicPartition, Start)>) -> Result<(), Problem> {
+    pub(crate) async fn seek(&self, starts: Vec<(TopicPartition, Start)>) -> Result<(), Error> {
         self.await_assignment().await?;
         let check = |state: &State| self.check_assigned(state, starts.iter().map(|(partition, _)| partition));
         self.view(check)?;
@@ -164,7 +163,7 @@ impl Consumer {
     }
 
     /// Commits `wanted`, or everything that the client has got so far. Returns the offsets that were stored.
-    pub(crate) async fn commit(&self, wanted: Option<Commit>, received: Option<u64>) -> Result<Offsets, Problem> {
+    pub(crate) async fn commit(&self, wanted: Option<Commit>, received: Option<u64>) -> Result<Offsets, Error> {
         let deadline = Instant::now() + REBALANCE_WAIT_MAX;
         let is_implicit = wanted.is_none();
         if is_implicit && self.settings.delivery != Delivery::UntilCommitted {
@@ -193,7 +192,7 @@ impl Consumer {
                 Err(error) if error.ends_generation() && membership.is_some() => drop(turn),
                 Err(error) if error.ends_generation() => {
                     let detail = format!("group {} has members, so only they can commit", self.id.group);
-                    return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+                    return Err(Error::IllegalState(detail));
                 }
                 Err(error) => return Err(self.refusal(error)),
             }
@@ -213,7 +212,7 @@ impl Consumer {
     }
 
     /// Removes or refuses the offsets that this consumer must not commit.
-    fn restrict(&self, state: &State, offsets: &mut Offsets, is_implicit: bool) -> Result<(), Problem> {
+    fn restrict(&self, state: &State, offsets: &mut Offsets, is_implicit: bool) -> Result<(), Error> {
         let progress = &state.progress;
         if is_implicit {
             offsets.retain(|partition, offset| progress.has_sent(partition, *offset));
@@ -224,14 +223,14 @@ impl Consumer {
         self.check_assigned(state, offsets.keys())?;
         if let Some((partition, offset)) = offsets.iter().find(|(it, offset)| !progress.has_sent(it, **offset)) {
             let detail = format!("offset {offset} of {partition} is beyond the records that this consumer received");
-            return Err(Problem::new(StatusCode::CONFLICT, "not_delivered", detail));
+            return Err(Error::NotDelivered(detail));
         }
         offsets.retain(|partition, offset| progress.advances(partition, *offset));
         Ok(())
     }
 
     /// A late commit must not move a partition back that another member has taken over.
-    async fn drop_overtaken(&self, offsets: &mut Offsets) -> Result<(), Error> {
+    async fn drop_overtaken(&self, offsets: &mut Offsets) -> Result<(), client::Error> {
         let moved: BTreeSet<TopicPartition> = self.view(|state| {
             let has_moved =
                 |it: &&TopicPartition| state.source.subscribes_to(&it.topic) && !state.progress.is_assigned(it);
@@ -251,12 +250,12 @@ impl Consumer {
         &self,
         state: &State,
         mut partitions: impl Iterator<Item = &'a TopicPartition>,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), Error> {
         let Some(partition) = partitions.find(|partition| !state.progress.is_assigned(partition)) else {
             return Ok(());
         };
         let detail = format!("{partition} is not assigned to consumer {}", self.id.name);
-        Err(Problem::new(StatusCode::CONFLICT, "not_assigned", detail))
+        Err(Error::NotAssigned(detail))
     }
 
     pub(super) async fn await_reset(&self) {
@@ -303,7 +302,7 @@ impl Consumer {
     }
 
     /// Looks up where partitions without a committed offset start. Those without a leader are left for the next call.
-    pub(super) async fn find_starts(&self) -> Result<(), Error> {
+    pub(super) async fn find_starts(&self) -> Result<(), client::Error> {
         let spec = match self.settings.reset {
             Reset::Earliest => OffsetSpec::Earliest,
             Reset::Latest => OffsetSpec::Latest,
@@ -337,7 +336,7 @@ impl Consumer {
     }
 
     /// The assigned topics that exist. A topic that was created again is read from its start.
-    pub(super) async fn existing_topics(&self) -> Result<BTreeSet<TopicName>, Error> {
+    pub(super) async fn existing_topics(&self) -> Result<BTreeSet<TopicName>, client::Error> {
         let mut existing = BTreeSet::new();
         for name in self.view(|state| state.progress.topics()) {
             match self.client.describe_topic(&self.context, &name).await {
@@ -350,7 +349,7 @@ impl Consumer {
         Ok(existing)
     }
 
-    async fn store(&self, membership: Option<&Membership>, commit: &Commit) -> Result<(), Error> {
+    async fn store(&self, membership: Option<&Membership>, commit: &Commit) -> Result<(), client::Error> {
         if commit.offsets.is_empty() {
             return Ok(());
         }
@@ -364,7 +363,7 @@ impl Consumer {
     }
 
     /// Converts an error, and closes the consumer if one on another node has replaced it.
-    pub(super) fn refusal(&self, error: Error) -> Problem {
+    pub(super) fn refusal(&self, error: client::Error) -> Error {
         if error.code() != ErrorCode::FencedInstanceId {
             return error.into();
         }
@@ -372,13 +371,12 @@ impl Consumer {
         self.id.unknown()
     }
 
-    pub(crate) fn rebalancing(&self) -> Problem {
-        let detail = format!("group {} is still rebalancing", self.id.group);
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "rebalancing", detail).retryable()
+    pub(crate) fn rebalancing(&self) -> Error {
+        Error::Rebalancing(self.id.group.clone())
     }
 
     /// Whether `holds` becomes true by the deadline. Fails if the consumer is closed or cannot join its group.
-    pub(super) async fn reaches(&self, deadline: Instant, holds: fn(&State) -> bool) -> Result<bool, Problem> {
+    pub(super) async fn reaches(&self, deadline: Instant, holds: fn(&State) -> bool) -> Result<bool, Error> {
         let decided = self.until(|state| holds(state) || state.is_closed || state.failure.is_some());
         let is_in_time = timeout_at(deadline, decided).await.is_ok();
         self.view(|state| match &state.failure {

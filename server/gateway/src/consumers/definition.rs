@@ -3,11 +3,10 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use model::GroupId;
 
+use super::error::Error;
 use crate::format::Format;
-use crate::problem::Problem;
 
 const NAME_BYTES_MAX: usize = 200;
 const GROUP_BYTES_MAX: usize = 1024;
@@ -29,15 +28,15 @@ pub(crate) struct ConsumerId {
 }
 
 impl ConsumerId {
-    pub(crate) fn new(api: Api, group: &str, name: &str) -> Result<Self, Problem> {
+    pub(crate) fn new(api: Api, group: &str, name: &str) -> Result<Self, Error> {
         let Some(group) = GroupId::new(group).filter(|_| group.len() <= GROUP_BYTES_MAX) else {
-            return Err(Problem::invalid(format!(
+            return Err(Error::InvalidName(format!(
                 "the group name must have 1 to {GROUP_BYTES_MAX} bytes"
             )));
         };
         // Clients remove `.` and `..` from a path.
         if matches!(name, "" | "." | "..") || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
-            return Err(Problem::invalid(format!(
+            return Err(Error::InvalidName(format!(
                 "the consumer name must have 1 to {NAME_BYTES_MAX} bytes and no control characters, and cannot be `.` \
                  or `..`"
             )));
@@ -57,17 +56,12 @@ impl ConsumerId {
         }
     }
 
-    pub(crate) fn unknown(&self) -> Problem {
-        let detail = format!(
-            "group {} has no consumer {}; it may have expired, or its node may have stopped",
-            self.group, self.name
-        );
-        Problem::new(StatusCode::NOT_FOUND, "unknown_consumer", detail)
+    pub(crate) fn unknown(&self) -> Error {
+        Error::Unknown(self.group.clone(), self.name.clone())
     }
 
-    pub(crate) fn exists(&self) -> Problem {
-        let detail = format!("group {} already has a consumer {}", self.group, self.name);
-        Problem::new(StatusCode::CONFLICT, "consumer_exists", detail)
+    pub(crate) fn exists(&self) -> Error {
+        Error::Exists(self.group.clone(), self.name.clone())
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use client::group_member::{Membership, StaticMember};
 use client::{Error, GroupMemberOptions};
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
+use security::Operation;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -141,7 +142,7 @@ impl Driver<'_> {
 
     async fn take_part_by_pattern(&mut self, pattern: &Pattern) -> Result<(), Error> {
         let counts = Box::pin(self.catalog.listed_since(&self.consumer.client, Instant::now())).await?;
-        let topics = matching(pattern, &counts).await;
+        let topics = self.matching(pattern, &counts).await;
         self.consumer.update(|state| {
             if state.revision == self.revision {
                 state.matched.clone_from(&topics);
@@ -246,7 +247,7 @@ impl Driver<'_> {
                 return Ok(());
             }
             if let Some(pattern) = pattern
-                && matching(pattern, &counts).await != *topics
+                && self.matching(pattern, &counts).await != *topics
             {
                 return Ok(());
             }
@@ -257,11 +258,15 @@ impl Driver<'_> {
         self.consumer.auto_commit().await;
         self.member.leave().await
     }
-}
 
-/// A complex pattern over thousands of topics takes too long for a runtime thread.
-async fn matching(pattern: &Pattern, counts: &PartitionCounts) -> BTreeSet<TopicName> {
-    let (pattern, counts) = (pattern.clone(), counts.clone());
-    let select = move || counts.keys().filter(|topic| pattern.matches(topic)).cloned().gather();
-    tokio::task::spawn_blocking(select).await.unwrap_or_default()
+    /// The topics that match and that the consumer's creator may describe. A pattern can be slow on many names, so this leaves the
+    /// async threads.
+    async fn matching(&self, pattern: &Pattern, counts: &PartitionCounts) -> BTreeSet<TopicName> {
+        let (pattern, counts) = (pattern.clone(), counts.clone());
+        let (client, context) = (self.consumer.client.clone(), self.consumer.context.clone());
+        let is_wanted =
+            move |it: &&TopicName| pattern.matches(it) && client.authorize(&context, Operation::Describe, it).is_ok();
+        let select = move || counts.keys().filter(is_wanted).cloned().gather();
+        tokio::task::spawn_blocking(select).await.unwrap_or_default()
+    }
 }

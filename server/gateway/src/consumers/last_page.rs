@@ -1,9 +1,7 @@
 //! Decides whether the client of a REST Proxy instance has the last response. That API has no acknowledgement, so the node goes by
 //! the connection, unless the client counts its responses in the parameter `received`.
 
-use axum::http::StatusCode;
-
-use crate::problem::Problem;
+use super::error::Error;
 use crate::receipt::Receipt;
 
 /// Some proxies end every connection with a reset. Their clients must not get the same page for ever.
@@ -34,13 +32,13 @@ pub(super) enum Fate {
 
 impl LastPage {
     /// Refuses a read or commit that does not say which responses a counting client has.
-    pub(super) fn check(&self, received: Option<u64>) -> Result<(), Problem> {
+    pub(super) fn check(&self, received: Option<u64>) -> Result<(), Error> {
         let detail = match (self.received, received) {
             (Some(_), None) => "`received` is missing, although an earlier request of this instance had it".to_owned(),
             (Some(last), Some(now)) if now < last => format!("`received` is {now}, but an earlier request had {last}"),
             _ => return Ok(()),
         };
-        Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail))
+        Err(Error::IllegalState(detail))
     }
 
     /// Whether a reset that is still on its way could change the last page's fate.

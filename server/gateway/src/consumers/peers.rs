@@ -12,17 +12,14 @@ use axum::http::header::HOST;
 use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use bytes::Bytes;
 use client::{CallContext, Client, Node};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Limited};
 use model::BrokerId;
-use tokio::net::TcpStream;
-use tokio::sync::{OnceCell, oneshot};
+use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::definition::ConsumerId;
-use crate::problem::Problem;
+use super::error::Error;
 use crate::receipt::Receipt;
 
 /// The cluster and broker that a forwarded request is meant for.
@@ -59,8 +56,7 @@ struct Connection {
     broker: BrokerId,
     /// Every node accepts an IP address as `Host`.
     address: SocketAddr,
-    sender: SendRequest<Full<Bytes>>,
-    reset: oneshot::Sender<()>,
+    http: client::http::Connection,
 }
 
 pub(crate) enum Forwarded {
@@ -68,14 +64,14 @@ pub(crate) enum Forwarded {
     /// The broker does not run the consumer, and has not acted on the request.
     NotThere,
     /// The broker may have acted on the request.
-    Failed(Problem),
+    Failed(Error),
 }
 
 pub(crate) enum Search {
     Found(BrokerId),
     Nowhere,
     /// A live broker did not answer.
-    Incomplete(Problem),
+    Incomplete(Error),
 }
 
 impl Peers {
@@ -90,7 +86,7 @@ impl Peers {
     pub(crate) async fn cluster_id(&self) -> Result<&str, client::Error> {
         let ask = || async {
             self.client
-                .describe_cluster(&CallContext::anonymous())
+                .describe_cluster(&CallContext::node())
                 .await
                 .map(|cluster| cluster.id)
         };
@@ -107,7 +103,7 @@ impl Peers {
     }
 
     /// Sends `probe`, which changes nothing, to all other brokers. The consumer's node answers it with 200.
-    pub(crate) async fn search(&self, id: &ConsumerId, probe: &Request<Bytes>) -> Result<Search, Problem> {
+    pub(crate) async fn search(&self, id: &ConsumerId, probe: &Request<Bytes>) -> Result<Search, Error> {
         self.cache().owners.remove(id);
         let mut asked = JoinSet::new();
         for node in self.others().await? {
@@ -137,7 +133,7 @@ impl Peers {
         &self,
         request: impl Fn(BrokerId) -> Request<Bytes>,
         wait: Duration,
-    ) -> Result<Vec<(BrokerId, Forwarded)>, Problem> {
+    ) -> Result<Vec<(BrokerId, Forwarded)>, Error> {
         let mut asked = JoinSet::new();
         for node in self.others().await? {
             let (peers, request) = (self.clone(), request(node.id));
@@ -146,7 +142,7 @@ impl Peers {
         Ok(asked.join_all().await)
     }
 
-    pub(crate) async fn forward(&self, broker: BrokerId, request: Request<Bytes>) -> Result<Forwarded, Problem> {
+    pub(crate) async fn forward(&self, broker: BrokerId, request: Request<Bytes>) -> Result<Forwarded, Error> {
         Ok(match self.others().await?.iter().find(|node| node.id == broker) {
             Some(node) => self.send(node, request, ANSWER_WAIT_MAX).await,
             None => Forwarded::NotThere,
@@ -158,7 +154,7 @@ impl Peers {
         let Some(own) = self.client.local_id() else {
             return Ok(Vec::new());
         };
-        let mut nodes = self.client.live_nodes(&CallContext::anonymous()).await?;
+        let mut nodes = self.client.live_nodes(&CallContext::node()).await?;
         nodes.retain(|node| node.id != own);
         Ok(nodes)
     }
@@ -169,13 +165,7 @@ impl Peers {
             () = Box::pin(self.await_departure(node.id)) => Err("it has left the cluster".into()),
             () = sleep(wait) => Err("it does not answer".into()),
         };
-        exchanged.unwrap_or_else(|error| {
-            let detail = format!(
-                "cannot reach the HTTP listener of broker {}, which may run this consumer: {error}",
-                node.id
-            );
-            Forwarded::Failed(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "node_unreachable", detail).retryable())
-        })
+        exchanged.unwrap_or_else(|error| Forwarded::Failed(Error::Unreachable(node.id, error.to_string())))
     }
 
     async fn await_departure(&self, broker: BrokerId) {
@@ -206,18 +196,13 @@ impl Peers {
             (FORWARDED_TO, label),
             (HOST, connection.address.to_string().try_into()?),
         ]);
-        connection.sender.ready().await?;
-        let (mut head, body) = connection
-            .sender
-            .send_request(request.map(Full::new))
-            .await?
-            .into_parts();
+        let (mut head, body) = connection.http.send(request).await?.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
         let (peers, since) = (self.clone(), Instant::now());
         head.extensions.insert(Receipt::then(move |is_broken| {
             let idle = &mut peers.cache().idle;
             if is_broken {
-                let _ = connection.reset.send(());
+                connection.http.reset();
             } else if idle.len() < IDLE_CONNECTIONS_MAX {
                 idle.push((connection, since));
             }
@@ -230,37 +215,27 @@ impl Peers {
 
     fn take_idle(&self, broker: BrokerId) -> Option<Connection> {
         let idle = &mut self.cache().idle;
-        idle.retain(|(it, since)| since.elapsed() < IDLE_AGE_MAX && !it.sender.is_closed());
-        let index = idle
-            .iter()
-            .rposition(|(it, _)| it.broker == broker && it.sender.is_ready())?;
+        idle.retain(|(it, since)| since.elapsed() < IDLE_AGE_MAX && !it.http.is_closed());
+        let index = idle.iter().rposition(|(it, _)| it.broker == broker)?;
         Some(idle.swap_remove(index).0)
     }
 
     /// `None` if the broker has no HTTP listener that other nodes can use.
     async fn connect(&self, node: &Node) -> Result<Option<Connection>, Failure> {
-        let addresses = self.client.http_addresses(&CallContext::anonymous(), node).await?;
-        if addresses.is_empty() {
-            return Ok(None);
-        }
-        let stream = TcpStream::connect(&addresses[..]).await?;
-        stream.set_nodelay(true)?;
-        let address = stream.peer_addr()?;
-        let (sender, mut driver) = handshake(TokioIo::new(stream)).await?;
-        let (reset, is_reset) = oneshot::channel();
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                Ok(()) = is_reset => drop(driver.into_parts().io.into_inner().set_zero_linger()),
-                _ = &mut driver => {}
+        let mut outcome = Ok(None);
+        for address in self.client.http_addresses(&CallContext::node(), node).await? {
+            match client::http::Connection::open(self.client.connector(), address).await {
+                Ok(http) => {
+                    return Ok(Some(Connection {
+                        broker: node.id,
+                        address,
+                        http,
+                    }));
+                }
+                Err(error) => outcome = Err(error.into()),
             }
-        });
-        Ok(Some(Connection {
-            broker: node.id,
-            address,
-            sender,
-            reset,
-        }))
+        }
+        outcome
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {

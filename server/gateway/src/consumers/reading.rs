@@ -6,18 +6,17 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use client::admin::OffsetSpec;
-use client::{Error, FetchLimits, Fetched, Isolation, Start, TailOptions};
+use client::{FetchLimits, Fetched, Isolation, Start, TailOptions};
 use model::record_batch::Record;
 use model::{ErrorCode, Gather, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::consumer::{Consumer, State};
 use super::definition::{Delivery, Reset};
+use super::error::Error;
 use super::progress::{Epochs, Offsets};
 use super::source::Source;
-use crate::problem::Problem;
 use crate::receipt::Receipt;
 
 pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
@@ -113,13 +112,13 @@ fn payload_bytes(record: &Record) -> usize {
 impl Consumer {
     /// Returns as soon as there are records, or with none after the wait. A read with the same `received` as the last one starts
     /// where that one did.
-    pub(crate) async fn read(&self, limits: &ReadLimits, received: Option<u64>) -> Result<Page, Problem> {
+    pub(crate) async fn read(&self, limits: &ReadLimits, received: Option<u64>) -> Result<Page, Error> {
         self.await_reset().await;
         let read = self.update(|state| {
             state.last_page.check(received)?;
             if state.source == Source::Nothing {
                 let detail = "the consumer has no subscription and no assigned partitions";
-                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+                return Err(Error::IllegalState(detail.into()));
             }
             self.settle_last_page(state, received);
             state.reads += 1;
@@ -170,11 +169,11 @@ impl Consumer {
     /// Like [`Consumer::hand_over`], for a counted read. Returns the offsets at which the response must end.
     ///
     /// The node cannot tell which attempt of a read reaches the client, so none goes further than an earlier one.
-    pub(crate) fn offer(&self, page: &Page) -> Result<Offsets, Problem> {
+    pub(crate) fn offer(&self, page: &Page) -> Result<Offsets, Error> {
         self.update(|state| {
             if state.reads != page.read {
                 let detail = "another read of this instance began meanwhile; repeat this one with the same `received`";
-                return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+                return Err(Error::IllegalState(detail.into()));
             }
             let (mut ends, offered) = (page.next.clone(), state.progress.offered());
             for (partition, end) in &mut ends {
@@ -190,7 +189,7 @@ impl Consumer {
 
     /// A replaced consumer must not answer: the client's next commit could reach its successor and confirm a page that
     /// was lost.
-    async fn check_membership(&self, page: Page) -> Result<Page, Problem> {
+    async fn check_membership(&self, page: Page) -> Result<Page, Error> {
         let membership = self.view(|state| state.membership.clone());
         let Some(membership) = membership.filter(|_| self.settings.delivery == Delivery::UntilCommitted) else {
             return Ok(page);
@@ -206,7 +205,7 @@ impl Consumer {
         }
     }
 
-    async fn fill(&self, page: &mut Page, limits: &ReadLimits, deadline: Instant) -> Result<(), Problem> {
+    async fn fill(&self, page: &mut Page, limits: &ReadLimits, deadline: Instant) -> Result<(), Error> {
         let mut not_before = Instant::now();
         while self.view(|state| page.is_current(state)) {
             let mut positions = self.readable_positions().await?;
@@ -231,21 +230,26 @@ impl Consumer {
         Ok(())
     }
 
-    async fn readable_positions(&self) -> Result<Offsets, Problem> {
+    async fn readable_positions(&self) -> Result<Offsets, Error> {
         let topics = self.existing_topics().await?;
         self.find_starts().await.map_err(|error| self.refusal(error))?;
         let (mut positions, lacking) =
             self.view(|state| (state.progress.positions(), state.progress.without_position()));
         if let (Reset::Fail, Some(partition)) = (self.settings.reset, lacking.first()) {
             let detail = format!("{partition} has no committed offset and `auto.offset.reset` is `none`; seek first");
-            return Err(Problem::new(StatusCode::CONFLICT, "illegal_state", detail));
+            return Err(Error::IllegalState(detail));
         }
         positions.retain(|partition, _| topics.contains(&partition.topic));
         Ok(positions)
     }
 
     /// Fetches once from each partition that has records. A partition's error is reported only if the page is empty.
-    async fn fetch_round(&self, page: &mut Page, positions: &Offsets, limits: &ReadLimits) -> Result<(), Error> {
+    async fn fetch_round(
+        &self,
+        page: &mut Page,
+        positions: &Offsets,
+        limits: &ReadLimits,
+    ) -> Result<(), client::Error> {
         let specs = positions
             .keys()
             .map(|partition| (partition.clone(), OffsetSpec::Latest))
@@ -291,7 +295,7 @@ impl Consumer {
         partition: &TopicPartition,
         start: Start,
         limits: &ReadLimits,
-    ) -> Result<(), Error> {
+    ) -> Result<(), client::Error> {
         let _turn = self.fetches.acquire().await.expect("the semaphore is never closed");
         let room = FetchLimits {
             records_max: limits.records_max.saturating_sub(page.count),
@@ -302,7 +306,7 @@ impl Consumer {
             // The fetch has only checked the epoch.
             Ok(fetched) if matches!(start, Start::Resume(position, _) if position == fetched.next) => {}
             Ok(fetched) => page.add(partition, fetched, limits),
-            Err(Error::OutOfRange {
+            Err(client::Error::OutOfRange {
                 log_start,
                 log_end,
                 truncated_to,

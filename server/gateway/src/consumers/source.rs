@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{TopicName, TopicPartition};
 use regex_lite::{Regex, RegexBuilder};
 
-use crate::problem::Problem;
+use super::error::Error;
 
 /// Maximum topics that a subscription lists.
 pub(crate) const TOPICS_MAX: usize = 1000;
@@ -24,18 +24,17 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    pub(crate) fn pattern(text: &str) -> Result<Self, Problem> {
+    pub(crate) fn pattern(text: &str) -> Result<Self, Error> {
         if text.len() > PATTERN_BYTES_MAX {
-            return Err(Problem::field(
-                "topic_pattern",
-                format!("is longer than {PATTERN_BYTES_MAX} bytes"),
-            ));
+            return Err(Error::InvalidPattern(format!(
+                "is longer than {PATTERN_BYTES_MAX} bytes"
+            )));
         }
         let compile = |text: &str| RegexBuilder::new(text).size_limit(COMPILED_PATTERN_BYTES_MAX).build();
         // The text is checked alone first, because `a)(b` would be valid between the parentheses.
         match compile(text).and_then(|_| compile(&format!("^(?:{text})$"))) {
             Ok(regex) => Ok(Source::Pattern(Pattern(Arc::new(regex)))),
-            Err(error) => Err(Problem::field("topic_pattern", error.to_string())),
+            Err(error) => Err(Error::InvalidPattern(error.to_string())),
         }
     }
 

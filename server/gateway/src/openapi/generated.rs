@@ -3,11 +3,15 @@
 //! General information is defined here and the rest comes from the routes.
 
 use utoipa::openapi::tag::TagBuilder;
-use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder};
+use utoipa::openapi::{
+    ComponentsBuilder, Content, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder, Ref, RefOr, Response,
+    ResponseBuilder,
+};
 
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::format::{Format, ReadFormat};
+use crate::problem::PROBLEM_JSON;
 use crate::routes;
 use crate::search::Order;
 
@@ -58,12 +62,31 @@ fn frame() -> OpenApi {
 /// The OpenAPI 3.1.0 document of the HTTP API.
 fn openapi() -> OpenApi {
     let mut router = OpenApiRouter::with_openapi(frame());
-    for route in routes::busy_routes()
-        .into_iter()
-        .chain(routes::ManagementRoutes::compile_here().native)
-    {
-        assert_eq!(Vec::from_iter(route.documentation.1.paths.keys()), [route.path]);
-        router = router.routes(route.documentation);
+    for route in routes::ManagementRoutes::compile_here().with_all_others() {
+        let Some(mut documentation) = route.documentation else {
+            continue;
+        };
+        assert_eq!(Vec::from_iter(documentation.1.paths.keys()), [&route.path]);
+        let item = documentation.1.paths.values_mut().next().unwrap();
+        let operations = [
+            &mut item.get,
+            &mut item.post,
+            &mut item.put,
+            &mut item.patch,
+            &mut item.delete,
+        ];
+        for operation in operations
+            .into_iter()
+            .flatten()
+            .filter(|_| route.path.starts_with("/api/"))
+        {
+            operation
+                .responses
+                .responses
+                .entry("default".to_owned())
+                .or_insert_with(failure);
+        }
+        router = router.routes(documentation);
     }
     let (_, mut document) = router.split_for_parts();
     // The router's wildcard `{*path}` is an ordinary parameter in OpenAPI.
@@ -73,6 +96,15 @@ fn openapi() -> OpenApi {
         .map(|(path, item)| (path.replace("{*", "{"), item))
         .collect();
     document
+}
+
+/// The default response of an operation that does not describe its own.
+fn failure() -> RefOr<Response> {
+    let content = Content::new(Some(Ref::from_schema_name("Problem")));
+    ResponseBuilder::new()
+        .description("The request failed")
+        .content(PROBLEM_JSON, content)
+        .into()
 }
 
 /// The document as served and as committed in `openapi/millstream.json`.
@@ -115,19 +147,19 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_is_referred_to_is_there() {
+    fn every_reference_resolves() {
         let document: serde_json::Value = serde_json::from_str(&openapi_text()).unwrap();
         let mut found = Vec::new();
         references(&document, &mut found);
         assert!(found.len() > 20, "{found:?}");
         for reference in found {
-            let place = reference.strip_prefix('#').unwrap();
-            assert!(document.pointer(place).is_some(), "{reference}");
+            let pointer = reference.strip_prefix('#').unwrap();
+            assert!(document.pointer(pointer).is_some(), "{reference}");
         }
     }
 
     #[test]
-    fn the_document_is_of_version_3_1_and_every_operation_has_a_name_of_its_own() {
+    fn the_document_is_openapi_3_1_with_unique_operation_ids() {
         let document: serde_json::Value = serde_json::from_str(&openapi_text()).unwrap();
         assert_eq!(document["openapi"], "3.1.0");
         let mut names = std::collections::BTreeSet::new();

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedNode, Parameters};
-use crate::cluster_documents::{ClusterHealth, ClusterStatus, QuorumStatus};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
+use monitor::cluster_documents::{ClusterHealth, ClusterStatus, QuorumStatus};
 
 /// The cluster and its brokers.
 #[derive(Serialize, ToSchema)]
@@ -48,10 +48,7 @@ pub(crate) struct StatusParameters {
     path = "/api/v1/cluster",
     tag = "cluster",
     operation_id = "describe_cluster",
-    responses(
-        (status = 200, description = "The cluster", body = Cluster),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The cluster", body = Cluster))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -81,10 +78,7 @@ pub(crate) async fn describe(
     tag = "cluster",
     operation_id = "describe_cluster_status",
     params(StatusParameters),
-    responses(
-        (status = 200, description = "The status", body = ClusterStatus),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The status", body = ClusterStatus))
 )]
 pub(crate) async fn status(
     State(gateway): State<Gateway>,
@@ -103,10 +97,7 @@ pub(crate) async fn status(
     path = "/api/v1/cluster/health",
     tag = "cluster",
     operation_id = "check_cluster_health",
-    responses(
-        (status = 200, description = "The faults, if any", body = ClusterHealth),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The faults, if any", body = ClusterHealth))
 )]
 pub(crate) async fn health(
     State(gateway): State<Gateway>,
@@ -122,10 +113,7 @@ pub(crate) async fn health(
     path = "/api/v1/cluster/voters",
     tag = "cluster",
     operation_id = "list_voters",
-    responses(
-        (status = 200, description = "The quorum", body = QuorumStatus),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The quorum", body = QuorumStatus))
 )]
 pub(crate) async fn voters(
     State(gateway): State<Gateway>,
@@ -146,10 +134,7 @@ pub(crate) async fn voters(
     operation_id = "add_voter",
     params(("node" = i32, Path, description = "The node's id")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
-    responses(
-        (status = 200, description = "The new quorum", body = QuorumStatus),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The new quorum", body = QuorumStatus))
 )]
 pub(crate) async fn add_voter(
     State(gateway): State<Gateway>,
@@ -169,10 +154,7 @@ pub(crate) async fn add_voter(
     tag = "cluster",
     operation_id = "remove_voter",
     params(("node" = i32, Path, description = "The node's id")),
-    responses(
-        (status = 204, description = "The voter was removed"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The voter was removed"))
 )]
 pub(crate) async fn remove_voter(
     State(gateway): State<Gateway>,
@@ -192,10 +174,7 @@ pub(crate) async fn remove_voter(
     tag = "cluster",
     operation_id = "unregister_broker",
     params(("node" = i32, Path, description = "The node's id")),
-    responses(
-        (status = 204, description = "The broker was unregistered"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The broker was unregistered"))
 )]
 pub(crate) async fn unregister(
     State(gateway): State<Gateway>,

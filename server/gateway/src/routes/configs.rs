@@ -14,7 +14,7 @@ use super::parameters::{Caller, NamedTopic, Parameters, check_writable};
 use super::topics::is_own_topic;
 use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 
 /// A configuration key and its effective value.
 #[derive(Serialize, ToSchema)]
@@ -79,10 +79,7 @@ pub(crate) struct AlterParameters {
     tag = "topics",
     operation_id = "describe_topic_configs",
     params(("topic" = String, Path, description = "The topic's name")),
-    responses(
-        (status = 200, description = "All keys with their effective values", body = Configs),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "All keys with their effective values", body = Configs))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -119,10 +116,7 @@ pub(crate) async fn describe(
     operation_id = "alter_topic_configs",
     params(("topic" = String, Path, description = "The topic's name"), AlterParameters),
     request_body = AlterConfigs<'_>,
-    responses(
-        (status = 204, description = "The changes were applied or, with `validate_only`, the request is valid"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The changes were applied or, with `validate_only`, the request is valid"))
 )]
 pub(crate) async fn alter(
     State(gateway): State<Gateway>,
@@ -203,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configuration_values_may_be_written_as_what_they_are() {
+    fn configuration_values_may_be_json_numbers_and_booleans() {
         let text = |json: &str| config_text("k", serde_json::from_str(json).unwrap());
         assert_eq!(text("\"a,b\""), Ok(Some("a,b".to_owned())));
         assert_eq!(text("3600000"), Ok(Some("3600000".to_owned())));

@@ -207,7 +207,6 @@ impl ReadRecord {
             content_type = "application/problem+json"),
         (status = 416, description = "The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn consume(
@@ -219,7 +218,7 @@ pub(crate) async fn consume(
 ) -> Result<Response, Problem> {
     let formats = Formats::new(wanted.key_format, wanted.value_format);
     let partition = positions::partition(wanted.partition)?;
-    let reader = Reader::new(&gateway, &context, &topic);
+    let reader = Reader::new(&gateway.reads, &context, &topic);
     let is_filtered = wanted.text.is_some() || wanted.filter.is_some();
     if wants_stream(&headers) {
         if wanted.limit.is_some() || wanted.wait.is_some() {
@@ -234,10 +233,10 @@ pub(crate) async fn consume(
         let selected = reader.select(partition, &from).await?;
         let start = reader.resolve(&selected, &from).await?;
         let matcher = match is_filtered {
-            true => Some(Matcher::new(wanted.conditions()).await?),
+            true => Some(Matcher::new(gateway.searches.clone(), wanted.conditions()).await?),
             false => None,
         };
-        return stream::open(&reader, selected.topic_id, start, formats, matcher).await;
+        return stream::open(&gateway, &reader, selected.topic_id, start, formats, matcher).await;
     }
     if is_filtered {
         let detail = format!("`text` and `filter` need an event stream; for pages, use /api/v1/topics/{topic}/search");

@@ -154,11 +154,7 @@ pub(crate) struct ConsumerDetail {
     operation_id = "poll_consumer",
     params(ConsumerPath),
     request_body = ConsumerPoll,
-    responses(
-        (status = 200, description = "Records", body = PolledRecords),
-        (status = "default", description = "The request failed", body = Document,
-            content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "Records", body = PolledRecords))
 )]
 pub(crate) async fn poll(
     State(gateway): State<Gateway>,
@@ -176,7 +172,7 @@ pub(crate) async fn poll(
     consumer.set_source(Source::Topics(topics))?;
     let page = match consumer.read(&limits, None).await {
         // The node is stopping or the consumer was replaced. The next poll finds or creates its successor.
-        Err(problem) if problem == id.unknown() => return Err(consumer.rebalancing()),
+        Err(crate::consumers::Error::Unknown(..)) => return Err(consumer.rebalancing().into()),
         page => page?,
     };
     let formats = Formats::new(wanted.key_format, wanted.value_format);
@@ -252,11 +248,7 @@ pub(crate) async fn commit(
     tag = "groups",
     operation_id = "describe_consumer",
     params(ConsumerPath),
-    responses(
-        (status = 200, description = "The consumer", body = ConsumerDetail),
-        (status = "default", description = "The request failed", body = Document,
-            content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The consumer", body = ConsumerDetail))
 )]
 pub(crate) async fn describe(State(gateway): State<Gateway>, id: ConsumerId) -> Result<Json<ConsumerDetail>, Problem> {
     let consumer = gateway.consumers.get(&id)?;
@@ -287,11 +279,7 @@ pub(crate) async fn describe(State(gateway): State<Gateway>, id: ConsumerId) -> 
     tag = "groups",
     operation_id = "delete_consumer",
     params(ConsumerPath),
-    responses(
-        (status = 204, description = "The consumer has left"),
-        (status = "default", description = "The request failed", body = Document,
-            content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The consumer has left"))
 )]
 pub(crate) async fn delete(State(gateway): State<Gateway>, id: ConsumerId) -> Result<StatusCode, Problem> {
     gateway.consumers.get(&id)?.close(None).await;

@@ -22,9 +22,9 @@ use crate::bodies::NDJSON;
 use crate::csv::{self, Cell};
 use crate::format::{Format, plain_text};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::read::Reader;
-use crate::search::{Order, Remaining, Search, invalid_filter};
+use crate::search::{Order, Remaining, Search};
 use crate::stream_permit::StreamPermit;
 
 const PAGE_RECORDS_MAX: usize = 10_000;
@@ -91,7 +91,6 @@ struct Export {
     params(("topic" = String, Path, description = "The topic's name"), Selection, FileOptions),
     responses(
         (status = 200, description = "The file", content((String = "application/x-ndjson"), (String = "text/csv"))),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn export(
@@ -101,8 +100,8 @@ pub(crate) async fn export(
     ParameterPair(selection, file): ParameterPair<Selection, FileOptions>,
 ) -> Result<Response, Problem> {
     let (format, columns) = (file.format.unwrap_or(ExportFormat::Ndjson), file.check()?);
-    let reader = Reader::new(&gateway, &context, &topic);
-    let (search, remaining, formats) = selection.start(&reader, Order::Oldest).await?;
+    let reader = Reader::new(&gateway.reads, &context, &topic);
+    let (search, remaining, formats) = selection.start(&gateway, &reader, Order::Oldest).await?;
     reader.check_none_offline(&remaining.offline)?;
     let (mut first, content_type, extension) = match format {
         ExportFormat::Ndjson => (String::new(), NDJSON, "ndjson"),
@@ -167,7 +166,7 @@ impl FileOptions {
 impl Export {
     async fn next_page(&mut self) -> Result<String, Problem> {
         let (gateway, limit) = (&self.permit.gateway, self.records_left.min(PAGE_RECORDS_MAX));
-        let reader = Reader::new(gateway, &self.context, &self.topic);
+        let reader = Reader::new(&gateway.reads, &self.context, &self.topic);
         let page = self
             .search
             .page(&reader, &mut self.remaining, limit, WAIT_DEFAULT)
@@ -175,13 +174,13 @@ impl Export {
         self.records_left = page.next.map_or(0, |_| self.records_left - page.records.len());
         self.has_verdict |= page.tally.errors < page.tally.records;
         if let (0, false, Some(error)) = (self.records_left, self.has_verdict, page.tally.first_error) {
-            return Err(invalid_filter(format!("the filter fails on every record: {error}")));
+            return Err(crate::read::Error::InvalidFilter(format!("the filter fails on every record: {error}")).into());
         }
         if let Some(error) = page.tally.first_doubt.filter(|_| !self.skips_errors) {
-            return Err(invalid_filter(format!(
+            return Err(crate::read::Error::InvalidFilter(format!(
                 "the conditions cannot be checked on some records: {error}; correct them, or leave those records out with \
                  `skip_errors=true`"
-            )));
+            )).into());
         }
         if self.format == ExportFormat::Ndjson {
             return Ok(self.formats.lines(gateway, &self.topic, &page.records).await);

@@ -36,8 +36,13 @@ impl FromRequestParts<Gateway> for ConsumerId {
         } else {
             Api::RestProxy
         };
-        ConsumerId::new(api, &group, &name)
+        Ok(ConsumerId::new(api, &group, &name)?)
     }
+}
+
+/// Whether the consumer's node must serve this route.
+pub(super) fn names_consumer(path: &str) -> bool {
+    path.contains("/consumers/{name}") || path.contains("/instances/{instance}")
 }
 
 pub(super) async fn to_owner(
@@ -107,7 +112,7 @@ async fn forward(
     }
     match forwarded {
         Forwarded::Answered(response) => Ok(Some(response)),
-        Forwarded::Failed(problem) if !takes_over => Err(problem),
+        Forwarded::Failed(problem) if !takes_over => Err(problem.into()),
         Forwarded::Failed(_) | Forwarded::NotThere => Ok(None),
     }
 }
@@ -121,7 +126,7 @@ pub(super) async fn search(gateway: &Shared, id: &ConsumerId) -> Result<Search, 
     let probe = http::Request::get(target)
         .body(Bytes::new())
         .expect("the path is short and percent-encoded");
-    gateway.consumers.peers.search(id, &probe).await
+    Ok(gateway.consumers.peers.search(id, &probe).await?)
 }
 
 pub(super) fn path_of(id: &ConsumerId) -> String {

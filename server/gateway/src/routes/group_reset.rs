@@ -23,7 +23,7 @@ use super::parameters::{Caller, NamedGroup, topic_name};
 use super::time_field;
 use crate::bodies::RecordsBody;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 
 /// Where a group is to continue.
 #[derive(Deserialize, ToSchema)]
@@ -130,10 +130,7 @@ type Changes = BTreeMap<TopicPartition, OffsetChange>;
     operation_id = "reset_group_offsets",
     params(("group" = String, Path, description = "The group's name")),
     request_body = ResetOffsets,
-    responses(
-        (status = 200, description = "The changes", body = OffsetReset),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The changes", body = OffsetReset))
 )]
 pub(crate) async fn reset(
     State(gateway): State<Gateway>,

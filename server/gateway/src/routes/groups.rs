@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedGroup};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 
 /// All groups, sorted by name.
 #[derive(Serialize, ToSchema)]
@@ -98,10 +98,7 @@ pub(crate) struct GroupOffset {
     path = "/api/v1/groups",
     tag = "groups",
     operation_id = "list_groups",
-    responses(
-        (status = 200, description = "The groups, sorted by name", body = Groups),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The groups, sorted by name", body = Groups))
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Result<Json<Groups>, Problem> {
     let groups = gateway.client.list_groups(&context).await?;
@@ -124,10 +121,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
     tag = "groups",
     operation_id = "describe_group",
     params(("group" = String, Path, description = "The group's name")),
-    responses(
-        (status = 200, description = "The group", body = Group),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The group", body = Group))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -226,10 +220,7 @@ pub(super) fn members(group: &GroupDescription) -> Vec<Member> {
     tag = "groups",
     operation_id = "delete_group",
     params(("group" = String, Path, description = "The group's name")),
-    responses(
-        (status = 204, description = "The group was deleted"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The group was deleted"))
 )]
 pub(crate) async fn delete(
     State(gateway): State<Gateway>,

@@ -9,7 +9,7 @@ use plugin::{ModuleInfo, Parameter};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::parameters::{Caller, NamedModule};
+use super::parameters::NamedModule;
 use super::processors::status_of;
 use crate::bodies::ModuleBody;
 use crate::gateway::Gateway;
@@ -112,15 +112,10 @@ type Uploaded = (StatusCode, [(HeaderName, String); 1], Json<Module>);
         (status = 200, description = "The module already exists", body = Module),
         (status = 201, description = "The module was stored and is ready to use", body = Module),
         (status = 422, description = "The module is invalid", body = Document, content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
-pub(crate) async fn upload(
-    State(gateway): State<Gateway>,
-    Caller(context): Caller,
-    body: ModuleBody,
-) -> Result<Uploaded, Problem> {
-    let (stored, info) = gateway.plugins.upload(&context, &body.bytes).await?;
+pub(crate) async fn upload(State(gateway): State<Gateway>, body: ModuleBody) -> Result<Uploaded, Problem> {
+    let (stored, info) = gateway.plugins.upload(&body.bytes).await?;
     let location = format!("/api/v1/modules/{}", info.digest);
     Ok((
         status_of(stored),
@@ -135,10 +130,7 @@ pub(crate) async fn upload(
     path = "/api/v1/modules",
     tag = "modules",
     operation_id = "list_modules",
-    responses(
-        (status = 200, description = "All modules", body = Modules),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "All modules", body = Modules))
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
     let modules = gateway.plugins.modules();
@@ -154,10 +146,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
     tag = "modules",
     operation_id = "describe_module",
     params(("sha256" = String, Path, description = "The SHA-256 of the module's bytes")),
-    responses(
-        (status = 200, description = "The module", body = Module),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The module", body = Module))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -183,14 +172,12 @@ pub(crate) async fn describe(
         (status = 204, description = "The module was deleted"),
         (status = 409, description = "The module is in use; `detail` lists the processors and topics", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn delete(
     State(gateway): State<Gateway>,
-    Caller(context): Caller,
     NamedModule(digest): NamedModule,
 ) -> Result<StatusCode, Problem> {
-    gateway.plugins.delete_module(&context, digest).await?;
+    gateway.plugins.delete_module(digest).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -76,15 +76,15 @@ impl<'a> Outgoing<'a> {
     }
 
     async fn encode(&self, part: Part, bound: &Bound, records: &mut [Drafted]) -> Result<(), Problem> {
-        let mut places = Vec::new();
+        let mut indexes = Vec::new();
         let mut items = Vec::new();
-        for (place, record) in records.iter_mut().enumerate() {
+        for (index, record) in records.iter_mut().enumerate() {
             let Some(json) = record.as_mut().ok().and_then(|record| half(record, part).as_ref()) else {
                 continue;
             };
             let text = std::str::from_utf8(json).map_err(|error| Problem::invalid(error.to_string()))?;
             items.push(Datum::Json(text.to_owned()));
-            places.push(place);
+            indexes.push(index);
         }
         if items.is_empty() {
             return Ok(());
@@ -94,8 +94,8 @@ impl<'a> Outgoing<'a> {
             Part::Key => "the key cannot be encoded",
             Part::Value => "the value cannot be encoded",
         };
-        for (place, answer) in places.into_iter().zip(encoded) {
-            match (&mut records[place], answer) {
+        for (index, answer) in indexes.into_iter().zip(encoded) {
+            match (&mut records[index], answer) {
                 (Ok(record), Ok(bytes)) => *half(record, part) = Some(bytes),
                 (record, Err(error)) => *record = Err(RecordProblem::from_plugin_error(what, &error)),
                 (Err(_), Ok(_)) => {}
@@ -105,15 +105,15 @@ impl<'a> Outgoing<'a> {
     }
 
     async fn partition(&self, bound: &Bound, records: &mut [Drafted]) -> Result<(), Problem> {
-        let mut places = Vec::new();
+        let mut indexes = Vec::new();
         let mut rows = Vec::new();
         let now = now();
-        for (place, record) in records.iter().enumerate() {
+        for (index, record) in records.iter().enumerate() {
             let Ok(record) = record else { continue };
             if record.partition.is_some() {
                 continue;
             }
-            places.push(place);
+            indexes.push(index);
             rows.push(NewRow {
                 timestamp: record.timestamp.unwrap_or(now),
                 key: record.key.clone(),
@@ -126,8 +126,8 @@ impl<'a> Outgoing<'a> {
         }
         let topic = self.gateway.client.topic(self.context, self.topic).await?;
         let chosen = self.gateway.coders.partition(bound, &topic, rows).await?;
-        for (place, answer) in places.into_iter().zip(chosen) {
-            match (&mut records[place], answer) {
+        for (index, answer) in indexes.into_iter().zip(chosen) {
+            match (&mut records[index], answer) {
                 (Ok(record), Ok(partition)) => record.partition = partition,
                 (record, Err(error)) => {
                     *record = Err(RecordProblem::from_plugin_error("cannot choose a partition", &error));

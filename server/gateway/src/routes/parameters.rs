@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::topics::is_own_topic;
 use crate::gateway::Gateway;
-use crate::guard::ConnectionAddresses;
+use crate::guard::ConnectionEnds;
 use crate::openapi::query_parameters;
 use crate::problem::Problem;
 
@@ -163,15 +163,12 @@ impl FromRequestParts<Gateway> for NamedNode {
 /// The client on whose behalf the handler calls the cluster.
 pub(crate) struct Caller(pub(crate) CallContext);
 
-impl FromRequestParts<Gateway> for Caller {
+impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = std::convert::Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Gateway) -> Result<Self, Self::Rejection> {
-        let mut context = CallContext::anonymous();
-        if let Some(ends) = parts.extensions.get::<ConnectionAddresses>() {
-            context.client_address = ends.remote;
-        }
-        Ok(Caller(context))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
+        let ends = parts.extensions.get::<ConnectionEnds>();
+        Ok(Caller(ends.expect("the server adds it to each request").caller.clone()))
     }
 }
 

@@ -34,7 +34,7 @@ use super::stream::{event_headers, write_event};
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::Gateway;
 use crate::merged_logs::LogEntries;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
 
@@ -79,7 +79,6 @@ pub(crate) struct LogParameters {
             (LogEntries = "application/json"),
             (String = "text/event-stream"),
         )),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn logs(

@@ -169,6 +169,7 @@ impl ProcessorSpec<'_> {
             paused: false,
             previous: None,
             is_shadow: false,
+            owner: None,
             first_partitions: None,
             allow: optional("allow", self.allow)?.unwrap_or_default(),
         };

@@ -22,7 +22,7 @@ use super::processors::unknown;
 use crate::consumers::{FORWARDED_TO, Forwarded};
 use crate::format::{Format, Rendered};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
@@ -135,10 +135,7 @@ impl ProcessorStore {
     tag = "processors",
     operation_id = "read_processor_state",
     params(("name" = String, Path, description = "The processor's name"), StateParameters),
-    responses(
-        (status = 200, description = "A page of the store", body = ProcessorStore),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "A page of the store", body = ProcessorStore))
 )]
 pub(crate) async fn read(
     State(gateway): State<Gateway>,

@@ -9,11 +9,11 @@ use plugin::tally::RecordCounts;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::parameters::NamedProcessor;
+use super::parameters::{Caller, NamedProcessor};
 use super::processors::unknown;
 use crate::clock::now;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::task_state::{TaskState, lag};
 
 /// The status of a processor.
@@ -251,15 +251,14 @@ pub(super) fn last_rejection(tasks: &[TaskStatus]) -> Option<String> {
     tag = "processors",
     operation_id = "processor_status",
     params(("name" = String, Path, description = "The processor's name")),
-    responses(
-        (status = 200, description = "The current status", body = ProcessorStatus),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The current status", body = ProcessorStatus))
 )]
 pub(crate) async fn status(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<ProcessorStatus>, Problem> {
-    let status = gateway.plugins.pipeline_status(&name).ok_or_else(|| unknown(&name))?;
+    let mut status = gateway.plugins.pipeline_status(&name).ok_or_else(|| unknown(&name))?;
+    gateway.hide_reasons(&context, &mut status);
     Ok(Json(ProcessorStatus::show(&status)))
 }

@@ -104,7 +104,6 @@ pub(crate) struct TestLogLine {
         (status = 200, description = "The outcome", body = ProcessorTest),
         (status = 422, description = "The specification is invalid; see `field`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn test(

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use client::CallContext;
 use plugin::faults::Allowance;
 use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec};
 use plugin::{Deployment, ProcessorName};
 use processors::{Shadow, Stored};
+use security::Operation::Describe;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -24,6 +24,7 @@ use crate::bodies::SmallBody;
 use crate::fields::shown_config;
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
+use crate::routes::Rule;
 
 /// A deployed processor. Every kind has `module`, `window` and `emit`, so that one client can read them all. Unless it is
 /// an aggregation, `window.type` is `none` and `emit` is `update`.
@@ -214,7 +215,6 @@ impl Processor {
         (status = 409, description = "The deployment conflicts with existing state", body = Document, content_type = "application/problem+json"),
         (status = 422, description = "The specification is invalid; see `field`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn deploy(
@@ -244,13 +244,11 @@ pub(super) fn status_of(stored: Stored) -> StatusCode {
     path = "/api/v1/processors",
     tag = "processors",
     operation_id = "list_processors",
-    responses(
-        (status = 200, description = "All processors", body = Processors),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "All processors", body = Processors))
 )]
-pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Processors> {
-    let deployed = gateway.plugins.processors();
+pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Json<Processors> {
+    let mut deployed = gateway.plugins.processors();
+    deployed.retain(|it| gateway.allows(&context, Rule::Processor(Describe), it.name.as_str()));
     let shown = deployed
         .iter()
         .map(|deployed| Processor::show(&gateway, &deployed.name, &deployed.deployment));
@@ -266,10 +264,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Processors> {
     tag = "processors",
     operation_id = "describe_processor",
     params(("name" = String, Path, description = "The processor's name")),
-    responses(
-        (status = 200, description = "The processor", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The processor", body = Processor))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -289,18 +284,14 @@ pub(crate) async fn describe(
     tag = "processors",
     operation_id = "delete_processor",
     params(("name" = String, Path, description = "The processor's name"), DeleteParameters),
-    responses(
-        (status = 204, description = "The processor was deleted"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The processor was deleted"))
 )]
 pub(crate) async fn delete(
     State(gateway): State<Gateway>,
-    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
     Parameters(how): Parameters<DeleteParameters>,
 ) -> Result<StatusCode, Problem> {
-    gateway.plugins.delete(&context, &name, how.keep_state).await?;
+    gateway.plugins.delete(&name, how.keep_state).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -314,18 +305,14 @@ pub(crate) async fn delete(
     operation_id = "pause_processor",
     params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
-    responses(
-        (status = 200, description = "The processor is paused", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The processor is paused", body = Processor))
 )]
 pub(crate) async fn pause(
     State(gateway): State<Gateway>,
-    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
-    set_paused(&gateway, &context, &name, &body, true).await
+    set_paused(&gateway, &name, &body, true).await
 }
 
 /// Resume a processor
@@ -338,29 +325,24 @@ pub(crate) async fn pause(
     operation_id = "resume_processor",
     params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
-    responses(
-        (status = 200, description = "The processor was resumed", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The processor was resumed", body = Processor))
 )]
 pub(crate) async fn resume(
     State(gateway): State<Gateway>,
-    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
-    set_paused(&gateway, &context, &name, &body, false).await
+    set_paused(&gateway, &name, &body, false).await
 }
 
 async fn set_paused(
     gateway: &Gateway,
-    context: &CallContext,
     name: &ProcessorName,
     body: &SmallBody,
     paused: bool,
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(body)?;
-    let deployment = gateway.plugins.set_paused(context, name, paused).await?;
+    let deployment = gateway.plugins.set_paused(name, paused).await?;
     Ok(Json(Processor::show(gateway, name, &deployment)))
 }
 

@@ -143,8 +143,9 @@ pub(crate) async fn produce(
             return Err(Problem::invalid("`Idempotency-Key` cannot be used with NDJSON"));
         }
         BodyKind::Lines => {
-            let (topic, lines) = (to.topic.clone(), Lines::new(to, wanted.reports.unwrap_or(Reports::All)));
-            let reports = Box::pin(streaming_produce::respond(&gateway, topic, request, lines)).await?;
+            let (caller, topic) = (to.context.clone(), to.topic.clone());
+            let lines = Lines::new(to, wanted.reports.unwrap_or(Reports::All));
+            let reports = Box::pin(streaming_produce::respond(&gateway, &caller, topic, request, lines)).await?;
             return Ok(([(CONTENT_TYPE, NDJSON)], [("x-accel-buffering", "no")], reports).into_response());
         }
     };
@@ -271,7 +272,7 @@ async fn read_list(to: &Destination, body: &RecordsBody) -> Result<Vec<Drafted>,
 
 /// The body counts against the memory limit until its records are written.
 async fn write(to: Destination, drafts: Vec<Drafted>, _body: RecordsBody) -> Result<Answer, Problem> {
-    let outcomes = streaming_produce::send(&to.gateway, &to.topic, drafts).await?;
+    let outcomes = streaming_produce::send(&to.gateway.producer.for_caller(&to.context), &to.topic, drafts).await?;
     let failed = outcomes.iter().filter(|outcome| outcome.is_err()).count();
     if failed == outcomes.len() {
         let errors = outcomes.into_iter().enumerate();

@@ -18,7 +18,7 @@ use super::parameters::{Caller, Parameters, topic_name};
 use crate::bodies::{OCTET_STREAM, RawBytes};
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::read::{From, Reader};
 
 #[derive(Deserialize, IntoParams)]
@@ -56,7 +56,6 @@ pub(crate) enum RecordPart {
     responses(
         (status = 200, description = "The record", content((ReadRecord = "application/json"), (RawBytes = "application/octet-stream"))),
         (status = 204, description = "The part that `raw` names is null"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn read(
@@ -67,10 +66,10 @@ pub(crate) async fn read(
 ) -> Result<Response, Problem> {
     let Path((topic, partition, offset)) = path?;
     let topic = topic_name(&topic)?;
-    let place = PartitionIndex::from_wire(partition).zip(Offset::from_wire(offset));
+    let position = PartitionIndex::from_wire(partition).zip(Offset::from_wire(offset));
     let (partition, offset) =
-        place.ok_or_else(|| Problem::invalid("the partition and the offset must not be negative"))?;
-    let record = find(&Reader::new(&gateway, &context, &topic), partition, offset).await?;
+        position.ok_or_else(|| Problem::invalid("the partition and the offset must not be negative"))?;
+    let record = find(&Reader::new(&gateway.reads, &context, &topic), partition, offset).await?;
     let (name, bytes) = match wanted.raw {
         Some(RecordPart::Key) => ("key", record.key),
         Some(RecordPart::Value) => ("value", record.value),
@@ -110,8 +109,7 @@ async fn find(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Res
         ..FetchLimits::default()
     };
     match reader
-        .gateway
-        .client
+        .client()
         .fetch(reader.context, &partition, Start::Offset(offset), &limits)
         .await
     {

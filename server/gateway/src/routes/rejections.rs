@@ -20,7 +20,7 @@ use super::parameters::{Caller, NamedProcessor};
 use super::processors::unknown;
 use crate::bodies::SmallBody;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 
 /// The most dead letters that are grouped, and their size. The partitions share both.
 const SCANNED_MAX: usize = 10_000;
@@ -159,10 +159,7 @@ pub(crate) struct RedriveRequest {
     tag = "processors",
     operation_id = "list_rejections",
     params(("name" = String, Path, description = "The processor's name")),
-    responses(
-        (status = 200, description = "The reasons with examples", body = Rejections),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The reasons with examples", body = Rejections))
 )]
 pub(crate) async fn list(
     State(gateway): State<Gateway>,
@@ -172,7 +169,7 @@ pub(crate) async fn list(
     let client = &gateway.client;
     let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
     let backlog = Backlog::find(&gateway.plugins, &context, &name).await?;
-    let _permit = gateway.reads.acquire().await;
+    let _permit = gateway.reads.turns.acquire().await;
     let (mut reasons, latest) = group(client, &context, &backlog).await?;
     let scanned = reasons.iter().map(|it| it.count).sum();
     reasons.sort_by_key(|it| Reverse(it.count));
@@ -208,10 +205,7 @@ pub(crate) async fn list(
     operation_id = "redrive_dead_letters",
     params(("name" = String, Path, description = "The processor's name")),
     request_body = RedriveRequest,
-    responses(
-        (status = 200, description = "What was sent and what is left", body = Redriven),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "What was sent and what is left", body = Redriven))
 )]
 pub(crate) async fn redrive(
     State(gateway): State<Gateway>,

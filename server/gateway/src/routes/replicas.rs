@@ -11,9 +11,9 @@ use utoipa::{IntoParams, ToSchema};
 use super::parameters::{Caller, NamedNode, Parameters, topic_name};
 use super::topics::ChangeParameters;
 use crate::bodies::SmallBody;
-use crate::cluster_documents::{LeaderElections, PartitionMoves};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
+use monitor::cluster_documents::{LeaderElections, PartitionMoves};
 
 /// A request to move partitions. Set either `replicas` or `replication_factor`.
 #[derive(Deserialize, ToSchema)]
@@ -75,10 +75,7 @@ pub(crate) struct CancelParameters {
     path = "/api/v1/cluster/moves",
     tag = "cluster",
     operation_id = "list_moves",
-    responses(
-        (status = 200, description = "The moves", body = PartitionMoves),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The moves", body = PartitionMoves))
 )]
 pub(crate) async fn moves(
     State(gateway): State<Gateway>,
@@ -100,7 +97,6 @@ pub(crate) async fn moves(
     request_body = MovePartitions,
     responses(
         (status = 200, description = "The moves that started or, with `validate_only`, would start", body = PartitionMoves),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn start(
@@ -138,10 +134,7 @@ pub(crate) async fn start(
     tag = "cluster",
     operation_id = "cancel_moves",
     params(CancelParameters),
-    responses(
-        (status = 200, description = "The cancelled moves", body = PartitionMoves),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The cancelled moves", body = PartitionMoves))
 )]
 pub(crate) async fn cancel(
     State(gateway): State<Gateway>,
@@ -159,10 +152,7 @@ pub(crate) async fn cancel(
     path = "/api/v1/cluster/throttles",
     tag = "cluster",
     operation_id = "clear_throttles",
-    responses(
-        (status = 204, description = "The throttles were removed"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The throttles were removed"))
 )]
 pub(crate) async fn clear_throttles(
     State(gateway): State<Gateway>,
@@ -184,7 +174,6 @@ pub(crate) async fn clear_throttles(
     request_body = DrainBroker,
     responses(
         (status = 200, description = "The moves that started or, with `validate_only`, would start", body = PartitionMoves),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn drain(
@@ -210,10 +199,7 @@ pub(crate) async fn drain(
     tag = "cluster",
     operation_id = "undrain_broker",
     params(("node" = i32, Path, description = "The node's id")),
-    responses(
-        (status = 204, description = "The broker is no longer cordoned"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The broker is no longer cordoned"))
 )]
 pub(crate) async fn undrain(
     State(gateway): State<Gateway>,
@@ -235,7 +221,6 @@ pub(crate) async fn undrain(
     request_body = ElectLeaders,
     responses(
         (status = 200, description = "The result for each partition that needed an election", body = LeaderElections),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn elect(

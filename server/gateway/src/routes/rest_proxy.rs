@@ -9,40 +9,44 @@ mod v2;
 mod v3;
 mod writing;
 
-use axum::{Router, middleware};
-
-use super::forwarding;
-use crate::gateway::Gateway;
-use crate::guard;
+use super::Route;
 
 pub(super) use v2::root_for;
-pub(super) use v3::management_routes;
 
-pub(super) type Routes = Vec<(&'static str, axum::routing::MethodRouter<Gateway>)>;
-
-const V3_PREFIXES: [&str; 2] = ["/v3/clusters", "/kafka/v3/clusters"];
+const V3_PREFIX: &str = "/v3/clusters";
 const INSTANCE_PREFIX: &str = "/consumers/{group}/instances/{instance}";
 
-pub(super) fn router(gateway: &Gateway, mut v3_routes: Routes) -> Router<Gateway> {
-    let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
-    let instances = v2::instance_routes()
-        .into_iter()
-        .map(|(path, methods)| (path, methods.route_layer(to_owner.clone())));
-    let mut tables = vec![("", v2::routes()), (INSTANCE_PREFIX, instances.collect())];
-    v3_routes.extend(v3::produce_routes());
-    tables.extend(V3_PREFIXES.map(|prefix| (prefix, v3_routes.clone())));
-    let mut router = Router::new();
-    for (prefix, routes) in tables {
-        for (path, methods) in routes {
-            let methods = methods.route_layer(middleware::from_fn(guard::require_content_type));
-            if path != "/" {
-                // Clients rely on the REST Proxy ignoring a trailing slash.
-                router = router.route(&format!("{prefix}{path}/"), methods.clone());
-            }
-            router = router.route(&format!("{prefix}{path}"), methods);
-        }
+pub(super) fn busy_routes() -> Vec<Route> {
+    [
+        v2::general_routes(),
+        below(INSTANCE_PREFIX, v2::instance_routes()),
+        below(V3_PREFIX, v3::produce_routes()),
+    ]
+    .concat()
+}
+
+/// See [`ManagementRoutes::compile_here`](crate::ManagementRoutes::compile_here) for `inline`.
+#[inline]
+pub(super) fn management_routes() -> Vec<Route> {
+    below(V3_PREFIX, v3::management_routes())
+}
+
+fn below(prefix: &str, mut routes: Vec<Route>) -> Vec<Route> {
+    routes.iter_mut().for_each(|route| route.path.insert_str(0, prefix));
+    routes
+}
+
+/// The paths at which a route is served. Clients rely on the REST Proxy ignoring a trailing slash, and v3 has two prefixes.
+pub(super) fn spellings(path: &str) -> Vec<String> {
+    let mut all = vec![path.to_owned()];
+    all.extend(path.starts_with(V3_PREFIX).then(|| format!("/kafka{path}")));
+    if [V3_PREFIX, "/brokers", "/topics", "/consumers"]
+        .iter()
+        .any(|it| path.starts_with(it))
+    {
+        all.extend(Vec::from_iter(all.iter().map(|it| format!("{it}/"))));
     }
-    router
+    all
 }
 
 #[cfg(test)]
@@ -52,20 +56,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_manual_lists_every_path() {
+    fn the_manual_lists_every_route() {
         let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/rest-proxy.md")).unwrap();
         let rows = manual
             .lines()
-            .filter_map(|line| line.strip_prefix("| `")?.split('`').next()?.split_once(" /"));
-        let listed: BTreeSet<_> = rows.map(|(_, path)| format!("/{path}")).collect();
-        let tables = [
-            ("", v2::routes()),
-            (INSTANCE_PREFIX, v2::instance_routes()),
-            (V3_PREFIXES[0], [management_routes(), v3::produce_routes()].concat()),
-        ];
-        let routed = tables
-            .iter()
-            .flat_map(|(prefix, routes)| routes.iter().map(move |(path, _)| format!("{prefix}{path}")));
-        assert_eq!(listed, routed.collect());
+            .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let listed: BTreeSet<_> = rows.filter(|it| it.contains(" /")).map(str::to_owned).collect();
+        let routes = [busy_routes(), management_routes()].concat();
+        assert_eq!(
+            listed,
+            routes
+                .iter()
+                .map(|it| format!("{} {}", it.method.to_uppercase(), it.path))
+                .collect()
+        );
     }
 }

@@ -13,7 +13,7 @@ use super::parameters::{Caller, NamedTopic, ParameterPair};
 use super::positions;
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::read::Reader;
 use crate::search::{Conditions, Matcher, Order, Remaining, Search};
 
@@ -92,6 +92,7 @@ pub(crate) struct SearchProgress {
 impl Selection {
     pub(super) async fn start(
         self,
+        gateway: &Gateway,
         reader: &Reader<'_>,
         order: Order,
     ) -> Result<(Search, Remaining, Formats), Problem> {
@@ -109,7 +110,7 @@ impl Selection {
         let search = Search {
             partition: positions::partition(self.partition)?,
             order: self.order.unwrap_or(order),
-            matcher: Matcher::new(conditions).await?,
+            matcher: Matcher::new(gateway.searches.clone(), conditions).await?,
         };
         let remaining = search.start(reader, from).await?;
         Ok((search, remaining, Formats::new(key_format, value_format)))
@@ -126,10 +127,7 @@ impl Selection {
     tag = "records",
     operation_id = "search_records",
     params(("topic" = String, Path, description = "The topic's name"), Selection, PageSize),
-    responses(
-        (status = 200, description = "Matching records and the progress of the search", body = SearchPage),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "Matching records and the progress of the search", body = SearchPage))
 )]
 pub(crate) async fn search(
     State(gateway): State<Gateway>,
@@ -137,9 +135,9 @@ pub(crate) async fn search(
     NamedTopic(topic): NamedTopic,
     ParameterPair(selection, size): ParameterPair<Selection, PageSize>,
 ) -> Result<Json<SearchPage>, Problem> {
-    let (start, reader) = (Instant::now(), Reader::new(&gateway, &context, &topic));
+    let (start, reader) = (Instant::now(), Reader::new(&gateway.reads, &context, &topic));
     let (limit, wait) = page_bounds(size.limit, size.wait.map_or(WAIT_DEFAULT, Duration::from_millis))?;
-    let (search, mut remaining, formats) = selection.start(&reader, Order::Newest).await?;
+    let (search, mut remaining, formats) = selection.start(&gateway, &reader, Order::Newest).await?;
     let page = search.page(&reader, &mut remaining, limit, wait).await?;
     Ok(Json(SearchPage {
         records: formats.show(&gateway, &topic, &page.records).await,

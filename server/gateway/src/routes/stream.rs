@@ -49,17 +49,18 @@ const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering
 
 /// Streams existing and new records from `start`.
 pub(super) async fn open(
+    gateway: &crate::gateway::Gateway,
     reader: &Reader<'_>,
     topic_id: TopicId,
     start: Cursor,
     formats: Formats,
     matcher: Option<Arc<Matcher>>,
 ) -> Result<Response, Problem> {
-    let open = StreamPermit::new(reader.gateway.clone())?;
+    let open = StreamPermit::new(gateway.clone())?;
     let tail = reader.long_tail(&start, POLL_WAIT).await?;
     let stream = Stream {
         open,
-        stop: reader.gateway.stop.clone(),
+        stop: gateway.stop.clone(),
         topic: reader.topic.clone(),
         topic_id,
         context: reader.context.clone(),
@@ -159,16 +160,14 @@ impl Stream {
 
     /// Checks where the records come from, and removes those that do not match.
     async fn matching(&mut self, mut chunk: Chunk) -> Result<Chunk, Problem> {
-        Reader::new(&self.open.gateway, &self.context, &self.topic)
+        Reader::new(&self.open.gateway.reads, &self.context, &self.topic)
             .check_same_topic(self.topic_id)
             .await?;
         let Some(matcher) = &self.matcher else { return Ok(chunk) };
         let mut rest = std::mem::take(&mut chunk.records);
         while !rest.is_empty() {
             let verdicts;
-            (rest, verdicts) = matcher
-                .judge(&self.open.gateway, &chunk.partition, rest, usize::MAX)
-                .await?;
+            (rest, verdicts) = matcher.judge(&chunk.partition, rest, usize::MAX).await?;
             for (record, verdict) in rest.drain(..verdicts.len()).zip(verdicts) {
                 chunk.records.extend((verdict == Ok(true)).then_some(record));
                 if verdict.is_err() {
@@ -209,10 +208,8 @@ impl Stream {
         let after_piece = records.as_slice().first().map_or(after, |record| record.offset);
         let shown = self.formats.show(&self.open.gateway, &self.topic, &piece).await;
         let mut text = String::new();
-        for (place, shown) in shown.iter().enumerate() {
-            let next = piece
-                .get(place + 1)
-                .map_or(after_piece, |_| piece[place].1.offset.plus(1));
+        for (at, shown) in shown.iter().enumerate() {
+            let next = piece.get(at + 1).map_or(after_piece, |_| piece[at].1.offset.plus(1));
             self.cursor.positions.insert(index, next);
             let data = serde_json::to_string(shown).expect("a record that was read is plain data");
             write_event(&mut text, Some(&self.event_id()), "record", &data);

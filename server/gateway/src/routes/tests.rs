@@ -172,9 +172,6 @@ async fn until(stream: &mut TcpStream, end: &str) -> String {
     String::from_utf8(got).unwrap()
 }
 
-/// The router's internal fallback path. The fallback also registers `/`.
-const FALLBACK: &str = "/{*__private__axum_fallback}";
-
 /// The documented paths and methods.
 fn documented() -> BTreeMap<String, BTreeSet<String>> {
     let document: serde_json::Value = serde_json::from_str(crate::openapi::DOCUMENT).unwrap();
@@ -191,14 +188,9 @@ fn documented() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn every_path_of_the_router_is_documented_and_the_reverse() {
-    let router = super::native_router(super::management_routes(), |methods| methods);
-    // The router does not list its paths in any other way.
-    let shown = format!("{router:?}");
-    let routed: BTreeSet<String> = shown
-        .split('"')
-        .filter(|part| part.starts_with('/') && *part != FALLBACK)
-        .map(|path| path.replace("{*", "{"))
-        .collect();
+    let routes = crate::ManagementRoutes::compile_here().with_all_others().into_iter();
+    let native = routes.filter(|it| super::rest_proxy::spellings(&it.path).len() == 1);
+    let routed: BTreeSet<String> = native.map(|it| it.path.replace("{*", "{")).collect();
     let documented: BTreeSet<String> = documented().into_keys().collect();
     assert_eq!(routed, documented);
 }
@@ -254,7 +246,7 @@ async fn an_unsupported_request_is_a_problem_with_the_kafka_error() {
 }
 
 #[tokio::test]
-async fn the_node_is_ready_when_it_says_so() {
+async fn the_readiness_probe_follows_the_nodes_state() {
     let server = TestServer::open(Limits::default()).await;
     let (status, head, body) = server.call("GET", "/health/ready", "", "").await;
     assert!(
@@ -277,7 +269,7 @@ async fn figures_of_other_parts_are_on_the_page_of_metrics() {
 }
 
 #[tokio::test]
-async fn a_topic_is_described_with_its_compaction_where_there_is_one() {
+async fn only_a_compacted_topic_is_described_with_its_compaction() {
     let server = TestServer::open(Limits::default()).await;
     let of = async |topic: &str| {
         let (status, body) = server.read(topic).await;

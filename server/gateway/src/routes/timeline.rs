@@ -11,7 +11,7 @@ use super::parameters::{Caller, NamedTopic, Parameters};
 use super::positions;
 use crate::clock::now;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::read::{From, Reader};
 
 const BUCKETS_DEFAULT: usize = 60;
@@ -59,10 +59,7 @@ pub(crate) struct TimelineBucket {
     tag = "records",
     operation_id = "topic_timeline",
     params(("topic" = String, Path, description = "The topic's name"), TimelineParameters),
-    responses(
-        (status = 200, description = "The timeline", body = Timeline),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The timeline", body = Timeline))
 )]
 pub(crate) async fn timeline(
     State(gateway): State<Gateway>,
@@ -77,7 +74,7 @@ pub(crate) async fn timeline(
             "`buckets` must be between 1 and {BUCKETS_MAX}"
         )));
     }
-    let reader = Reader::new(&gateway, &context, &topic);
+    let reader = Reader::new(&gateway.reads, &context, &topic);
     let partitions = reader
         .select(positions::partition(wanted.partition)?, &From::Earliest)
         .await?

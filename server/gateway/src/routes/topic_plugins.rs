@@ -108,10 +108,7 @@ impl BoundTopicPlugins {
     tag = "modules",
     operation_id = "describe_topic_plugins",
     params(("topic" = String, Path, description = "The topic's name")),
-    responses(
-        (status = 200, description = "The plugins", body = BoundTopicPlugins),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The plugins", body = BoundTopicPlugins))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -144,7 +141,6 @@ pub(crate) async fn describe(
         (status = 201, description = "The plugins were bound", body = BoundTopicPlugins),
         (status = 422, description = "The binding is invalid; see `field`", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn bind(
@@ -156,7 +152,7 @@ pub(crate) async fn bind(
     let wanted = body.parse::<BindTopicPlugins<'_>>()?;
     let described = gateway.client.describe_topic(&context, &topic).await?;
     let wanted = wanted.read(described.id)?;
-    let stored = gateway.plugins.bind(&context, &topic, &wanted).await?;
+    let stored = gateway.plugins.bind(&topic, &wanted).await?;
     Ok((status_of(stored), Json(BoundTopicPlugins::show(&gateway, &wanted))))
 }
 
@@ -170,14 +166,12 @@ pub(crate) async fn bind(
     responses(
         (status = 204, description = "The plugins were unbound"),
         (status = 404, description = "The topic has no plugins", body = Document, content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn unbind(
     State(gateway): State<Gateway>,
-    Caller(context): Caller,
     NamedTopic(topic): NamedTopic,
 ) -> Result<StatusCode, Problem> {
-    gateway.plugins.unbind(&context, &topic).await?;
+    gateway.plugins.unbind(&topic).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -5,12 +5,14 @@ use axum::extract::State;
 use model::TopicName;
 use plugin::TopicPlugins;
 use plugin::running::Deployed;
+use security::Operation::Describe;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedTopic};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
+use crate::routes::Rule;
 
 /// The groups, processors and plugins that use a topic.
 #[derive(Serialize, ToSchema)]
@@ -77,10 +79,7 @@ enum PluginRole {
     tag = "topics",
     operation_id = "describe_topic_usage",
     params(("topic" = String, Path, description = "The topic's name")),
-    responses(
-        (status = 200, description = "The current users", body = TopicUsage),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The current users", body = TopicUsage))
 )]
 pub(crate) async fn usage(
     State(gateway): State<Gateway>,
@@ -89,11 +88,9 @@ pub(crate) async fn usage(
 ) -> Result<Json<TopicUsage>, Problem> {
     gateway.client.describe_topic(&context, &topic).await?;
     let stats = gateway.monitor.stats(true).await?;
-    let readers = stats
-        .groups
-        .by_name
-        .iter()
-        .filter(|(_, it)| it.current.topics.contains(&topic));
+    let readers = stats.groups.by_name.iter().filter(|(name, it)| {
+        it.current.topics.contains(&topic) && gateway.allows(&context, Rule::Group(Describe), name)
+    });
     let groups = readers.map(|(name, group)| TopicReader {
         group: name.clone(),
         state: group.current.state().to_owned(),
@@ -106,6 +103,7 @@ pub(crate) async fn usage(
             .plugins
             .processors()
             .iter()
+            .filter(|it| gateway.allows(&context, Rule::Processor(Describe), it.name.as_str()))
             .filter_map(|it| processor(it, &topic))
             .collect(),
         plugins: gateway

@@ -21,7 +21,7 @@ use super::parameters::{Caller, NamedTopic, Parameters, WritableTopic, checked_l
 use crate::bodies::SmallBody;
 use crate::compaction::PartitionCompaction;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 
 const LIST_LIMIT_DEFAULT: usize = 1000;
 const LIST_LIMIT_MAX: usize = 10_000;
@@ -146,10 +146,7 @@ pub(crate) struct AddPartitions {
     tag = "topics",
     operation_id = "list_topics",
     params(ListParameters),
-    responses(
-        (status = 200, description = "The topics, sorted by name", body = Topics),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The topics, sorted by name", body = Topics))
 )]
 pub(crate) async fn list(
     State(gateway): State<Gateway>,
@@ -190,7 +187,6 @@ fn summary(topic: &Topic) -> TopicSummary {
     request_body = CreateTopic<'_>,
     responses(
         (status = 201, description = "The topic was created or, with `validate_only`, the request is valid", body = TopicCreated),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn create(
@@ -227,10 +223,7 @@ pub(crate) async fn create(
     tag = "topics",
     operation_id = "describe_topic",
     params(("topic" = String, Path, description = "The topic's name")),
-    responses(
-        (status = 200, description = "The topic", body = TopicDetail),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The topic", body = TopicDetail))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -304,10 +297,7 @@ fn of(topic: &TopicName, partition: PartitionIndex) -> TopicPartition {
     tag = "topics",
     operation_id = "delete_topic",
     params(("topic" = String, Path, description = "The topic's name")),
-    responses(
-        (status = 204, description = "The topic was deleted"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The topic was deleted"))
 )]
 pub(crate) async fn delete(
     State(gateway): State<Gateway>,
@@ -344,10 +334,7 @@ pub(super) fn is_own_topic(name: &TopicName) -> bool {
     operation_id = "add_partitions",
     params(("topic" = String, Path, description = "The topic's name"), ChangeParameters),
     request_body = AddPartitions,
-    responses(
-        (status = 204, description = "The partitions were added or, with `validate_only`, the request is valid"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The partitions were added or, with `validate_only`, the request is valid"))
 )]
 pub(crate) async fn add_partitions(
     State(gateway): State<Gateway>,

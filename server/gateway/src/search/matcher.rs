@@ -5,18 +5,18 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::http::StatusCode;
 use bytes::Bytes;
 use expression::{Filter, FilterError, Subject};
 use model::record_batch::Record;
 use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::serde::Part;
+use processors::coders::Coders;
 use regex::bytes::{Regex, RegexBuilder};
 
+use super::Searches;
 use crate::decoded::{serde_for, show_part};
 use crate::format::{ReadFormat, plain_text};
-use crate::gateway::Shared;
-use crate::problem::Problem;
+use crate::read::Error;
 
 const TEXT_BYTES_MAX: usize = 1024;
 /// How long one search keeps a thread before others get their turn.
@@ -39,19 +39,21 @@ pub(crate) struct Conditions {
 }
 
 pub(crate) struct Matcher {
+    pub(super) searches: Arc<Searches>,
     conditions: Conditions,
     text: Option<Regex>,
     filter: Option<Filter>,
 }
 
 impl Matcher {
-    pub(crate) async fn new(conditions: Conditions) -> Result<Arc<Self>, Problem> {
+    pub(crate) async fn new(searches: Arc<Searches>, conditions: Conditions) -> Result<Arc<Self>, Error> {
         let compile = move || {
             let text = conditions.text.as_deref().filter(|it| !it.is_empty());
             let filter = conditions.filter.as_deref().filter(|it| !it.trim().is_empty());
             Ok(Arc::new(Matcher {
+                searches,
                 text: text.map(text_pattern).transpose()?,
-                filter: filter.map(Filter::compile).transpose().map_err(invalid_filter)?,
+                filter: filter.map(Filter::compile).transpose().map_err(Error::InvalidFilter)?,
                 conditions,
             }))
         };
@@ -66,11 +68,10 @@ impl Matcher {
     /// is over.
     pub(crate) async fn judge(
         self: &Arc<Self>,
-        gateway: &Shared,
         of: &TopicPartition,
         records: Vec<Record>,
         matches_max: usize,
-    ) -> Result<(Vec<Record>, Vec<Verdict>), Problem> {
+    ) -> Result<(Vec<Record>, Vec<Verdict>), Error> {
         let (topic, partition) = (&of.topic, of.partition);
         if self.text.is_none() && self.filter.is_none() {
             // A fetch from this node need not wait for anything, so a long search would never yield.
@@ -78,9 +79,23 @@ impl Matcher {
             let verdicts = self.verdicts(partition, &records, [&[], &[]], matches_max);
             return Ok((records, verdicts));
         }
-        let keys = decoded(gateway, topic, Part::Key, self.conditions.key_format, &records).await;
-        let values = decoded(gateway, topic, Part::Value, self.conditions.value_format, &records).await;
-        let (matcher, thread) = (self.clone(), gateway.searches.threads.clone().acquire_owned().await);
+        let keys = decoded(
+            &self.searches.coders,
+            topic,
+            Part::Key,
+            self.conditions.key_format,
+            &records,
+        )
+        .await;
+        let values = decoded(
+            &self.searches.coders,
+            topic,
+            Part::Value,
+            self.conditions.value_format,
+            &records,
+        )
+        .await;
+        let (matcher, thread) = (self.clone(), self.searches.threads.clone().acquire_owned().await);
         let judging = tokio::task::spawn_blocking(move || {
             let verdicts = matcher.verdicts(partition, &records, [&keys, &values], matches_max);
             drop(thread);
@@ -140,19 +155,19 @@ type Decoded = Result<Option<Bytes>, String>;
 
 /// Returns nothing if no serde applies.
 async fn decoded(
-    gateway: &Shared,
+    coders: &Coders,
     topic: &TopicName,
     part: Part,
     format: Option<ReadFormat>,
     records: &[Record],
 ) -> Vec<Decoded> {
-    if serde_for(&gateway.coders, topic, part, format).is_none() {
+    if serde_for(coders, topic, part, format).is_none() {
         return Vec::new();
     }
     let stored = records
         .iter()
         .map(|it| if part == Part::Key { &it.key } else { &it.value });
-    let shown = show_part(&gateway.coders, topic, part, None, stored.cloned().collect()).await;
+    let shown = show_part(coders, topic, part, None, stored.cloned().collect()).await;
     let shown = shown.into_iter();
     shown
         .map(|it| {
@@ -163,11 +178,9 @@ async fn decoded(
 }
 
 /// Matches the text in any case, also as JSON writers escape it: Python stores `é` as `\u00e9`, and PHP `/` as `\/`.
-fn text_pattern(text: &str) -> Result<Regex, Problem> {
+fn text_pattern(text: &str) -> Result<Regex, Error> {
     if text.len() > TEXT_BYTES_MAX {
-        return Err(Problem::invalid(format!(
-            "`text` must be at most {TEXT_BYTES_MAX} bytes"
-        )));
+        return Err(Error::Invalid(format!("`text` must be at most {TEXT_BYTES_MAX} bytes")));
     }
     let escaped = |text: String| {
         text.encode_utf16()
@@ -190,15 +203,11 @@ fn text_pattern(text: &str) -> Result<Regex, Problem> {
     };
     let pattern: String = text.chars().map(spellings).collect();
     let built = RegexBuilder::new(&pattern).case_insensitive(true).build();
-    built.map_err(|error| Problem::invalid(format!("`text`: {error}")))
+    built.map_err(|error| Error::Invalid(format!("`text`: {error}")))
 }
 
-pub(crate) fn invalid_filter(detail: String) -> Problem {
-    Problem::new(StatusCode::BAD_REQUEST, "invalid_filter", detail).of_field("filter")
-}
-
-fn interpreter_failed(_: tokio::task::JoinError) -> Problem {
-    invalid_filter("the CEL interpreter cannot evaluate this filter".to_owned())
+fn interpreter_failed(_: tokio::task::JoinError) -> Error {
+    Error::InvalidFilter("the CEL interpreter cannot evaluate this filter".to_owned())
 }
 
 #[cfg(test)]

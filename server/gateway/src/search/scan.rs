@@ -7,15 +7,13 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use axum::http::StatusCode;
 use bytes::Bytes;
-use client::{Error, FetchLimits, Start};
+use client::{FetchLimits, Start};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
 
 use super::{Matcher, Order, Tally};
-use crate::problem::Problem;
-use crate::read::{Reader, size_bytes};
+use crate::read::{Error, Reader, size_bytes};
 
 const FIRST_WINDOW_OFFSETS: i64 = 64;
 const WINDOW_GROWTH: i64 = 4;
@@ -112,11 +110,9 @@ impl PartitionScan {
         matcher: &Arc<Matcher>,
         room: Room,
         tally: &mut Tally,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), Error> {
         let (records, mut reached) = self.window(reader).await?;
-        let (records, verdicts) = matcher
-            .judge(reader.gateway, &self.partition, records, room.records)
-            .await?;
+        let (records, verdicts) = matcher.judge(&self.partition, records, room.records).await?;
         let (mut verdicts, mut bytes) = (verdicts.into_iter(), 0);
         let turn = self.frontier;
         for record in records {
@@ -163,7 +159,7 @@ impl PartitionScan {
     }
 
     /// Returns the next records in the search's order, and the position after them.
-    async fn window(&mut self, reader: &Reader<'_>) -> Result<(Vec<Record>, Offset), Problem> {
+    async fn window(&mut self, reader: &Reader<'_>) -> Result<(Vec<Record>, Offset), Error> {
         let Range { start, end } = self.offsets;
         if self.order == Order::Oldest {
             let (records, next) = self.fetch(reader, start).await?;
@@ -196,8 +192,8 @@ impl PartitionScan {
     }
 
     /// Returns records below the end of the search, and an offset above `from` at which to go on.
-    async fn fetch(&self, reader: &Reader<'_>, from: Offset) -> Result<(Vec<Record>, Offset), Problem> {
-        let (client, end) = (&reader.gateway.client, self.offsets.end);
+    async fn fetch(&self, reader: &Reader<'_>, from: Offset) -> Result<(Vec<Record>, Offset), Error> {
+        let (client, end) = (reader.client(), self.offsets.end);
         let limits = FetchLimits {
             records_max: end.since(from).min(self.window_offsets).min(FETCH_RECORDS_MAX) as usize,
             bytes_max: self.fetch_bytes,
@@ -207,14 +203,13 @@ impl PartitionScan {
             .fetch(reader.context, &self.partition, Start::Offset(from), &limits)
             .await
         {
-            Err(Error::OutOfRange { log_start, .. }) if from < log_start => {
+            Err(client::Error::OutOfRange { log_start, .. }) if from < log_start => {
                 return Ok((Vec::new(), log_start.min(end)));
             }
             fetched => fetched?,
         };
         if fetched.next <= from && fetched.end < end {
-            let detail = format!("the new leader of {} does not serve offset {from} yet", self.partition);
-            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available", detail).retryable());
+            return Err(Error::LeaderBehind(self.partition.clone(), from));
         }
         fetched
             .records

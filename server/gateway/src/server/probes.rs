@@ -5,10 +5,12 @@ use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use security::{Authorizer, Operation, Resource};
 use serde_json::json;
 use tokio::sync::watch;
 
 use crate::gateway::{Build, Figures, Limits, Readiness};
+use crate::guard::ConnectionEnds;
 use crate::guard::{next_request_id, the_host};
 use crate::hosts::AllowedHosts;
 use crate::metrics::Metrics;
@@ -25,6 +27,7 @@ pub struct ProbeParts {
     pub figures: Figures,
     pub limits: Limits,
     pub allowed_hosts: AllowedHosts,
+    pub authorizer: Authorizer,
 }
 
 pub(super) struct Probes {
@@ -41,18 +44,14 @@ impl Probes {
     }
 
     /// Returns `None` for a request that only the whole API serves.
-    pub(super) fn answer(&self, request: &Request, local_port: u16) -> Option<Response> {
+    pub(super) fn answer(&self, request: &Request, ends: &ConnectionEnds) -> Option<Response> {
         let health = |status: &str| Json(json!({ "status": status })).into_response();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
         let answer = match request.uri().path() {
             "/health/live" if is_read => Ok(health("live")),
             "/health/ready" if is_read => self.check_ready().map(|()| health("ready")),
-            path => match self.check_host(request, local_port) {
-                Ok(()) if is_read && path == "/metrics" => Ok((
-                    [(CONTENT_TYPE, PROMETHEUS_TEXT)],
-                    self.metrics.text_with(&self.parts.figures),
-                )
-                    .into_response()),
+            path => match self.check_host(request, ends.local.port()) {
+                Ok(()) if is_read && path == "/metrics" => self.metrics_page(ends),
                 Ok(()) if self.parts.is_broker => return None,
                 Ok(()) => {
                     let detail = "this node is only a controller: it serves /health/live, /health/ready and /metrics";
@@ -75,6 +74,19 @@ impl Probes {
 
     fn check_ready(&self) -> Result<(), Problem> {
         check_ready(&self.parts.readiness.borrow())
+    }
+
+    fn metrics_page(&self, ends: &ConnectionEnds) -> Result<Response, Problem> {
+        let allowed = self
+            .parts
+            .authorizer
+            .check(&ends.caller, Operation::Describe, Resource::Cluster);
+        allowed.map_err(client::Error::from)?;
+        Ok((
+            [(CONTENT_TYPE, PROMETHEUS_TEXT)],
+            self.metrics.text_with(&self.parts.figures),
+        )
+            .into_response())
     }
 
     fn check_host(&self, request: &Request, local_port: u16) -> Result<(), Problem> {

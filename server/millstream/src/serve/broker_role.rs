@@ -12,6 +12,7 @@ use model::Uuid;
 use network::Listener;
 use processors::{Runtime, RuntimeParts};
 use quorum::{ControllerHandle, ImageStream};
+use security::Authorizer;
 use tokio::sync::mpsc;
 use tracing::error;
 
@@ -34,6 +35,7 @@ const HISTORY_FILE: &str = "history.json.gz";
 /// What the node has prepared before its broker starts.
 pub(super) struct Prepared {
     pub(super) config: NodeConfig,
+    pub(super) authorizer: Authorizer,
     pub(super) clock: Clock,
     pub(super) incarnation_id: Uuid,
     pub(super) listeners: Listeners,
@@ -60,6 +62,7 @@ impl BrokerRole {
     pub(super) async fn join(prepared: Prepared, quorum: ControllerHandle) -> anyhow::Result<Joined> {
         let Prepared {
             config,
+            authorizer,
             clock,
             incarnation_id,
             listeners,
@@ -95,6 +98,7 @@ impl BrokerRole {
             static_configs: config.static_configs.clone(),
             settings: config.settings.clone(),
             controller: ControllerClient::new(Arc::new(QuorumChannel::new(quorum))),
+            authorizer,
             directories,
         };
         Ok(Joined {

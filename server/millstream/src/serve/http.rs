@@ -13,6 +13,7 @@ use config::BrokerSettings;
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, ProbeParts, Readiness, Server};
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
+use security::Authorizer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -41,6 +42,7 @@ impl Http {
         kafka: Vec<ListenerMetrics>,
         settings: &BrokerSettings,
         allowed_hosts: AllowedHosts,
+        authorizer: Authorizer,
     ) -> anyhow::Result<Self> {
         let readiness = watch::Sender::new(Readiness::Starting("reading the log directories".to_owned()));
         let (stop, quorum) = (watch::Sender::new(false), Arc::<OnceLock<ControllerHandle>>::default());
@@ -56,6 +58,7 @@ impl Http {
             }),
             limits: limits(settings),
             allowed_hosts,
+            authorizer,
         };
         Ok(Http {
             server: Server::start(listeners, parts, stop.subscribe()).context("cannot serve the HTTP API")?,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use client::CallContext;
 use model::TopicName;
 use plugin::validator::can_have_validator;
 use plugin::{Digest, TopicPlugins};
@@ -15,16 +14,11 @@ use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
 
 impl Plugins {
-    pub async fn bind(
-        self: &Arc<Self>,
-        context: &CallContext,
-        topic: &TopicName,
-        wanted: &TopicPlugins,
-    ) -> Result<Stored, Error> {
+    pub async fn bind(self: &Arc<Self>, topic: &TopicName, wanted: &TopicPlugins) -> Result<Stored, Error> {
         if wanted.validator.is_some() && !can_have_validator(topic) {
             return Err(Error::field("validator", "an internal topic cannot have a validator"));
         }
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         if wanted.validator.is_some() {
             check_not_processor_topic(self, topic)?;
         }
@@ -42,8 +36,8 @@ impl Plugins {
         Ok(stored)
     }
 
-    pub async fn unbind(&self, context: &CallContext, topic: &TopicName) -> Result<(), Error> {
-        let mut writer = Writer::begin(self, context).await?;
+    pub async fn unbind(&self, topic: &TopicName) -> Result<(), Error> {
+        let mut writer = Writer::begin(self).await?;
         if self.topic_plugins(topic).is_none() {
             let detail = format!("no plugins are bound to topic {topic}");
             return Err(Error::new(Refusal::NoTopicPlugins, detail));

@@ -13,6 +13,7 @@ use super::topics::{check_changelog_exists, delete_changelog, prepare_topics};
 use super::{Stored, Writer};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal, blocking};
+use crate::owner;
 use crate::plugins::Plugins;
 
 /// Maximum number of processors.
@@ -58,8 +59,9 @@ impl Plugins {
         mut wanted: Deployment,
         omitted: Omitted,
     ) -> Result<(Stored, Deployment), Error> {
+        owner::adopt(&self.client, context, name, &mut wanted).await?;
         check_topics(name, &wanted)?;
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         let current = self.processor(name);
         if let Some(current) = &current {
             check_not_shadow(current)?;
@@ -79,7 +81,7 @@ impl Plugins {
             check(self, name, &deployment).await?;
         }
         if is_first {
-            dismiss_inherited(self, context, &mut writer, name).await?;
+            dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }
         let is_fresh = is_first && !writer.has_kept_state(name).await;
         let partitions = prepare_topics(&writer, name, &deployment, is_first).await?;
@@ -93,8 +95,8 @@ impl Plugins {
     }
 
     /// Also deletes the processor's shadow, and its changelog unless `keep_state` is set.
-    pub async fn delete(&self, context: &CallContext, name: &ProcessorName, keep_state: bool) -> Result<(), Error> {
-        let mut writer = Writer::begin(self, context).await?;
+    pub async fn delete(&self, name: &ProcessorName, keep_state: bool) -> Result<(), Error> {
+        let mut writer = Writer::begin(self).await?;
         let deployment = self.find(name)?.deployment;
         if deployment.is_shadow {
             Shadow {
@@ -116,13 +118,8 @@ impl Plugins {
         Ok(())
     }
 
-    pub async fn set_paused(
-        &self,
-        context: &CallContext,
-        name: &ProcessorName,
-        paused: bool,
-    ) -> Result<Deployment, Error> {
-        let mut writer = Writer::begin(self, context).await?;
+    pub async fn set_paused(&self, name: &ProcessorName, paused: bool) -> Result<Deployment, Error> {
+        let mut writer = Writer::begin(self).await?;
         let current = self.find(name)?.deployment;
         let deployment = Deployment {
             paused,

@@ -15,6 +15,7 @@ use super::topics::{delete_changelog, prepare_topics};
 use super::{Stored, Writer};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
+use crate::owner;
 use crate::plugins::Plugins;
 
 /// How a shadow differs from its processor.
@@ -36,7 +37,7 @@ impl Plugins {
         from: From,
         output: Option<TopicName>,
     ) -> Result<Deployment, Error> {
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         let current = self.find_primary(name)?;
         // This step keeps the output, so that nothing computed from the old state can reach a new one.
         let paused = Deployment {
@@ -54,6 +55,7 @@ impl Plugins {
             ..paused.clone()
         };
         // Whatever can refuse the request comes before the state is discarded.
+        owner::adopt(&self.client, context, name, &mut next).await?;
         check(self, name, &next).await?;
         prepare_topics(&writer, name, &next, false).await?;
 
@@ -61,7 +63,7 @@ impl Plugins {
         writer.confirm_turn().await?;
         delete_changelog(&writer, name).await?;
         if from != From::Latest {
-            dismiss_inherited(self, context, &mut writer, name).await?;
+            dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }
         next.first_partitions = prepare_topics(&writer, name, &next, false).await?;
         writer.change_processor(name, Some(&next), true).await?;
@@ -71,7 +73,7 @@ impl Plugins {
 
     /// Returns to the previous module and configuration, and keeps the state.
     pub async fn roll_back(self: &Arc<Self>, context: &CallContext, name: &ProcessorName) -> Result<Deployment, Error> {
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         let current = self.find_primary(name)?;
         let previous = current.previous.clone().ok_or_else(|| {
             let detail = format!("processor {name} has no earlier module or configuration to return to");
@@ -82,13 +84,14 @@ impl Plugins {
             let detail = format!("module {module} of version {version} was deleted; upload it again");
             return Err(Error::new(Refusal::ModuleDeleted, detail));
         }
-        let next = Deployment {
+        let mut next = Deployment {
             version: current.version.saturating_add(1),
             module: previous.module,
             config: previous.config,
             previous: None,
             ..Deployment::clone(&current)
         };
+        owner::adopt(&self.client, context, name, &mut next).await?;
         check(self, name, &next).await?;
         writer.write_processor(name, Some(&next)).await?;
         Ok(next)
@@ -101,7 +104,7 @@ impl Plugins {
         name: &ProcessorName,
         changes: ShadowChanges,
     ) -> Result<(Stored, Shadow), Error> {
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         let primary = self.find_primary(name)?;
         let changed = Deployment {
             module: changes.module.or(primary.module),
@@ -109,7 +112,14 @@ impl Plugins {
             from: changes.from.unwrap_or(primary.from),
             ..Deployment::clone(&primary)
         };
-        let wanted = Shadow::new(name, changed)?;
+        let mut wanted = Shadow::new(name, changed)?;
+        owner::adopt(
+            &self.client,
+            context,
+            &wanted.name,
+            Arc::make_mut(&mut wanted.deployment),
+        )
+        .await?;
         let current = Shadow::of(self, name);
         if current.as_ref().is_none_or(|it| !it.is_like(&wanted)) {
             wanted.check_names(&writer, current.as_ref()).await?;
@@ -124,8 +134,8 @@ impl Plugins {
         Ok((stored, wanted))
     }
 
-    pub async fn delete_shadow(&self, context: &CallContext, name: &ProcessorName) -> Result<(), Error> {
-        let mut writer = Writer::begin(self, context).await?;
+    pub async fn delete_shadow(&self, name: &ProcessorName) -> Result<(), Error> {
+        let mut writer = Writer::begin(self).await?;
         self.find_shadow(name)?.remove(&mut writer).await
     }
 
@@ -135,13 +145,14 @@ impl Plugins {
         context: &CallContext,
         name: &ProcessorName,
     ) -> Result<Deployment, Error> {
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         let (current, shadow) = (self.find_primary(name)?, self.find_shadow(name)?);
-        let wanted = Deployment {
+        let mut wanted = Deployment {
             module: shadow.deployment.module,
             config: shadow.deployment.config.clone(),
             ..Deployment::clone(&current)
         };
+        owner::adopt(&self.client, context, name, &mut wanted).await?;
         let next = after(wanted, &current);
         if next != *current {
             check(self, name, &next).await?;

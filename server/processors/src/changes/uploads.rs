@@ -4,7 +4,6 @@
 //! repeated upload of an incomplete module starts from the beginning.
 
 use bytes::Bytes;
-use client::CallContext;
 use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
 use plugin::running::DeploymentError;
 use plugin::{Digest, ModuleInfo};
@@ -14,13 +13,13 @@ use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
 
 impl Plugins {
-    pub async fn upload(&self, context: &CallContext, file: &Bytes) -> Result<(Stored, ModuleInfo), Error> {
+    pub async fn upload(&self, file: &Bytes) -> Result<(Stored, ModuleInfo), Error> {
         let (host, bytes) = (self.host.clone(), file.clone());
         let module = blocking(move || host.load(&bytes))
             .await?
             .map_err(DeploymentError::Module)?;
         let info = module.info();
-        let mut writer = Writer::begin(self, context).await?;
+        let mut writer = Writer::begin(self).await?;
         let stored = if self.module(&info.digest).is_some() {
             Stored::Existing
         } else {
@@ -31,8 +30,8 @@ impl Plugins {
     }
 
     /// Fails if a processor or a topic uses the module.
-    pub async fn delete_module(&self, context: &CallContext, digest: Digest) -> Result<(), Error> {
-        let mut writer = Writer::begin(self, context).await?;
+    pub async fn delete_module(&self, digest: Digest) -> Result<(), Error> {
+        let mut writer = Writer::begin(self).await?;
         let info = self.module(&digest).ok_or_else(|| Error::unknown_module(&digest))?;
         let users: Vec<String> = self.users(&digest).iter().map(ToString::to_string).collect();
         if !users.is_empty() {

@@ -73,7 +73,7 @@ impl Plugins {
         // A task of its own keeps the deployment lock until all copies are acknowledged, even if the client goes away.
         let work = tokio::spawn(async move {
             let _turn = turn;
-            let mut writer = Writer::begin(&self, &context).await?;
+            let mut writer = Writer::begin(&self).await?;
             let deployed = self.find(&name)?;
             let redrive = Redrive::plan(&self, &context, &deployed, options.limit, options.skips_right_side).await?;
             if options.is_dry_run {
@@ -114,7 +114,7 @@ impl<'a> Redrive<'a> {
     ) -> Result<Self, Error> {
         let client = &plugins.client;
         let input = client.describe_topic(context, &deployed.deployment.input).await?;
-        check_input(client, context, &input.name).await?;
+        check_input(client, &plugins.context, &input.name).await?;
         let changelog = client.describe_topic(context, &deployed.name.changelog_topic()).await?;
         let Backlog { pending, mut progress } = Backlog::find(plugins, context, &deployed.name).await?;
         let earlier = progress.unconfirmed.take();
@@ -176,7 +176,8 @@ impl<'a> Redrive<'a> {
             self.intent.attempts.push(ends(&self.input));
             self.progress.unconfirmed = Some(self.intent.clone());
             writer.write_redrive(name, &self.progress).await?;
-            let sending = self.plugins.producer.send(&deployment.input, self.copies);
+            let producer = self.plugins.producer.for_caller(self.context);
+            let sending = producer.send(&deployment.input, self.copies);
             let outcomes = writer.keep_turn_during(sending).await?;
             if let Some(cause) = outcomes.into_iter().find_map(Result::err) {
                 return Err(Error::RedriveIncomplete {

@@ -205,7 +205,7 @@ impl Job {
     }
 
     async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Halt> {
-        let sent = self.parts.producer.send(topic, records).await;
+        let sent = self.parts.producer.for_caller(&self.owner).send(topic, records).await;
         sent.map_err(|error| cannot_write(topic, error.code(), describe(&error)))
     }
 
@@ -248,8 +248,8 @@ impl Job {
     fn log_refusals(&self, refusals: &[Refusal]) {
         for refusal in refusals.iter().take(REFUSALS_LOGGED_MAX) {
             let message = match refusal.why {
-                Refused::NullKey => "skipped a row without a key".to_owned(),
-                Refused::NullValue => "skipped a row without a value".to_owned(),
+                Refused::NullKey => "skipped a record without a key".to_owned(),
+                Refused::NullValue => "skipped a record without a value".to_owned(),
                 Refused::Late { .. } if self.deployment.operation.window.is_none() => {
                     "skipped a late record".to_owned()
                 }
@@ -261,7 +261,7 @@ impl Job {
         if let Some(more) = refusals.len().checked_sub(REFUSALS_LOGGED_MAX).filter(|more| *more > 0) {
             self.log(
                 Level::Warn,
-                format!("{more} more rows were late or had no key or value"),
+                format!("{more} more records were late or had no key or value"),
                 Vec::new(),
             );
         }

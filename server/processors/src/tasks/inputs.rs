@@ -162,7 +162,7 @@ impl Job {
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts
             .client
-            .fetch(&parts.context, &self.inputs[input], start, &limits)
+            .fetch(&self.owner, &self.inputs[input], start, &limits)
             .await
     }
 
@@ -220,8 +220,8 @@ impl Job {
 
     fn report_deleted(&self, input: &TopicPartition, position: Offset, log_start: Offset) {
         let lost = log_start.since(position);
-        warn!(plugin = %self.name, topic = %input.topic, partition = %input.partition, offset = %position, lost, "rows were deleted before they were read");
-        let text = format!("{lost} rows starting at offset {position} were deleted before they were read");
+        warn!(plugin = %self.name, topic = %input.topic, partition = %input.partition, offset = %position, lost, "records were deleted before they were read");
+        let text = format!("{lost} records starting at offset {position} were deleted before they were read");
         self.log(Level::Error, text, vec![("topic".to_owned(), input.topic.to_string())]);
     }
 

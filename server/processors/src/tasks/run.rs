@@ -79,6 +79,8 @@ enum Next {
 /// The dependencies of one run.
 pub(super) struct Job {
     pub(super) parts: Arc<TaskParts>,
+    /// Reads the inputs and writes the results. The node itself keeps the state.
+    pub(super) owner: client::CallContext,
     pub(super) name: ProcessorName,
     pub(super) deployment: Arc<Deployment>,
     /// The input, then the right side of a join.

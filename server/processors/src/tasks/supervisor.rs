@@ -60,7 +60,7 @@ impl TaskParts {
             buffer_bytes_max: DELIVERY_BYTES_MAX,
             ..ProducerOptions::default()
         };
-        let context = CallContext::anonymous();
+        let context = CallContext::node();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         TaskParts {
             producer: Producer::new(client.clone(), context.clone(), options),
@@ -281,6 +281,7 @@ impl Supervision {
         let changelog = wanted.identity.changelog.unwrap_or_default();
         let job = Job {
             parts: self.parts.clone(),
+            owner: crate::owner::of(&deployed.deployment),
             inputs: deployed.deployment.inputs().cloned().map(of).collect(),
             ids: Ids {
                 changelog,

@@ -51,6 +51,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         paused: false,
         previous: None,
         is_shadow: false,
+        owner: None,
         first_partitions: None,
         allow: Vec::new(),
     }

@@ -1,10 +1,8 @@
 //! Tests of produce requests that arrive together.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use model::record_batch::{BatchBuilder, BatchOptions, BatchProducer};
-use network::Principal;
 use protocol::Response;
 use storage::LogOptions;
 
@@ -18,10 +16,9 @@ fn request(acks: i16, topics: &[&str]) -> (RequestContext, ProduceRequest) {
 
 fn request_from(producer: Option<BatchProducer>, acks: i16, topics: &[&str]) -> (RequestContext, ProduceRequest) {
     let context = RequestContext {
-        principal: Principal::anonymous(),
+        caller: security::CallContext::anonymous(),
         listener: "PLAINTEXT".into(),
         client_id: None,
-        client_address: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
         correlation_id: 0,
         api_version: 9,
     };
@@ -73,7 +70,7 @@ async fn outcomes(answer: Answer) -> Vec<(String, i16, i64)> {
 }
 
 #[tokio::test]
-async fn each_request_is_told_of_its_own_batches() {
+async fn each_response_reports_the_batches_of_its_request() {
     let temporary = tempfile::tempdir().unwrap();
     let broker = broker(Path::new(temporary.path()));
     for topic in ["a", "b"] {

@@ -16,16 +16,16 @@ impl LogDirectories {
         let mut recorded = Vec::with_capacity(partitions.len());
         let mut state = self.lock();
         for partition in partitions.iter().filter(|it| !it.is_deleted()) {
-            let place = partition.place();
-            let at = state.places.get(&place).copied();
+            let topic_partition = partition.topic_partition();
+            let at = state.locations.get(&topic_partition).copied();
             let Some(at) = at.filter(|at| state.directories[*at].is_writable()) else {
                 continue;
             };
             let (recovery_point, ends) = (partition.recovery_point(), partition.ends());
             let directory = &mut state.directories[at].log_directory;
-            directory.set_recovery_point(&place, recovery_point);
-            directory.set_log_start(&place, ends.log_start_offset);
-            directory.set_high_watermark(&place, ends.high_watermark);
+            directory.set_recovery_point(&topic_partition, recovery_point);
+            directory.set_log_start(&topic_partition, ends.log_start_offset);
+            directory.set_high_watermark(&topic_partition, ends.high_watermark);
             recorded.push((at, partition, recovery_point));
         }
         // A failure in one directory must not affect the others.
@@ -48,28 +48,32 @@ impl LogDirectories {
 
     /// Checkpoints a new log start offset immediately, so that deleted records do not reappear after a crash.
     pub(crate) fn write_log_start(&self, partition: &Partition, start: Offset) -> Result<(), LogDirectoriesError> {
-        let place = partition.place();
+        let topic_partition = partition.topic_partition();
         let mut state = self.lock();
-        if let Some(at) = state.places.get(&place).copied() {
+        if let Some(at) = state.locations.get(&topic_partition).copied() {
             let directory = &mut state.directories[at].log_directory;
-            directory.set_log_start(&place, start);
+            directory.set_log_start(&topic_partition, start);
             directory.write_log_starts()?;
         }
         Ok(())
     }
 
     /// Returns the last checkpointed offset up to which a compacted log is clean.
-    pub(crate) fn cleaned_to(&self, place: &TopicPartition) -> Option<Offset> {
+    pub(crate) fn cleaned_to(&self, topic_partition: &TopicPartition) -> Option<Offset> {
         let state = self.lock();
-        let at = state.places.get(place)?;
-        state.directories[*at].log_directory.cleaned_to(place)
+        let at = state.locations.get(topic_partition)?;
+        state.directories[*at].log_directory.cleaned_to(topic_partition)
     }
 
-    pub(crate) fn write_cleaned_to(&self, place: &TopicPartition, offset: Offset) -> Result<(), LogDirectoriesError> {
+    pub(crate) fn write_cleaned_to(
+        &self,
+        topic_partition: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
-        if let Some(at) = state.places.get(place).copied() {
+        if let Some(at) = state.locations.get(topic_partition).copied() {
             let directory = &mut state.directories[at].log_directory;
-            directory.set_cleaned_to(place, offset);
+            directory.set_cleaned_to(topic_partition, offset);
             directory.write_cleaned_to()?;
         }
         Ok(())
@@ -77,29 +81,34 @@ impl LogDirectories {
 
     /// Writes only the checkpoint of this partition's directory, so that a failure of another does not stop its cleaning.
     pub(crate) fn write_high_watermark(&self, partition: &Partition) -> Result<(), LogDirectoriesError> {
-        let (mut state, place) = (self.lock(), partition.place());
-        if let Some(at) = state.places.get(&place).copied().filter(|_| !partition.is_deleted()) {
+        let (mut state, topic_partition) = (self.lock(), partition.topic_partition());
+        if let Some(at) = state
+            .locations
+            .get(&topic_partition)
+            .copied()
+            .filter(|_| !partition.is_deleted())
+        {
             let directory = &mut state.directories[at].log_directory;
-            directory.set_high_watermark(&place, partition.ends().high_watermark);
+            directory.set_high_watermark(&topic_partition, partition.ends().high_watermark);
             directory.write_high_watermarks()?;
         }
         Ok(())
     }
 
     /// Returns the checkpointed high watermark of an open log.
-    pub(crate) fn high_watermark_of(&self, place: &TopicPartition) -> Offset {
+    pub(crate) fn high_watermark_of(&self, topic_partition: &TopicPartition) -> Offset {
         let state = self.lock();
-        let at = state.places.get(place);
+        let at = state.locations.get(topic_partition);
         at.map_or(Offset::ZERO, |at| {
-            state.directories[*at].log_directory.high_watermark_of(place)
+            state.directories[*at].log_directory.high_watermark_of(topic_partition)
         })
     }
 
-    pub(crate) fn in_sync_epoch_of(&self, place: &TopicPartition) -> Option<LeaderEpoch> {
+    pub(crate) fn in_sync_epoch_of(&self, topic_partition: &TopicPartition) -> Option<LeaderEpoch> {
         let state = self.lock();
-        state.directories[*state.places.get(place)?]
+        state.directories[*state.locations.get(topic_partition)?]
             .log_directory
-            .in_sync_epoch_of(place)
+            .in_sync_epoch_of(topic_partition)
     }
 
     /// Checkpoints the leader epochs in which open logs are in sync, before their replicas act on them. A replica goes on
@@ -109,7 +118,7 @@ impl LogDirectories {
         let directories = state.directories.iter_mut().enumerate();
         let mut failures = Vec::new();
         for (at, directory) in directories.filter(|(_, it)| it.is_writable()) {
-            let here = epochs.iter().filter(|(name, _)| state.places.get(name) == Some(&at));
+            let here = epochs.iter().filter(|(name, _)| state.locations.get(name) == Some(&at));
             let directory = &mut directory.log_directory;
             if let Err(error) = directory.write_in_sync_epochs(here.map(|(name, epoch)| (name, *epoch))) {
                 failures.push((directory.path().to_owned(), error));
@@ -123,13 +132,13 @@ impl LogDirectories {
         let mut state = self.lock();
         let mut changed = BTreeSet::new();
         for partition in partitions.iter().filter(|it| it.is_writable()) {
-            let (place, high_watermark) = (partition.place(), partition.ends().high_watermark);
-            let Some(at) = state.places.get(&place).copied() else {
+            let (topic_partition, high_watermark) = (partition.topic_partition(), partition.ends().high_watermark);
+            let Some(at) = state.locations.get(&topic_partition).copied() else {
                 continue;
             };
             let directory = &mut state.directories[at].log_directory;
-            if directory.high_watermark_of(&place) != high_watermark {
-                directory.set_high_watermark(&place, high_watermark);
+            if directory.high_watermark_of(&topic_partition) != high_watermark {
+                directory.set_high_watermark(&topic_partition, high_watermark);
                 changed.insert(at);
             }
         }
@@ -144,9 +153,15 @@ impl LogDirectories {
     pub(crate) fn checkpoint_lowering(&self, partition: &Partition) -> impl FnMut(Offset) -> io::Result<()> {
         let mut locked = None;
         move |end| {
-            let (state, place) = (locked.get_or_insert_with(|| self.lock()), partition.place());
-            let at = state.places.get(&place).copied().ok_or(io::ErrorKind::NotFound)?;
-            state.directories[at].log_directory.lower_checkpoints(&place, end)
+            let (state, topic_partition) = (locked.get_or_insert_with(|| self.lock()), partition.topic_partition());
+            let at = state
+                .locations
+                .get(&topic_partition)
+                .copied()
+                .ok_or(io::ErrorKind::NotFound)?;
+            state.directories[at]
+                .log_directory
+                .lower_checkpoints(&topic_partition, end)
         }
     }
 }

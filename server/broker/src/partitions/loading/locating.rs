@@ -11,10 +11,14 @@ use super::{Directory, LogDirectoriesError, LogDisk, Placement, State, Stray, sh
 
 impl State {
     /// Returns the log directories that contain this partition with this topic id.
-    pub(super) fn holders(&self, place: &TopicPartition, topic_id: TopicId) -> Result<Vec<usize>, LogDirectoriesError> {
+    pub(super) fn holders(
+        &self,
+        topic_partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<Vec<usize>, LogDirectoriesError> {
         let mut holders = Vec::new();
         for (at, directory) in self.directories.iter().enumerate().filter(|(_, it)| it.is_readable()) {
-            if directory.log_directory.topic_id_of(place)? == Some(topic_id) {
+            if directory.log_directory.topic_id_of(topic_partition)? == Some(topic_id) {
                 holders.push(at);
             }
         }
@@ -25,13 +29,13 @@ impl State {
     /// assignment. If there are several copies, those left by interrupted moves are renamed and not used.
     pub(super) fn holder(
         &mut self,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         topic_id: TopicId,
         assigned: Option<DirectoryId>,
     ) -> Result<Option<usize>, LogDirectoriesError> {
-        if let [only] = self.holders(place, topic_id)?[..] {
+        if let [only] = self.holders(topic_partition, topic_id)?[..] {
             let directory = &self.directories[only].log_directory;
-            if read_note(directory.disk(), &directory.partition_path(place))? == MoveMarkerState::Nothing {
+            if read_note(directory.disk(), &directory.partition_path(topic_partition))? == MoveMarkerState::Nothing {
                 return Ok(Some(only));
             }
         }
@@ -40,7 +44,9 @@ impl State {
             let is_readable = directory.is_readable();
             readable.push(is_readable.then_some(&mut directory.log_directory));
         }
-        Ok(settle(&mut readable, place, topic_id, assigned, || unique().ok())?)
+        Ok(settle(&mut readable, topic_partition, topic_id, assigned, || {
+            unique().ok()
+        })?)
     }
 
     /// Returns the disk of the log directory that contains `path`.

@@ -33,7 +33,7 @@ const FUTURE_SUFFIX_LENGTH: usize = 40;
 /// A requested move of a partition to another directory.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestedMove {
-    pub(crate) place: TopicPartition,
+    pub(crate) topic_partition: TopicPartition,
     pub(crate) topic_id: TopicId,
     /// Distinguishes this move from earlier moves of the partition, and is part of the future directory's name.
     unique: Uuid,
@@ -52,7 +52,7 @@ struct MoveFigures {
 
 /// The progress of a future replica, as reported to clients.
 pub(crate) struct FutureState {
-    pub(crate) place: TopicPartition,
+    pub(crate) topic_partition: TopicPartition,
     pub(crate) size_bytes: u64,
     pub(crate) end: Offset,
 }
@@ -80,7 +80,7 @@ impl From<CopyError> for MoveError {
 struct MoveSource {
     directory: usize,
     path: PathBuf,
-    place: TopicPartition,
+    topic_partition: TopicPartition,
     topic_id: TopicId,
 }
 
@@ -102,7 +102,7 @@ impl Moves {
         &mut self,
         at: usize,
         directory: &LogDirectory<LogDisk>,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         path: &Path,
     ) -> Result<bool, LogDirectoriesError> {
         let is_left = matches!(read_note(directory.disk(), path)?, MoveMarkerState::Move(_));
@@ -111,42 +111,51 @@ impl Moves {
             self.left.push(MoveSource {
                 directory: at,
                 path: path.to_owned(),
-                place: place.clone(),
+                topic_partition: topic_partition.clone(),
                 topic_id,
             });
         }
         Ok(topic_id.is_some())
     }
 
-    pub(super) fn note_leftover(&mut self, at: usize, place: TopicPartition, path: PathBuf) {
-        self.leftover.push((at, place, path));
+    pub(super) fn note_leftover(&mut self, at: usize, topic_partition: TopicPartition, path: PathBuf) {
+        self.leftover.push((at, topic_partition, path));
     }
 
     /// Whether the log has moved out of a directory and the controller has not yet confirmed the new location.
-    pub(super) fn has_left(&self, place: &TopicPartition, topic_id: TopicId) -> bool {
+    pub(super) fn has_left(&self, topic_partition: &TopicPartition, topic_id: TopicId) -> bool {
         let mut left = self.left.iter();
-        left.any(|left| left.place == *place && left.topic_id == topic_id)
+        left.any(|left| left.topic_partition == *topic_partition && left.topic_id == topic_id)
     }
 
-    pub(super) fn take_preference(&mut self, place: &TopicPartition) -> Option<usize> {
-        let found = self.preferences.iter().position(|(known, _)| known == place)?;
+    pub(super) fn take_preference(&mut self, topic_partition: &TopicPartition) -> Option<usize> {
+        let found = self
+            .preferences
+            .iter()
+            .position(|(known, _)| known == topic_partition)?;
         Some(self.preferences.swap_remove(found).1)
     }
 
-    fn prefer(&mut self, place: TopicPartition, at: usize) {
-        self.take_preference(&place);
+    fn prefer(&mut self, topic_partition: TopicPartition, at: usize) {
+        self.take_preference(&topic_partition);
         if self.preferences.len() < PREFERENCES_MAX {
-            self.preferences.push((place, at));
+            self.preferences.push((topic_partition, at));
         }
     }
 
-    fn find(&self, place: &TopicPartition) -> Option<&RequestedMove> {
-        self.wanted.iter().find(|wanted| wanted.place == *place)
+    fn find(&self, topic_partition: &TopicPartition) -> Option<&RequestedMove> {
+        self.wanted
+            .iter()
+            .find(|wanted| wanted.topic_partition == *topic_partition)
     }
 
     /// Cancels the partition's move, if there is one.
-    pub(super) fn abandon(&mut self, place: &TopicPartition) {
-        if let Some(at) = self.wanted.iter().position(|wanted| wanted.place == *place) {
+    pub(super) fn abandon(&mut self, topic_partition: &TopicPartition) {
+        if let Some(at) = self
+            .wanted
+            .iter()
+            .position(|wanted| wanted.topic_partition == *topic_partition)
+        {
             let given_up = self.wanted.swap_remove(at);
             self.abandoned.push((given_up.to, given_up.future));
         }
@@ -174,13 +183,13 @@ impl LogDirectories {
     }
 
     /// Records the preferred directory of a partition that does not exist yet.
-    pub(crate) fn prefer(&self, place: TopicPartition, at: usize) {
-        self.lock().moves.prefer(place, at);
+    pub(crate) fn prefer(&self, topic_partition: TopicPartition, at: usize) {
+        self.lock().moves.prefer(topic_partition, at);
     }
 
     /// Whether the topic name is too long for the name of a future directory.
-    pub(crate) fn is_name_too_long(place: &TopicPartition) -> bool {
-        place.to_string().len() + FUTURE_SUFFIX_LENGTH > FOLDER_NAME_LENGTH_MAX
+    pub(crate) fn is_name_too_long(topic_partition: &TopicPartition) -> bool {
+        topic_partition.to_string().len() + FUTURE_SUFFIX_LENGTH > FOLDER_NAME_LENGTH_MAX
     }
 
     /// Requests a move of an open partition to the directory with index `to`, and cancels any move to a different
@@ -188,35 +197,43 @@ impl LogDirectories {
     /// work to do.
     pub(crate) fn request_move(
         &self,
-        place: &TopicPartition,
+        topic_partition: &TopicPartition,
         topic_id: TopicId,
         to: usize,
     ) -> Result<bool, LogDirectoriesError> {
         let mut state = self.lock();
-        let from = state.places.get(place).copied().ok_or(LogDirectoriesError::Closed)?;
-        if state.moves.find(place).is_some_and(|wanted| wanted.to == to) {
+        let from = state
+            .locations
+            .get(topic_partition)
+            .copied()
+            .ok_or(LogDirectoriesError::Closed)?;
+        if state.moves.find(topic_partition).is_some_and(|wanted| wanted.to == to) {
             return Ok(false);
         }
-        let given_up = state.moves.find(place).is_some();
-        state.moves.abandon(place);
+        let given_up = state.moves.find(topic_partition).is_some();
+        state.moves.abandon(topic_partition);
         if from == to {
             return Ok(given_up);
         }
         if !state.directories[from].is_writable() {
             return Err(LogDirectoriesError::Offline);
         }
-        state.want(place, topic_id, to)?;
+        state.want(topic_partition, topic_id, to)?;
         Ok(true)
     }
 
     /// Resumes a move that was running when the node stopped. The copy starts over.
-    pub(crate) fn resume_move(&self, place: &TopicPartition, topic_id: TopicId) -> Result<(), LogDirectoriesError> {
+    pub(crate) fn resume_move(
+        &self,
+        topic_partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
-        let Some(from) = state.places.get(place).copied() else {
+        let Some(from) = state.locations.get(topic_partition).copied() else {
             return Ok(());
         };
         let leftover = std::mem::take(&mut state.moves.leftover);
-        let (mine, others) = leftover.into_iter().partition(|(_, known, _)| known == place);
+        let (mine, others) = leftover.into_iter().partition(|(_, known, _)| known == topic_partition);
         state.moves.leftover = others;
         let mut wanted = None;
         for (at, _, path) in mine {
@@ -228,8 +245,8 @@ impl LogDirectories {
             state.moves.abandoned.push((at, path));
         }
         if let Some(to) = wanted.filter(|_| state.directories[from].is_writable()) {
-            info!(partition = %place, "restarting the move to another log directory");
-            state.want(place, topic_id, to)?;
+            info!(partition = %topic_partition, "restarting the move to another log directory");
+            state.want(topic_partition, topic_id, to)?;
         }
         Ok(())
     }
@@ -239,9 +256,9 @@ impl LogDirectories {
     pub(crate) fn abandon_leftovers(&self, image: &Image, broker: BrokerId) {
         let mut state = self.lock();
         let leftover = std::mem::take(&mut state.moves.leftover);
-        let (kept, gone): (Vec<_>, Vec<_>) = leftover.into_iter().partition(|(_, place, _)| {
-            let topic = image.topics.by_name(place.topic.as_str());
-            let partition = topic.and_then(|topic| topic.partitions.get(&place.partition));
+        let (kept, gone): (Vec<_>, Vec<_>) = leftover.into_iter().partition(|(_, topic_partition, _)| {
+            let topic = image.topics.by_name(topic_partition.topic.as_str());
+            let partition = topic.and_then(|topic| topic.partitions.get(&topic_partition.partition));
             partition.is_some_and(|partition| partition.replicas.contains(&broker))
         });
         state.moves.leftover = kept;
@@ -283,14 +300,14 @@ impl LogDirectories {
         let state = self.lock();
         state
             .moves
-            .find(&moving.place)
+            .find(&moving.topic_partition)
             .is_some_and(|it| it.unique == moving.unique)
     }
 
     /// Cancels the move.
     pub(crate) fn give_up(&self, moving: &RequestedMove) {
         if self.is_wanted(moving) {
-            self.lock().moves.abandon(&moving.place);
+            self.lock().moves.abandon(&moving.topic_partition);
         }
     }
 
@@ -302,9 +319,9 @@ impl LogDirectories {
     }
 
     /// Returns the id of the directory that holds a partition.
-    pub(crate) fn current_directory(&self, place: &TopicPartition) -> Option<DirectoryId> {
+    pub(crate) fn current_directory(&self, topic_partition: &TopicPartition) -> Option<DirectoryId> {
         let state = self.lock();
-        let at = state.places.get(place)?;
+        let at = state.locations.get(topic_partition)?;
         state.directories[*at].id()
     }
 
@@ -314,7 +331,7 @@ impl LogDirectories {
         let wanted = state.moves.wanted.iter();
         let here = wanted.filter(|it| state.directories[it.to].log_directory.path() == directory);
         here.map(|wanted| FutureState {
-            place: wanted.place.clone(),
+            topic_partition: wanted.topic_partition.clone(),
             size_bytes: wanted.figures.size_bytes.load(Ordering::Relaxed),
             end: Offset::new(wanted.figures.end.load(Ordering::Relaxed)),
         })
@@ -333,9 +350,13 @@ impl LogDirectories {
         let mut state = self.lock();
         let is_wanted = state
             .moves
-            .find(&moving.place)
+            .find(&moving.topic_partition)
             .is_some_and(|it| it.unique == moving.unique);
-        let from = state.places.get(&moving.place).copied().filter(|_| is_wanted);
+        let from = state
+            .locations
+            .get(&moving.topic_partition)
+            .copied()
+            .filter(|_| is_wanted);
         let (Some(from), to) = (from, moving.to) else {
             return Err(MoveError::GivenUp);
         };
@@ -348,18 +369,18 @@ impl LogDirectories {
         let sides = MoveEndpoints {
             from: &mut source.log_directory,
             to: &mut target.log_directory,
-            place: &moving.place,
+            place: &moving.topic_partition,
         };
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
         let moved = exchange(sides, copying, log, high_watermark, (moving.unique, bytes_max), now)?;
         source.partitions = source.partitions.saturating_sub(1);
         target.partitions += 1;
-        state.places.insert(moving.place.clone(), to);
+        state.locations.insert(moving.topic_partition.clone(), to);
         state.moves.wanted.retain(|wanted| wanted.unique != moving.unique);
         state.moves.left.extend(moved.set_aside.map(|path| MoveSource {
             directory: from,
             path,
-            place: moving.place.clone(),
+            topic_partition: moving.topic_partition.clone(),
             topic_id: moving.topic_id,
         }));
         Ok(moved.log)
@@ -374,9 +395,9 @@ impl LogDirectories {
         let due = self.due(now);
         let (released, kept) = std::mem::take(&mut state.moves.left).into_iter().partition(|left| {
             let topic = image.topics.by_id(left.topic_id);
-            let partition = topic.and_then(|topic| topic.partitions.get(&left.place.partition));
+            let partition = topic.and_then(|topic| topic.partitions.get(&left.topic_partition.partition));
             let known = partition.map(|partition| partition.directory_of(broker));
-            let current_directory = state.places.get(&left.place);
+            let current_directory = state.locations.get(&left.topic_partition);
             known.is_none_or(|known| current_directory.is_some_and(|at| state.directories[*at].id() == Some(known)))
         });
         state.moves.left = kept;
@@ -390,18 +411,23 @@ impl LogDirectories {
 }
 
 impl State {
-    fn want(&mut self, place: &TopicPartition, topic_id: TopicId, to: usize) -> Result<(), LogDirectoriesError> {
+    fn want(
+        &mut self,
+        topic_partition: &TopicPartition,
+        topic_id: TopicId,
+        to: usize,
+    ) -> Result<(), LogDirectoriesError> {
         let unique = unique()?;
         let directory = &mut self.directories[to].log_directory;
         // This is an old copy that a disk failure left in place, or the directory of a deleted topic.
-        if directory.has_folder(place)? {
-            let path = directory.set_stray_aside(place, super::unique()?)?;
+        if directory.has_folder(topic_partition)? {
+            let path = directory.set_stray_aside(topic_partition, super::unique()?)?;
             warn!(folder = %path.display(), "the move target contains an outdated directory of this partition: marked as stray");
         }
-        let future = directory.create_future(place, topic_id, unique)?;
+        let future = directory.create_future(topic_partition, topic_id, unique)?;
         let turn = self.moves.turn();
         self.moves.wanted.push(RequestedMove {
-            place: place.clone(),
+            topic_partition: topic_partition.clone(),
             topic_id,
             unique,
             to,

@@ -21,7 +21,6 @@ use crate::group::config::{
     PENDING_MEMBERS_MAX,
 };
 use crate::group::records::GroupRecord;
-use crate::group::shard::TimerKey;
 use crate::shard::Call;
 use crate::shard::Token;
 

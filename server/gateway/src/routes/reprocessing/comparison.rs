@@ -18,7 +18,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::gateway::Gateway;
 use crate::matching::{OutputRecord, Pair, pair};
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::routes::parameters::{Caller, NamedProcessor, Parameters};
 use crate::routes::rejections::RowPreview;
 use crate::task_state::lag;
@@ -124,10 +124,7 @@ struct Reader<'a> {
     tag = "processors",
     operation_id = "compare_shadow",
     params(("name" = String, Path, description = "The processor's name"), ComparisonParameters),
-    responses(
-        (status = 200, description = "The counts with examples", body = Comparison),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The counts with examples", body = Comparison))
 )]
 pub(crate) async fn compare(
     State(gateway): State<Gateway>,
@@ -140,7 +137,7 @@ pub(crate) async fn compare(
         gateway.plugins.find_primary(&name)?,
         gateway.plugins.find_shadow(&name)?,
     );
-    let _permit = gateway.reads.acquire().await;
+    let _permit = gateway.reads.turns.acquire().await;
     // A task writes its results before it commits, so those of the positions seen here are in the outputs.
     let positions = [&name, &shadow.name].map(|name| positions(&gateway, name));
     let old = reader.results(&primary).await?;

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use crate::bodies::SmallBody;
 use crate::fields::{optional, parsed, required};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::routes::parameters::{Caller, NamedProcessor};
 use crate::routes::processors::Processor;
 
@@ -40,10 +40,7 @@ pub(crate) struct Replay<'a> {
     operation_id = "replay_processor",
     params(("name" = String, Path, description = "The processor's name")),
     request_body = Replay<'_>,
-    responses(
-        (status = 200, description = "The replay has started", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The replay has started", body = Processor))
 )]
 pub(crate) async fn replay(
     State(gateway): State<Gateway>,

@@ -24,7 +24,6 @@ use crate::routes::processors::{Processor, expect_nothing};
         (status = 200, description = "The processor was rolled back", body = Processor),
         (status = 409, description = "There is no previous version, or its module was deleted", body = Document,
             content_type = "application/problem+json"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn roll_back(

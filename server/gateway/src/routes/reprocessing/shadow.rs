@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use crate::bodies::SmallBody;
 use crate::fields::{config, optional, parsed};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::routes::parameters::{Caller, NamedProcessor};
 use crate::routes::processors::{Processor, expect_nothing, status_of};
 
@@ -58,7 +58,6 @@ impl ShadowSpec<'_> {
     responses(
         (status = 200, description = "The shadow was replaced or is unchanged", body = Processor),
         (status = 201, description = "The shadow was created", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
     )
 )]
 pub(crate) async fn deploy(
@@ -80,10 +79,7 @@ pub(crate) async fn deploy(
     tag = "processors",
     operation_id = "describe_shadow",
     params(("name" = String, Path, description = "The processor's name")),
-    responses(
-        (status = 200, description = "The shadow", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The shadow", body = Processor))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
@@ -102,17 +98,13 @@ pub(crate) async fn describe(
     tag = "processors",
     operation_id = "delete_shadow",
     params(("name" = String, Path, description = "The processor's name")),
-    responses(
-        (status = 204, description = "The shadow was deleted"),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 204, description = "The shadow was deleted"))
 )]
 pub(crate) async fn delete(
     State(gateway): State<Gateway>,
-    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<StatusCode, Problem> {
-    gateway.plugins.delete_shadow(&context, &name).await?;
+    gateway.plugins.delete_shadow(&name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -127,10 +119,7 @@ pub(crate) async fn delete(
     operation_id = "promote_shadow",
     params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
-    responses(
-        (status = 200, description = "The processor was upgraded", body = Processor),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The processor was upgraded", body = Processor))
 )]
 pub(crate) async fn promote(
     State(gateway): State<Gateway>,

@@ -6,7 +6,7 @@ use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use client::{CallContext, Client, Isolation, Partition, Start, Topic};
+use client::{CallContext, Client, Isolation, Partition, Producer, Start, Topic};
 use model::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::gateway::Gateway;
@@ -38,6 +38,10 @@ impl FromRequestParts<Gateway> for Call {
 impl Call {
     pub(super) fn client(&self) -> &Client {
         &self.gateway.client
+    }
+
+    pub(super) fn producer(&self) -> Producer {
+        self.gateway.producer.for_caller(&self.context)
     }
 
     /// Whether the route has this path parameter.

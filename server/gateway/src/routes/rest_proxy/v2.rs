@@ -7,47 +7,43 @@ mod offsets;
 mod produce;
 mod records;
 
-use axum::routing::{MethodRouter, delete, get, post};
+use security::Operation::*;
 
-use crate::gateway::Gateway;
+use crate::routes::Rule::*;
+use crate::routes::{Route, routes};
 
 pub(crate) use metadata::root_for;
 
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    vec![
-        ("/", post(metadata::root)),
-        ("/brokers", get(metadata::brokers)),
-        ("/topics", get(metadata::topics)),
-        ("/topics/{topic}", get(metadata::topic).post(produce::produce)),
-        ("/topics/{topic}/partitions", get(metadata::partitions)),
-        (
-            "/topics/{topic}/partitions/{partition}",
-            get(metadata::partition).post(produce::produce),
-        ),
-        ("/topics/{topic}/partitions/{partition}/offsets", get(metadata::offsets)),
-        (
-            "/topics/{topic}/partitions/{partition}/records",
-            get(records::of_partition),
-        ),
-        ("/consumers/{group}", post(instances::create)),
-    ]
+pub(super) fn general_routes() -> Vec<Route> {
+    routes! { undocumented
+        post "/" => metadata::root, Open;
+        get "/brokers" => metadata::brokers, Open;
+        get "/topics" => metadata::topics, Filtered;
+        get "/topics/{topic}" => metadata::topic, Topic(Describe);
+        post "/topics/{topic}" => produce::produce, Topic(Write);
+        get "/topics/{topic}/partitions" => metadata::partitions, Topic(Describe);
+        get "/topics/{topic}/partitions/{partition}" => metadata::partition, Topic(Describe);
+        post "/topics/{topic}/partitions/{partition}" => produce::produce, Topic(Write);
+        get "/topics/{topic}/partitions/{partition}/offsets" => metadata::offsets, Topic(Describe);
+        get "/topics/{topic}/partitions/{partition}/records" => records::of_partition, Topic(Read);
+        post "/consumers/{group}" => instances::create, Group(Read);
+    }
 }
 
 /// The routes below an instance's `base_uri`.
-pub(super) fn instance_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    vec![
-        ("", delete(instances::delete)),
-        (
-            "/subscription",
-            get(instances::subscription)
-                .post(instances::subscribe)
-                .delete(instances::unsubscribe),
-        ),
-        ("/assignments", get(offsets::assignment).post(offsets::assign)),
-        ("/records", get(records::of_instance)),
-        ("/offsets", get(offsets::committed).post(offsets::commit)),
-        ("/positions", post(offsets::seek)),
-        ("/positions/beginning", post(offsets::seek_to_beginning)),
-        ("/positions/end", post(offsets::seek_to_end)),
-    ]
+pub(super) fn instance_routes() -> Vec<Route> {
+    routes! { undocumented
+        delete "" => instances::delete, Group(Read);
+        get "/subscription" => instances::subscription, Group(Read);
+        post "/subscription" => instances::subscribe, Group(Read);
+        delete "/subscription" => instances::unsubscribe, Group(Read);
+        get "/assignments" => offsets::assignment, Group(Read);
+        post "/assignments" => offsets::assign, Group(Read);
+        get "/records" => records::of_instance, Group(Read);
+        get "/offsets" => offsets::committed, Group(Read);
+        post "/offsets" => offsets::commit, Group(Read);
+        post "/positions" => offsets::seek, Group(Read);
+        post "/positions/beginning" => offsets::seek_to_beginning, Group(Read);
+        post "/positions/end" => offsets::seek_to_end, Group(Read);
+    }
 }

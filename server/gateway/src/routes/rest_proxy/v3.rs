@@ -9,125 +9,68 @@ mod scope;
 mod splitter;
 mod topics;
 
-use axum::routing::{MethodRouter, get, post};
+use security::Operation::*;
 
-use crate::gateway::Gateway;
+use crate::routes::Rule::*;
+use crate::routes::{Route, routes};
 
-pub(super) fn produce_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    vec![
-        ("/{cluster}/topics/{topic}/records", post(produce::stream)),
-        ("/{cluster}/topics/{topic}/records:batch", post(produce::batch)),
-    ]
-}
-
-/// See [`ManagementRoutes::compile_here`](crate::ManagementRoutes::compile_here) for `inline`.
-#[inline]
-pub(crate) fn management_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    let mut routes = vec![
-        ("", get(cluster::list)),
-        ("/{cluster}", get(cluster::describe)),
-        (
-            "/{cluster}/acls",
-            get(cluster::acls).post(cluster::acls).delete(cluster::acls),
-        ),
-        ("/{cluster}/acls:batch", post(cluster::acls)),
-        ("/{cluster}/brokers", get(cluster::brokers)),
-        ("/{cluster}/brokers/{broker}", get(cluster::broker)),
-        (
-            "/{cluster}/brokers/{broker}/partition-replicas",
-            get(partitions::replicas_of_broker),
-        ),
-    ];
-    routes.extend([topic_routes(), config_routes(), group_routes()].concat());
-    routes
+pub(super) fn produce_routes() -> Vec<Route> {
+    routes! { undocumented
+        post "/{cluster}/topics/{topic}/records" => produce::stream, Topic(Write);
+        post "/{cluster}/topics/{topic}/records:batch" => produce::batch, Topic(Write);
+    }
 }
 
 #[inline]
-fn topic_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    vec![
-        ("/{cluster}/topics", get(topics::list).post(topics::create)),
-        (
-            "/{cluster}/topics/{topic}",
-            get(topics::describe)
-                .patch(topics::add_partitions)
-                .delete(topics::delete),
-        ),
-        ("/{cluster}/topics/{topic}/partitions", get(partitions::list)),
-        (
-            "/{cluster}/topics/{topic}/partitions/{partition}",
-            get(partitions::describe),
-        ),
-        (
-            "/{cluster}/topics/{topic}/partitions/{partition}/offset",
-            get(partitions::offsets),
-        ),
-        (
-            "/{cluster}/topics/{topic}/partitions/{partition}/replicas",
-            get(partitions::replicas),
-        ),
-        (
-            "/{cluster}/topics/{topic}/partitions/{partition}/replicas/{broker}",
-            get(partitions::replica),
-        ),
-        (
-            "/{cluster}/topics/{topic}/partitions/{partition}/reassignment",
-            get(partitions::reassignment),
-        ),
-        (
-            "/{cluster}/topics/{topic}/partitions/-/reassignment",
-            get(partitions::reassignments),
-        ),
-        (
-            "/{cluster}/topics/-/partitions/-/reassignment",
-            get(partitions::reassignments),
-        ),
-    ]
-}
-
-#[inline]
-fn config_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    let one = || get(configs::describe).put(configs::set).delete(configs::reset);
-    vec![
-        ("/{cluster}/broker-configs", get(configs::list)),
-        ("/{cluster}/broker-configs:alter", post(configs::alter)),
-        ("/{cluster}/broker-configs/{name}", one()),
-        ("/{cluster}/brokers/-/configs", get(configs::of_all_brokers)),
-        ("/{cluster}/brokers/{broker}/configs", get(configs::list)),
-        ("/{cluster}/brokers/{broker}/configs:alter", post(configs::alter)),
-        ("/{cluster}/brokers/{broker}/configs/{name}", one()),
-        ("/{cluster}/topics/-/configs", get(configs::of_all_topics)),
-        ("/{cluster}/topics/{topic}/configs", get(configs::list)),
-        ("/{cluster}/topics/{topic}/configs:alter", post(configs::alter)),
-        ("/{cluster}/topics/{topic}/configs/{name}", one()),
-    ]
-}
-
-#[inline]
-fn group_routes() -> Vec<(&'static str, MethodRouter<Gateway>)> {
-    vec![
-        ("/{cluster}/consumer-groups", get(groups::list)),
-        ("/{cluster}/consumer-groups/{group}", get(groups::describe)),
-        ("/{cluster}/consumer-groups/{group}/consumers", get(groups::consumers)),
-        (
-            "/{cluster}/consumer-groups/{group}/consumers/{consumer}",
-            get(groups::consumer),
-        ),
-        (
-            "/{cluster}/consumer-groups/{group}/consumers/{consumer}/assignments",
-            get(groups::assignments),
-        ),
-        (
-            "/{cluster}/consumer-groups/{group}/consumers/{consumer}/assignments/{topic}/partitions/{partition}",
-            get(groups::assignment),
-        ),
-        (
-            "/{cluster}/consumer-groups/{group}/lag-summary",
-            get(groups::lag_summary),
-        ),
-        ("/{cluster}/consumer-groups/{group}/lags", get(groups::lags)),
-        (
-            "/{cluster}/consumer-groups/{group}/lags/{topic}/partitions/{partition}",
-            get(groups::lag),
-        ),
-    ]
+pub(super) fn management_routes() -> Vec<Route> {
+    routes! { undocumented
+        get "" => cluster::list, Open;
+        get "/{cluster}" => cluster::describe, Open;
+        get "/{cluster}/acls" => cluster::acls, Cluster(Describe);
+        post "/{cluster}/acls" => cluster::acls, Cluster(Alter);
+        delete "/{cluster}/acls" => cluster::acls, Cluster(Alter);
+        post "/{cluster}/acls:batch" => cluster::acls, Cluster(Alter);
+        get "/{cluster}/brokers" => cluster::brokers, Open;
+        get "/{cluster}/brokers/{broker}" => cluster::broker, Open;
+        get "/{cluster}/brokers/{broker}/partition-replicas" => partitions::replicas_of_broker, Filtered;
+        get "/{cluster}/topics" => topics::list, Filtered;
+        post "/{cluster}/topics" => topics::create, InBody;
+        get "/{cluster}/topics/{topic}" => topics::describe, Topic(Describe);
+        patch "/{cluster}/topics/{topic}" => topics::add_partitions, Topic(Alter);
+        delete "/{cluster}/topics/{topic}" => topics::delete, Topic(Delete);
+        get "/{cluster}/topics/{topic}/partitions" => partitions::list, Topic(Describe);
+        get "/{cluster}/topics/{topic}/partitions/{partition}" => partitions::describe, Topic(Describe);
+        get "/{cluster}/topics/{topic}/partitions/{partition}/offset" => partitions::offsets, Topic(Describe);
+        get "/{cluster}/topics/{topic}/partitions/{partition}/replicas" => partitions::replicas, Topic(Describe);
+        get "/{cluster}/topics/{topic}/partitions/{partition}/replicas/{broker}" => partitions::replica, Topic(Describe);
+        get "/{cluster}/topics/{topic}/partitions/{partition}/reassignment" => partitions::reassignment, Cluster(Describe);
+        get "/{cluster}/topics/{topic}/partitions/-/reassignment" => partitions::reassignments, Cluster(Describe);
+        get "/{cluster}/topics/-/partitions/-/reassignment" => partitions::reassignments, Cluster(Describe);
+        get "/{cluster}/broker-configs" => configs::list, Cluster(DescribeConfigs);
+        post "/{cluster}/broker-configs:alter" => configs::alter, Cluster(AlterConfigs);
+        get "/{cluster}/broker-configs/{name}" => configs::describe, Cluster(DescribeConfigs);
+        put "/{cluster}/broker-configs/{name}" => configs::set, Cluster(AlterConfigs);
+        delete "/{cluster}/broker-configs/{name}" => configs::reset, Cluster(AlterConfigs);
+        get "/{cluster}/brokers/-/configs" => configs::of_all_brokers, Cluster(DescribeConfigs);
+        get "/{cluster}/brokers/{broker}/configs" => configs::list, Cluster(DescribeConfigs);
+        post "/{cluster}/brokers/{broker}/configs:alter" => configs::alter, Cluster(AlterConfigs);
+        get "/{cluster}/brokers/{broker}/configs/{name}" => configs::describe, Cluster(DescribeConfigs);
+        put "/{cluster}/brokers/{broker}/configs/{name}" => configs::set, Cluster(AlterConfigs);
+        delete "/{cluster}/brokers/{broker}/configs/{name}" => configs::reset, Cluster(AlterConfigs);
+        get "/{cluster}/topics/-/configs" => configs::of_all_topics, Filtered;
+        get "/{cluster}/topics/{topic}/configs" => configs::list, Topic(DescribeConfigs);
+        post "/{cluster}/topics/{topic}/configs:alter" => configs::alter, Topic(AlterConfigs);
+        get "/{cluster}/topics/{topic}/configs/{name}" => configs::describe, Topic(DescribeConfigs);
+        put "/{cluster}/topics/{topic}/configs/{name}" => configs::set, Topic(AlterConfigs);
+        delete "/{cluster}/topics/{topic}/configs/{name}" => configs::reset, Topic(AlterConfigs);
+        get "/{cluster}/consumer-groups" => groups::list, Filtered;
+        get "/{cluster}/consumer-groups/{group}" => groups::describe, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/consumers" => groups::consumers, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/consumers/{consumer}" => groups::consumer, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/consumers/{consumer}/assignments" => groups::assignments, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/consumers/{consumer}/assignments/{topic}/partitions/{partition}" => groups::assignment, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/lag-summary" => groups::lag_summary, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/lags" => groups::lags, Group(Describe);
+        get "/{cluster}/consumer-groups/{group}/lags/{topic}/partitions/{partition}" => groups::lag, Group(Describe);
+    }
 }

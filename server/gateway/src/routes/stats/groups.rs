@@ -9,13 +9,16 @@ use model::{BrokerId, Gather};
 use monitor::stats::Stats;
 use monitor::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
+use security::Operation::Describe;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::listing::{Direction, HistoryParameters, Listing, SortKey};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
+use crate::routes::Rule;
 use crate::routes::groups::{Member, members, readers};
+use crate::routes::parameters::Caller;
 use crate::routes::parameters::{NamedGroup, Parameters};
 
 const TOPICS_NAMED_MAX: usize = 10;
@@ -175,23 +178,22 @@ pub(crate) struct PartitionLag {
     tag = "stats",
     operation_id = "list_group_stats",
     params(ListParameters),
-    responses(
-        (status = 200, description = "A page of groups", body = GroupStatsList),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "A page of groups", body = GroupStatsList))
 )]
 pub(crate) async fn list(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     Parameters(wanted): Parameters<ListParameters>,
 ) -> Result<Json<GroupStatsList>, Problem> {
     let listing = Listing::new(wanted.search, wanted.order, wanted.offset, wanted.limit)?;
     let (show, sort) = (wanted.show.unwrap_or(Show::All), wanted.sort.unwrap_or(Sort::Name));
     let stats = gateway.monitor.stats(wanted.fresh).await?;
+    let groups = stats.groups.by_name.iter();
+    let visible = Vec::from_iter(groups.filter(|(name, _)| gateway.allows(&context, Rule::Group(Describe), name)));
     let shown = |show: Show| {
-        stats
-            .groups
-            .by_name
+        visible
             .iter()
+            .copied()
             .filter(move |(_, group)| show.includes(&group.current))
     };
     let rows: Vec<_> = shown(show)
@@ -222,10 +224,7 @@ pub(crate) async fn list(
     tag = "stats",
     operation_id = "describe_group_stats",
     params(("group" = String, Path, description = "The group's name"), HistoryParameters),
-    responses(
-        (status = 200, description = "The statistics and their history", body = GroupHistory),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The statistics and their history", body = GroupHistory))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 
 use super::listing::HistoryParameters;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
 
 const WARNINGS_MAX: usize = 50;
@@ -134,10 +134,7 @@ pub(crate) struct DiskHistory {
     path = "/api/v1/stats/overview",
     tag = "stats",
     operation_id = "describe_overview",
-    responses(
-        (status = 200, description = "The overview", body = Overview),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The overview", body = Overview))
 )]
 pub(crate) async fn overview(State(gateway): State<Gateway>) -> Result<Json<Overview>, Problem> {
     let stats = gateway.monitor.stats(false).await?;
@@ -187,10 +184,7 @@ pub(crate) async fn overview(State(gateway): State<Gateway>) -> Result<Json<Over
     tag = "stats",
     operation_id = "describe_cluster_history",
     params(HistoryParameters),
-    responses(
-        (status = 200, description = "The history", body = ClusterHistory),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The history", body = ClusterHistory))
 )]
 pub(crate) async fn history(
     State(gateway): State<Gateway>,

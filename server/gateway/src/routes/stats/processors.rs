@@ -5,11 +5,14 @@ use axum::extract::State;
 use monitor::stats::meter::complete_sum;
 use monitor::stats::processors::{self, total};
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
+use security::Operation::Describe;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
+use crate::routes::Rule;
+use crate::routes::parameters::Caller;
 use crate::routes::processor_status::ProcessorStatus;
 use crate::routes::processors::Processor;
 use crate::task_state::lag;
@@ -53,16 +56,19 @@ pub(crate) struct ProcessorStats {
     path = "/api/v1/stats/processors",
     tag = "stats",
     operation_id = "list_processor_stats",
-    responses(
-        (status = 200, description = "All processors", body = ProcessorStatsList),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "All processors", body = ProcessorStatsList))
 )]
-pub(crate) async fn list(State(gateway): State<Gateway>) -> Result<Json<ProcessorStatsList>, Problem> {
+pub(crate) async fn list(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+) -> Result<Json<ProcessorStatsList>, Problem> {
     let stats = gateway.monitor.stats(false).await?;
     let spark_axis = stats.axis(COARSE, HistoryRange::Auto, HistoryRange::Day);
     let unsampled = processors::Processor::default();
-    let processors = gateway.plugins.statuses().into_iter().map(|status| {
+    let mut statuses = gateway.plugins.statuses();
+    statuses.retain(|it| gateway.allows(&context, Rule::Processor(Describe), it.deployed.name.as_str()));
+    let processors = statuses.into_iter().map(|mut status| {
+        gateway.hide_reasons(&context, &mut status);
         let deployed = &status.deployed;
         let sampled = stats
             .processors

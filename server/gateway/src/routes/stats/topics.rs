@@ -6,12 +6,14 @@ use axum::http::StatusCode;
 use monitor::stats::meter::DAY_MS;
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 use monitor::stats::topics::Topic;
+use security::Operation::Describe;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::listing::{Direction, HistoryParameters, Listing, SortKey};
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem};
+use crate::problem::Problem;
+use crate::routes::Rule;
 use crate::routes::parameters::{Caller, NamedTopic, Parameters};
 
 #[derive(Deserialize, IntoParams)]
@@ -154,20 +156,19 @@ pub(crate) struct TopicHistory {
     tag = "stats",
     operation_id = "list_topic_stats",
     params(ListParameters),
-    responses(
-        (status = 200, description = "A page of topics", body = TopicStatsList),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "A page of topics", body = TopicStatsList))
 )]
 pub(crate) async fn list(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     Parameters(wanted): Parameters<ListParameters>,
 ) -> Result<Json<TopicStatsList>, Problem> {
     let listing = Listing::new(wanted.search, wanted.order, wanted.offset, wanted.limit)?;
     let (show, sort) = (wanted.show.unwrap_or(Show::All), wanted.sort.unwrap_or(Sort::Name));
     let stats = gateway.monitor.stats(wanted.fresh).await?;
     let (mut totals, mut rows) = (TopicTotals::default(), Vec::new());
-    for (name, topic) in &stats.topics.by_name {
+    let topics = stats.topics.by_name.iter();
+    for (name, topic) in topics.filter(|(name, _)| gateway.allows(&context, Rule::Topic(Describe), name)) {
         totals.internal += usize::from(topic.current.is_internal);
         if wanted.internal || !topic.current.is_internal {
             totals.add(name, topic, stats.sampled_at);
@@ -196,10 +197,7 @@ pub(crate) async fn list(
     tag = "stats",
     operation_id = "describe_topic_stats",
     params(("topic" = String, Path, description = "The topic's name"), HistoryParameters),
-    responses(
-        (status = 200, description = "The statistics and their history", body = TopicHistory),
-        (status = "default", description = "The request failed", body = Document, content_type = "application/problem+json"),
-    )
+    responses((status = 200, description = "The statistics and their history", body = TopicHistory))
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,

@@ -135,23 +135,23 @@ async fn an_undecodable_record_is_shown_as_it_is_stored() {
             .get()
             .replace('"', "")
     };
-    let shown = |place: usize| {
-        let record = &answer["records"][place];
+    let shown = |index: usize| {
+        let record = &answer["records"][index];
         let text = |field: &str| record[field].as_str().unwrap_or_default().to_owned();
         (record["value"].clone(), text("value_error"), text("value_base64"))
     };
     assert_eq!(shown(0), (1.into(), String::new(), String::new()));
     assert_eq!(shown(2), ("some text".into(), String::new(), String::new()));
     assert_eq!(shown(6), (2.into(), String::new(), String::new()));
-    for (place, reason, bytes) in [
+    for (index, reason, bytes) in [
         (1, "no brackets", base64("no brackets")),
         (3, "neither JSON nor text", "/wA=".to_owned()),
         (4, "not JSON", base64("<no json>")),
         (5, "a trap was stored", base64("<TRAP>")),
     ] {
-        let (value, error, shown) = shown(place);
-        assert!(value.is_null() && error.contains(reason), "{place}: {error}");
-        assert_eq!(shown, bytes, "{place}");
+        let (value, error, shown) = shown(index);
+        assert!(value.is_null() && error.contains(reason), "{index}: {error}");
+        assert_eq!(shown, bytes, "{index}");
     }
 }
 
@@ -216,7 +216,7 @@ async fn record_of(stream: &mut TcpStream) -> String {
 }
 
 #[tokio::test]
-async fn a_stream_shows_what_the_serde_shows_and_follows_its_binding() {
+async fn an_event_stream_decodes_with_the_current_serde() {
     let server = TestServer::open(Limits::default()).await;
     server.bind("one", "value_serde", SERDE).await;
     server.write("one", r#"{"value":9007199254740993}"#).await;

@@ -101,7 +101,7 @@ fn name(name: &str) -> ProcessorName {
 }
 
 #[tokio::test]
-async fn a_module_is_there_when_its_upload_is_answered_and_is_written_once() {
+async fn an_uploaded_module_is_available_at_once_and_stored_once() {
     let server = TestServer::open(Limits::default()).await;
     let module = format!("{AGGREGATOR} {}", "x".repeat(2 * PIECE_BYTES_MAX));
     let digest = server.module(&module).await;
@@ -238,7 +238,7 @@ async fn concurrent_uploads_are_limited() {
             break status;
         }
     };
-    assert_eq!(served / 100, 2, "its place is given back");
+    assert_eq!(served / 100, 2, "its permit is released");
 }
 
 #[tokio::test]
@@ -414,15 +414,15 @@ async fn the_error_for_an_invalid_field_names_it() {
         ("/config", long, "config"),
         ("/config", serde_json::to_value(many).unwrap(), "config"),
     ];
-    for (place, value, field) in cases {
+    for (pointer, value, field) in cases {
         let mut spec = spec(&digest);
         spec["config"] = serde_json::Value::Null;
-        *spec.pointer_mut(place).unwrap() = value.clone();
+        *spec.pointer_mut(pointer).unwrap() = value.clone();
         let (status, body) = server.deploy("p", &spec).await;
         assert_eq!(
             (status, body["field"].as_str()),
             (422, Some(field)),
-            "{place} {value:.80}: {body}"
+            "{pointer} {value:.80}: {body}"
         );
         assert!(
             body["detail"].as_str().unwrap().contains(&format!("`{field}`")),
@@ -751,7 +751,7 @@ async fn logs_can_be_read_in_pages() {
 }
 
 #[tokio::test]
-async fn a_stream_of_logs_goes_on_after_its_last_event_and_says_why_it_ends() {
+async fn a_log_stream_resumes_after_its_last_event_and_reports_why_it_ends() {
     let server = TestServer::open(Limits::default()).await;
     let digest = server.module(AGGREGATOR).await;
     server.deploy("delays", &spec(&digest)).await;

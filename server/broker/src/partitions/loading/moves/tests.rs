@@ -31,7 +31,7 @@ fn open(root: &Path) -> LogDirectories {
     LogDirectories::new(opened.into(), Duration::from_secs(60)).unwrap()
 }
 
-fn place() -> TopicPartition {
+fn topic_partition() -> TopicPartition {
     TopicPartition {
         topic: TopicName::new("t").unwrap(),
         partition: PartitionIndex::new(0),
@@ -39,10 +39,21 @@ fn place() -> TopicPartition {
 }
 
 fn partition(directories: &LogDirectories, placement: Placement) -> Arc<Partition> {
-    let (place, now) = (place(), Timestamp::from_millis(1));
+    let (topic_partition, now) = (topic_partition(), Timestamp::from_millis(1));
     let options = LogOptions::default();
-    let log = directories.open(&place.topic, TOPIC, place.partition, placement, options, now);
-    leader((place.topic, TOPIC, place.partition), log.unwrap(), Arc::default())
+    let log = directories.open(
+        &topic_partition.topic,
+        TOPIC,
+        topic_partition.partition,
+        placement,
+        options,
+        now,
+    );
+    leader(
+        (topic_partition.topic, TOPIC, topic_partition.partition),
+        log.unwrap(),
+        Arc::default(),
+    )
 }
 
 fn batch() -> Bytes {
@@ -106,9 +117,9 @@ async fn a_partition_goes_on_in_the_other_directory() {
     let partition = partition(&directories, Placement::Anywhere);
     let (_, committed) = partition.append(&batch(), Origin::Client, now, true).unwrap();
     committed.unwrap().await.unwrap().unwrap();
-    assert!(directories.request_move(&place(), TOPIC, 1).unwrap());
+    assert!(directories.request_move(&topic_partition(), TOPIC, 1).unwrap());
     assert!(
-        !directories.request_move(&place(), TOPIC, 1).unwrap(),
+        !directories.request_move(&topic_partition(), TOPIC, 1).unwrap(),
         "asked for already"
     );
     assert_eq!(directories.futures(Path::new(&path(root, 1))).len(), 1);
@@ -116,7 +127,7 @@ async fn a_partition_goes_on_in_the_other_directory() {
     assert!(directories.futures(Path::new(&path(root, 1))).is_empty());
     assert_eq!(partition.log_directory(), Path::new(&path(root, 1)));
     assert_eq!(
-        directories.current_directory(&place()),
+        directories.current_directory(&topic_partition()),
         Some(Uuid::from_bytes([10; 16]))
     );
     let (appended, committed) = partition.append(&batch(), Origin::Client, now, true).unwrap();
@@ -138,7 +149,7 @@ fn what_a_log_has_left_behind_stays_until_the_controller_knows_and_keeps_others_
     let root = temporary.path();
     let directories = open(root);
     let running = partition(&directories, Placement::Anywhere);
-    directories.request_move(&place(), TOPIC, 1).unwrap();
+    directories.request_move(&topic_partition(), TOPIC, 1).unwrap();
     relocate(&directories, &running).unwrap();
     drop((running, directories));
     // The node restarts without the other disk.
@@ -150,9 +161,16 @@ fn what_a_log_has_left_behind_stays_until_the_controller_knows_and_keeps_others_
     );
     let directories = LogDirectories::new(vec![only.unwrap()], Duration::from_secs(60)).unwrap();
     for placement in [Placement::At(Uuid::from_bytes([9; 16])), Placement::Anywhere] {
-        let (place, options) = (place(), LogOptions::default());
+        let (topic_partition, options) = (topic_partition(), LogOptions::default());
         let now = Timestamp::from_millis(1);
-        let refused = directories.open(&place.topic, TOPIC, place.partition, placement, options, now);
+        let refused = directories.open(
+            &topic_partition.topic,
+            TOPIC,
+            topic_partition.partition,
+            placement,
+            options,
+            now,
+        );
         assert!(matches!(refused.err(), Some(LogDirectoriesError::MovedAway)));
     }
     let now = Monotonic::from_start(Duration::from_secs(1));
@@ -170,17 +188,17 @@ fn a_move_is_begun_anew_by_the_next_start_and_given_up_for_the_directory_that_it
     let root = temporary.path();
     let directories = open(root);
     let running = partition(&directories, Placement::Anywhere);
-    directories.request_move(&place(), TOPIC, 1).unwrap();
+    directories.request_move(&topic_partition(), TOPIC, 1).unwrap();
     drop((running, directories));
     let directories = open(root);
     assert!(directories.next_move().is_none());
     let running = partition(&directories, Placement::Anywhere);
-    directories.resume_move(&place(), TOPIC).unwrap();
+    directories.resume_move(&topic_partition(), TOPIC).unwrap();
     assert!(directories.next_move().is_some());
     assert_eq!(folders(root, 1).len(), 2, "the copy that was, and the one that will be");
     directories.discard_abandoned();
     assert_eq!(folders(root, 1).len(), 1);
-    assert!(directories.request_move(&place(), TOPIC, 0).unwrap());
+    assert!(directories.request_move(&topic_partition(), TOPIC, 0).unwrap());
     assert!(directories.next_move().is_none());
     directories.discard_abandoned();
     assert!(folders(root, 1).is_empty());
@@ -194,10 +212,10 @@ fn a_topic_that_goes_takes_its_copy_along() {
     let root = temporary.path();
     let directories = open(root);
     let running = partition(&directories, Placement::Anywhere);
-    directories.request_move(&place(), TOPIC, 1).unwrap();
+    directories.request_move(&topic_partition(), TOPIC, 1).unwrap();
     running.delete();
     let now = Monotonic::from_start(Duration::from_secs(1));
-    directories.delete(&place(), TOPIC, now).unwrap();
+    directories.delete(&topic_partition(), TOPIC, now).unwrap();
     assert!(directories.next_move().is_none());
     directories.discard_abandoned();
     directories.unlink_due(now.plus(Duration::from_secs(600)));
@@ -208,9 +226,13 @@ fn a_topic_that_goes_takes_its_copy_along() {
 fn a_partition_that_is_not_there_yet_is_made_where_it_is_wanted() {
     let temporary = tempfile::tempdir().unwrap();
     let directories = open(temporary.path());
-    directories.prefer(place(), 0);
-    directories.prefer(place(), 1);
+    directories.prefer(topic_partition(), 0);
+    directories.prefer(topic_partition(), 1);
     let running = partition(&directories, Placement::Anywhere);
     assert_eq!(running.log_directory(), Path::new(&path(temporary.path(), 1)));
-    assert_eq!(directories.lock().moves.take_preference(&place()), None, "once");
+    assert_eq!(
+        directories.lock().moves.take_preference(&topic_partition()),
+        None,
+        "once"
+    );
 }

@@ -45,13 +45,13 @@ pub(super) async fn create(call: Call, headers: HeaderMap, body: Body) -> Result
     let is_elsewhere = || async { chosen.is_some() && matches!(search(gateway, &id).await, Ok(Search::Found(_))) };
     gateway.consumers.await_predecessor(&id).await;
     if is_elsewhere().await {
-        return Err(id.exists());
+        return Err(id.exists().into());
     }
     let consumer = gateway.consumers.create(&id, call.context.clone(), settings)?;
     // Of two nodes that create one name concurrently, at least one finds the other now.
     if is_elsewhere().await {
         consumer.close(None).await;
-        return Err(id.exists());
+        return Err(id.exists().into());
     }
     Ok(answer(
         json!({"instance_id": name, "base_uri": base_url(&headers) + &path_of(&id)}),

@@ -77,9 +77,9 @@ pub(super) async fn produce(call: Call, headers: HeaderMap, body: Body<{ usize::
         }
     }
     writing::apply_plugins(&call, &topic, [format; 2], &mut drafts).await?;
-    let (gateway, bytes, format) = (call.gateway.clone(), body.json.bytes.clone(), [format as u8]);
+    let (producer, bytes, format) = (call.producer(), body.json.bytes.clone(), [format as u8]);
     let write = async move {
-        let outcomes = streaming_produce::send(&gateway, &topic, drafts).await?;
+        let outcomes = streaming_produce::send(&producer, &topic, drafts).await?;
         // The body counts towards the node's memory until its records are written.
         drop(body);
         let produced = Produced {

@@ -115,8 +115,8 @@ pub(super) async fn stream(scope: Scope, request: Request) -> Result<Response, P
         ));
     }
     let codec = Records::open(scope).await?;
-    let (gateway, topic) = (codec.scope.gateway.clone(), codec.topic.clone());
-    let body = streaming_produce::respond(&gateway, topic, request, codec).await?;
+    let (call, topic) = (Call::clone(&codec.scope), codec.topic.clone());
+    let body = streaming_produce::respond(&call.gateway, &call.context, topic, request, codec).await?;
     Ok(([(CONTENT_TYPE.as_str(), JSON), ("x-accel-buffering", "no")], body).into_response())
 }
 
@@ -135,7 +135,7 @@ pub(super) async fn batch(scope: Scope, headers: HeaderMap, body: RecordsBody) -
     let (notes, drafts): (Vec<_>, Vec<_>) = records.prepare(texts).await?.into_iter().unzip();
     let (call, bytes) = (Call::clone(&records.scope), body.bytes.clone());
     let write = async move {
-        let outcomes = streaming_produce::send(&records.scope.gateway, &records.topic, drafts).await?;
+        let outcomes = streaming_produce::send(&records.scope.producer(), &records.topic, drafts).await?;
         // The body counts towards the node's memory until its records are written.
         drop(body);
         let (mut successes, mut failures) = (Vec::new(), Vec::new());

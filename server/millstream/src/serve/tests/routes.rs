@@ -1,0 +1,134 @@
+//! The rules of the HTTP routes, and what a node does on behalf of their callers.
+
+use gateway::Rule;
+
+use super::*;
+
+pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
+    let described = User::Anonymous
+        .until(&cluster.http[0], "GET /api/v1/cluster", Value::Null, "id")
+        .await;
+    let routes = management_routes::compiled().with_all_others();
+    assert!(routes.len() > 150);
+    for (node, route) in cluster
+        .http
+        .iter()
+        .flat_map(|node| routes.iter().map(move |it| (node, it)))
+    {
+        let segments = route.path.split('/').map(|segment| match segment {
+            "{cluster}" => described["id"].as_str().unwrap(),
+            "{node}" | "{broker}" => "1",
+            "{partition}" | "{offset}" | "{sha256}" | "{file}" => "0",
+            _ if segment.starts_with('{') => SECRET,
+            _ => segment,
+        });
+        let request = format!("{} {}", route.method.to_uppercase(), Vec::from_iter(segments).join("/"));
+        let body = match route.rule {
+            Rule::InBody if route.path.starts_with("/api") => json!({"name": "new"}),
+            Rule::InBody => json!({"topic_name": "new"}),
+            _ => Value::Null,
+        };
+        let (status, text) = User::Mallory.http(node, &request, body).await;
+        match route.rule {
+            Rule::Open => {
+                let is_harmless = ["get", "options"].contains(&route.method) || route.path == "/";
+                let is_static = route.path == "/openapi.json" || route.path.starts_with("/ui");
+                assert!(
+                    is_harmless && status != 403 && (is_static || !text.contains(SECRET)),
+                    "{request}: {text}"
+                );
+            }
+            Rule::Filtered => {
+                User::Ada.until(node, &request, Value::Null, SECRET).await;
+                let (status, text) = User::Mallory.http(node, &request, Value::Null).await;
+                assert!(status == 200 && !text.contains(SECRET), "{request}: {text}");
+            }
+            _ => assert_eq!(status, 403, "{request}: {text}"),
+        }
+    }
+}
+
+/// The rule of a poll covers only its group, and node 1 sees only node 2.
+pub(super) async fn a_node_judges_what_it_reads_from_another_for_its_caller(cluster: &Cluster) {
+    let (node, request, body) = (
+        &cluster.http[1],
+        "POST /api/v1/groups/own/consumers/ada/poll",
+        json!({"topics": [SECRET]}),
+    );
+    cluster.revoke(&[(Operation::Read, SECRET)]);
+    let (status, text) = User::Ada.http(node, request, body.clone()).await;
+    assert!(
+        status == 403 && text.contains("User:Ada lacks the right Read on topic secret"),
+        "{text}"
+    );
+    cluster.revoke(&[]);
+    User::Ada.until(node, request, body, "offset").await;
+}
+
+pub(super) async fn each_user_has_their_own_idempotency_keys(cluster: &Cluster) {
+    let request = "POST /api/v1/topics/secret/records\r\nidempotency-key: same";
+    let mut responses = Vec::new();
+    for user in [User::Anonymous, User::Ada, User::Ada] {
+        responses.push(
+            user.until(
+                &cluster.http[1],
+                request,
+                json!({"records": [{"key": "b", "value": 2}]}),
+                "offset",
+            )
+            .await,
+        );
+    }
+    assert!(
+        responses[0] != responses[1] && responses[1] == responses[2],
+        "{responses:?}"
+    );
+}
+
+pub(super) async fn a_processor_has_the_rights_of_its_owner(cluster: &Cluster) {
+    let (node, admin) = (&cluster.http[1], User::Anonymous);
+    let copy = json!({"input": SECRET, "output": "copies", "from": "earliest", "rekey": {"field": ""}});
+    for right in [
+        (Operation::Read, SECRET),
+        (Operation::Write, "copies"),
+        (Operation::Write, "copy-changelog"),
+    ] {
+        cluster.revoke(&[right]);
+        assert_eq!(
+            User::Ada
+                .http(node, "PUT /api/v1/processors/copy", copy.clone())
+                .await
+                .0,
+            403
+        );
+        assert_eq!(admin.http(node, "GET /api/v1/topics/copies", Value::Null).await.0, 404);
+    }
+    cluster.revoke(&[(Operation::Write, "__millstream_deployments")]);
+    User::Ada
+        .until(node, "PUT /api/v1/processors/copy", copy, "copies")
+        .await;
+    let status = "GET /api/v1/processors/copy/status";
+    for (key, operation, topic) in [
+        ("first", Operation::Write, "copies"),
+        ("second", Operation::Read, SECRET),
+    ] {
+        cluster.revoke(&[(operation, topic)]);
+        let records = json!({"records": [{"key": key, "value": 3}]});
+        admin
+            .until(node, "POST /api/v1/topics/secret/records", records, "offset")
+            .await;
+        let reason = format!("User:Ada lacks the right {operation:?}");
+        admin.until(node, status, Value::Null, &reason).await;
+        let (_, seen) = User::Ada.http(node, status, Value::Null).await;
+        assert!(operation != Operation::Read || !seen.contains(&reason), "{seen}");
+        cluster.revoke(&[]);
+        admin
+            .until(
+                node,
+                "GET /api/v1/topics/copies/records?from=earliest",
+                Value::Null,
+                key,
+            )
+            .await;
+    }
+}

@@ -1,0 +1,74 @@
+//! The identity on whose behalf a request is made.
+
+use std::fmt;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// A type and a name, as in Kafka (`User:ANONYMOUS`).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Principal {
+    pub kind: Arc<str>,
+    pub name: Arc<str>,
+}
+
+impl Principal {
+    #[must_use]
+    pub fn user(name: &str) -> Self {
+        Principal {
+            kind: "User".into(),
+            name: name.into(),
+        }
+    }
+
+    /// The principal of an unauthenticated client.
+    #[must_use]
+    pub fn anonymous() -> Self {
+        Principal::user("ANONYMOUS")
+    }
+
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        (&*self.kind, &*self.name) == ("User", "ANONYMOUS")
+    }
+}
+
+impl fmt::Display for Principal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.kind, self.name)
+    }
+}
+
+/// A caller.
+#[derive(Clone, Debug)]
+pub struct CallContext {
+    pub principal: Principal,
+    pub address: SocketAddr,
+    pub(crate) is_node: bool,
+}
+
+impl CallContext {
+    #[must_use]
+    pub fn new(principal: Principal, address: SocketAddr) -> Self {
+        CallContext {
+            principal,
+            address,
+            is_node: false,
+        }
+    }
+
+    /// An unauthenticated caller on this machine.
+    #[must_use]
+    pub fn anonymous() -> Self {
+        CallContext::new(Principal::anonymous(), (Ipv4Addr::LOCALHOST, 0).into())
+    }
+
+    /// The node itself, in its background work. It may do everything, and no connection or stored record yields it. Other nodes see
+    /// only its principal.
+    #[must_use]
+    pub fn node() -> Self {
+        CallContext {
+            is_node: true,
+            ..CallContext::anonymous()
+        }
+    }
+}
