@@ -108,6 +108,7 @@ impl ProcessorStatus {
             (Allowance::Repeated, self.possibly_repeated_input()),
             (Allowance::Repeated, self.repeated_output()),
             (Allowance::Repeated, self.repeated_after_crash()),
+            (Allowance::Repeated, self.summed_updates()),
             (Allowance::MixedState, self.mixed_modules()),
             (Allowance::MixedState, self.mixed_output()),
             (Allowance::WithoutValue, self.few_without_value()),
@@ -213,7 +214,11 @@ impl ProcessorStatus {
             let counts = task.tally.counts;
             let holds_results = counts.waiting > 0 || (self.operation().window.is_some() && counts.used > 0);
             let is_quiet = quiet_ms(task).is_some_and(|it| range_ms.contains(&it));
-            holds_results && is_quiet && task.phase == TaskPhase::Running && task.position == task.end_offset
+            holds_results
+                && !task.tally.has_closed_all
+                && is_quiet
+                && task.phase == TaskPhase::Running
+                && task.position == task.end_offset
         });
         let first = quiet.next()?;
         let others = match quiet.count() {

@@ -10,7 +10,7 @@
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
-//! | module | module changed at + 1, or 0 |
+//! | module | module changed at + 1, or 0 | has closed all |
 //! ```
 
 mod keys;
@@ -87,6 +87,8 @@ pub struct Tally {
     pub skew_ms: i64,
     /// By input: a time that a record had in its value while the task went by timestamps.
     pub unused_times: [Option<TimeField>; 2],
+    /// The clock has closed everything that was open after the last record.
+    pub has_closed_all: bool,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -276,7 +278,7 @@ impl Tally {
             numbers.extend([distance_ms, path.len() as u64]);
             numbers.extend(path.bytes().map(u64::from));
         }
-        numbers.extend([self.settings[1], upgraded_at]);
+        numbers.extend([self.settings[1], upgraded_at, self.has_closed_all.into()]);
         numbers
     }
 
@@ -348,6 +350,7 @@ impl Tally {
             *field = (length > 0).then_some(TimeField { path, distance_ms });
         }
         (tally.settings[1], tally.changed_at_ms[1]) = (numbers.next().unwrap_or(0), numbers.next().and_then(time));
+        tally.has_closed_all = numbers.next() == Some(1);
         Some(tally)
     }
 
@@ -361,7 +364,7 @@ impl Tally {
             (self.periods, self.period_start_ms) = ([self.periods[1], counts], now_ms);
         }
         if read > 0 {
-            self.read_at_ms = now.map(Timestamp::millis);
+            (self.read_at_ms, self.has_closed_all) = (now.map(Timestamp::millis), false);
         }
         self.counts = counts.plus(unused);
         // A record that began to wait in release 0.2.0 is counted as used.
@@ -479,7 +482,7 @@ mod tests {
         let stored = Vec::from_iter(
             first
                 .chain([8, 9, 0, 0, 0])
-                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44]),
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(

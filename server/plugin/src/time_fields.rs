@@ -9,8 +9,10 @@ const VALUE_BYTES_MAX: usize = 256 << 10;
 const PATH_BYTES_MAX: usize = 100;
 /// Enough for both sides of a join's result.
 const ELEMENTS_MAX: usize = 2;
-/// A producer may round the field to seconds, or read the clock twice.
-const DISTANCE_MS_MIN: u64 = 1_500;
+/// A producer may read the clock twice.
+const DISTANCE_MS_MIN: u64 = 100;
+/// It may also round the field to seconds.
+const ROUNDED_DISTANCE_MS_MIN: u64 = 1_500;
 /// A number of ten digits is often an id or a phone number. It needs one of these in its name, or must be near the timestamp.
 const NAME_PARTS: [&str; 6] = ["time", "date", "epoch", "when", "created", "occurred"];
 const NAME_ENDINGS: [&str; 4] = ["at", "ts", "ms", ".t"];
@@ -61,11 +63,9 @@ impl TimeField {
         }
         let is_chosen = found.iter().any(|it| it.distance_ms == Some(0));
         // A field that merely notes when the record was sent leaves room for an event shortly before.
-        let is_send_time = arrival_ms.is_some_and(|it| it.abs_diff(timestamp_ms) <= 2 * DISTANCE_MS_MIN);
+        let is_send_time = arrival_ms.is_some_and(|it| it.abs_diff(timestamp_ms) <= 2 * ROUNDED_DISTANCE_MS_MIN);
         let is_possible = |distance_ms: u64| !is_chosen || (is_send_time && distance_ms < NEAR_MS);
-        found.retain(|it| {
-            it.distance_ms.is_none_or(|it| it >= DISTANCE_MS_MIN) && is_possible(it.distance_ms.unwrap_or(0))
-        });
+        found.retain(|it| it.distance_ms != Some(0) && is_possible(it.distance_ms.unwrap_or(0)));
         found.into_iter().min_by_key(|it| it.distance_ms.unwrap_or(u64::MAX))
     }
 
@@ -78,9 +78,17 @@ impl TimeField {
         let is_named_as_time =
             || NAME_PARTS.iter().any(|it| name.contains(it)) || NAME_ENDINGS.iter().any(|it| name.ends_with(it));
         let number = unix_millis(text, None).filter(|it| it.abs_diff(timestamp_ms) < NEAR_MS || is_named_as_time());
-        let distance_ms = number
-            .or_else(|| parse_millis(text))
-            .map(|it| it.abs_diff(timestamp_ms));
+        let time_ms = number.or_else(|| parse_millis(text));
+        let distance_ms = time_ms.map(|it| it.abs_diff(timestamp_ms));
+        let is_rounded = time_ms.is_some_and(|it| it % 1_000 == 0);
+        let distance_ms_min = if is_rounded {
+            ROUNDED_DISTANCE_MS_MIN
+        } else {
+            DISTANCE_MS_MIN
+        };
+        if distance_ms.is_some_and(|it| (1..distance_ms_min).contains(&it)) {
+            return None;
+        }
         let has_month = || MONTHS.iter().any(|it| text.to_lowercase().contains(it));
         let is_other_date = || shows_other_time(text, timestamp_ms) && (is_named_as_time() || has_month());
         let path = path.strip_prefix('.').filter(|it| !it.is_empty())?;
@@ -112,7 +120,7 @@ fn shows_other_time(text: &str, timestamp_ms: i64) -> bool {
         });
     clock.is_some_and(|(shown_ms, precision_ms)| {
         let behind_ms = (timestamp_ms.rem_euclid(ZONE_STEP_MS) - shown_ms).rem_euclid(ZONE_STEP_MS);
-        behind_ms.min(ZONE_STEP_MS - behind_ms).unsigned_abs() >= precision_ms + DISTANCE_MS_MIN
+        behind_ms.min(ZONE_STEP_MS - behind_ms).unsigned_abs() >= precision_ms + ROUNDED_DISTANCE_MS_MIN
     })
 }
 
@@ -145,6 +153,8 @@ mod tests {
             (r#"{"placed_at":"11/14/2023 9:05 PM"}"#, Some("placed_at")),
             (r#"{"x":"Wed, 15 Nov 2023 03:43:20 +0530"}"#, None),
             (r#"{"ip":"2001:db8::10:30","update":"at 10:30"}"#, None),
+            (r#"{"at":1700000000100}"#, Some("at")),
+            (r#"{"at":1700000000470}"#, None),
             ("1699999000", None),
             ("not JSON", None),
         ] {

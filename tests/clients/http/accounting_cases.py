@@ -205,6 +205,33 @@ def windows_that_another_module_began_are_a_warning_until_they_close():
 
 
 @case
+def an_aggregate_of_updates_is_a_warning_also_behind_a_rekey():
+    events, module = source(), upload("window-aggregates")
+    for emit, expected in (("update", ["summed_updates"]), ("final", [])):
+        with (
+            Processor(events, **counting(module, MINUTES, emit)) as minutes,
+            Processor(minutes.wait().output, rekey={"field": ""}) as copy,
+            Processor(copy.wait().output, **counting(module, TOTAL)) as totals,
+        ):
+            assert (warnings(copy), list(warnings(totals))) == ({}, expected)
+
+
+@case
+def an_older_value_that_replaces_a_newer_one_has_a_sign_whose_remedy_works():
+    changes, others = source(), source()
+    gold, basic = ({"tier": tier, "at": at} for tier, at in (("gold", "2024-05-01T09:00:00Z"), ("basic", "2024-05-01T08:00:00Z")))
+    send(changes, ("a", gold, 9000), ("a", basic, 8000))
+    for kind in ({"table": {}}, join(others, type="table-table", kind="left")):
+        with Processor(changes, **kind) as by_timestamp, Processor(changes, time="field:at", **kind) as by_field:
+            assert not faults(by_timestamp) and "misordered_records" in warnings(by_timestamp)
+            assert "`--history`" in faults(by_field)["misordered_records"]["remedy"]
+    with Processor(others, time="field:at", **join(changes)) as joined:
+        assert "misordered_records" in faults(joined)
+    with Processor(changes, time="field:at", table={"history_ms": 86_400_000}) as table:
+        assert not faults(table) and [it["value"] for it in everything(table.output)] == [gold, basic, gold]
+
+
+@case
 def readers_are_warned_if_a_processor_upstream_has_a_fault_changes_its_keys_or_moves_away():
     events = source()
     send(events, *[("a", {"town": "y"}, 1)] * 12, ("a", {"shop": "x", "town": "y"}, 1))

@@ -200,7 +200,11 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
             monotonic: self.clock.monotonic(),
         };
         // The caller's connection may be gone.
-        let respond = |token, response| drop(state.callers.remove(&token).map(|it| it.send(response)));
+        let respond = |token, response| {
+            if let Some(caller) = state.callers.remove(&token) {
+                drop(caller.send(response));
+            }
+        };
         if runner
             .step(&mut log, now, |shard, effects| input(shard, now, effects), respond)
             .is_err()

@@ -25,6 +25,8 @@ const KINDS: [&[Loss]; 5] = [
 /// The least share that is a fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Threshold {
+    /// The loss is only ever a warning.
+    Never,
     Any,
     /// For results that are wrong, not merely missing. One record is enough.
     OnePercent,
@@ -263,7 +265,15 @@ impl ProcessorStatus {
     }
 
     fn misordered(&self) -> Rule {
-        let (what, remedy) = match &self.operation().join {
+        let operation = self.operation();
+        let goes_by_offset = matches!(operation.join, Some(JoinSpec::TableTable { .. }))
+            || operation.table.as_ref().is_some_and(|it| it.history_ms.is_none());
+        let (what, remedy) = match &operation.join {
+            _ if goes_by_offset => (
+                "replaced a value that has a later event time, because the last record of a key counts. A rekey can cause this.",
+                "To keep the value with the latest time, deploy a new `--table` with a `--history` that covers the disorder. A join \
+                 can read that table's output, with `--allow misordered`.",
+            ),
             Some(JoinSpec::StreamTable { history_ms: None, .. }) => (
                 "met the table out of time order, so some results have a table value from another time.",
                 "Check the producers' clocks. If they are right, deploy a new processor with `--history`, at least twice as long as \
@@ -281,7 +291,11 @@ impl ProcessorStatus {
         };
         Rule {
             allowance: Allowance::Misordered,
-            threshold: Threshold::OnePercent,
+            // Timestamps that nobody chose may merely come from a slow clock, and then the order of the log is right.
+            threshold: match operation.time {
+                TimeSource::Record if goes_by_offset => Threshold::Never,
+                _ => Threshold::OnePercent,
+            },
             code: "misordered_records",
             condition: "gets records out of order",
             what: format!("{what}{}", self.disorder()),
@@ -333,6 +347,7 @@ impl ProcessorStatus {
             let (count, total, percent) = (share.count, share.total.max(share.count), share.percent());
             let is_enough = count >= RECORDS_MIN || (is_whole && count >= MAJORITY_RECORDS_MIN && percent > 50);
             let is_fault = match threshold {
+                Threshold::Never => false,
                 Threshold::Any => count > 0,
                 Threshold::OnePercent => percent >= 1 && (is_whole || is_enough),
                 Threshold::High => percent >= HIGH_PERCENT && is_enough,

@@ -361,6 +361,18 @@ fn a_field_name_from_a_record_is_part_of_a_command_only_if_it_is_plain() {
 }
 
 #[test]
+fn no_result_waits_once_the_clock_has_closed_all_windows() {
+    let window = r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final","idle_after_ms":1000"#;
+    let mut status = processor(1, window);
+    let warns = |status: &ProcessorStatus| !status.warnings(Timestamp::from_millis(60_000)).is_empty();
+    read(&mut status, 0, 1, "{}");
+    status.tasks[0].tally.has_closed_all = true;
+    assert!(!warns(&status));
+    read(&mut status, 0, 1, "{}");
+    assert!(warns(&status));
+}
+
+#[test]
 fn a_warning_about_clocks_names_the_topic_that_is_behind() {
     for (skew_ms, behind) in [(9000, "customers"), (-9000, "orders")] {
         let mut status = join(2, "");

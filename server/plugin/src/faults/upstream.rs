@@ -3,6 +3,7 @@
 use model::Timestamp;
 
 use super::{Fault, Impact, incomplete};
+use crate::operation::{EmitSpec, Kind};
 use crate::running::ProcessorStatus;
 
 /// The warnings that say that results are wrong or missing, and that do not reach a reader in another way.
@@ -26,6 +27,35 @@ impl ProcessorStatus {
         Some(incomplete(
             "upstream_fault",
             "may read wrong or incomplete results",
+            detail,
+            &remedy,
+        ))
+    }
+
+    /// An aggregate takes each record for a new event. That suits a maximum of updates, so this is only a warning.
+    pub(super) fn summed_updates(&self) -> Option<Fault> {
+        let mut readers = Vec::from_iter((self.operation().kind() == Kind::Aggregate).then_some(self));
+        // `upstream` has each processor after one of its readers.
+        let source = self.upstream.iter().find(|source| {
+            let written = &source.deployed.deployment;
+            let is_read = readers.iter().any(|it| {
+                it.deployed
+                    .deployment
+                    .inputs()
+                    .any(|input| written.outputs().any(|it| it == input))
+            });
+            let kind = source.operation().kind();
+            readers.extend((is_read && ![Kind::Aggregate, Kind::Table].contains(&kind)).then_some(*source));
+            is_read && kind == Kind::Aggregate && source.operation().emit != Some(EmitSpec::Final)
+        })?;
+        let name = &source.deployed.name;
+        let detail = format!(
+            "Its input comes from processor {name}, whose results replace earlier ones. A sum or a count includes all of them."
+        );
+        let remedy = format!("Read the input of {name} instead, or the output of a processor with `--emit final`.");
+        Some(incomplete(
+            "summed_updates",
+            "aggregates updates as if they were events",
             detail,
             &remedy,
         ))

@@ -74,6 +74,7 @@ impl Idle {
             (core.stream_time, core.last_row) = (core.stream_time.max(Some(now)), None);
             core.uncommitted.is_changed = true;
             operator.catch_up(step)?;
+            operator.core_mut().tally.has_closed_all = operator.next_close()?.is_none();
         }
         let lag_ms = wall_clock.millis() - now.millis();
         let on_wall_clock = |close: Timestamp| Timestamp::from_millis(close.millis().saturating_add(lag_ms));

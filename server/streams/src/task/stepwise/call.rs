@@ -216,6 +216,19 @@ impl<'a> Call<'a> {
         event.key
     }
 
+    /// Whether a table's row replaces a value with a later event time that is not from a fast clock. `latest` is at least the time
+    /// of each stored value, so a row in order needs no lookup.
+    pub(super) fn replaces_later(&mut self, entry: &[u8], event: &Event<'_>, latest: i64) -> Result<bool, Setback> {
+        if !event.has_time || event.time >= latest {
+            return Ok(false);
+        }
+        let arrival_ms = self.core.arrival(&event.row).map_or(i64::MAX, |it| it.millis());
+        Ok(self
+            .entries()
+            .get(entry)?
+            .is_some_and(|old| event.time < old.time && old.time <= arrival_ms))
+    }
+
     /// The event's value. A row without one is logged.
     pub(super) fn value(&mut self, event: &Event<'_>) -> Option<Bytes> {
         let value = event.row.shared_value();

@@ -30,7 +30,7 @@ pub(in crate::task) struct Delay {
     agreed_since_ms: i64,
     /// The input had no row for a while before the current span.
     is_sparse: bool,
-    latest_time: i64,
+    pub(super) latest_time: i64,
     /// Whether the current span has a row that is far from both its fastest and its slowest one.
     is_scattered: bool,
     /// The distance between two steady clocks within this input, and the number of spans in a row that have shown it.

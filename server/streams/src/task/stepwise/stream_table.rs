@@ -51,6 +51,8 @@ impl StreamTable {
         let Some(key) = call.key(event) else { return Ok(()) };
         let entry = Key::new(Table::Right).bytes(key);
         let late = call.outcome.unused.late;
+        let is_older =
+            self.history_ms.is_none() && call.replaces_later(&entry, event, call.core.delays[1].latest_time)?;
         match (self.versions(), event.row.shared_value()) {
             (Some(versions), _) => versions.put(key, event, call)?,
             (None, None) => call.entries().remove(&entry),
@@ -63,7 +65,8 @@ impl StreamTable {
             let later = later.map_or(i64::MAX, |(arrival, delay_ms)| {
                 arrival.millis() - delay_ms + DELAY_ERROR_MS
             });
-            let is_misordered = call.core.recent_lookups.has_passed(key, event.time.min(later))
+            let is_misordered = is_older
+                || call.core.recent_lookups.has_passed(key, event.time.min(later))
                 || self
                     .versions()
                     .map_or(Ok(false), |it| it.has_future_version(key, event, call))?;

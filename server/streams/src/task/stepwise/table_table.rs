@@ -24,9 +24,10 @@ pub(super) struct TableTable {
 impl Pattern for TableTable {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let Some(key) = call.key(event) else { return Ok(()) };
-        call.observe(event);
+        let now = call.observe(event);
         let input = event.row.input();
         let entry = Key::new(side_table(input)).bytes(key);
+        call.outcome.unused.misordered += u64::from(call.replaces_later(&entry, event, now)?);
         let other = call.entries().get(&Key::new(side_table(1 - input)).bytes(key))?;
         let other = other.and_then(|other| {
             Some(Side {
