@@ -1,34 +1,250 @@
-"""The first processor or validator of each manual page, with nothing but the binary."""
+"""The tutorials of the manual that need one node. Each command is read from its page.
 
+The scenarios `readme` and `cluster` of tests/install run the commands that start nodes on the default ports.
+"""
+
+import contextlib
+import csv
+import json
 import os
-import pathlib
-import re
+import select
+import shutil
 import subprocess
 import tempfile
 
 import server
-from api import case, own_node, wait_ready
+from api import call, case, own_node, read, values, wait_ready, write
+from manual import Page, Shell
+from plugin_files import upload
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-# A block of commands with a `wasm` command, and the output that the page shows for it.
-EXAMPLE = re.compile(r"^```sh\n([^`]*millstream wasm [^`]*)```\n.*?^```text\n([^`]*)```", re.M | re.S)
+
+@contextlib.contextmanager
+def reader():
+    """Yields a shell in an empty directory, with a new node."""
+    with own_node() as node, tempfile.TemporaryDirectory() as directory, Shell(directory, node) as shell:
+        wait_ready()
+        yield shell
+
+
+def equal(expected, found):
+    assert expected == found, f"expected {expected!r}, found {found!r}"
+
+
+def create(*names, **configs):
+    for name in names:
+        call("POST", "/api/v1/topics", {"name": name, "partitions": 1, "configs": configs}, ok=201)
+
+
+def wait_for_json(shell, command, accept):
+    return json.loads(shell.until(command, lambda output: accept(json.loads(output))))
+
+
+def wait_for_records(shell, command, expected):
+    wait_for_json(shell, command, lambda page: values(page) == expected)
+
+
+def consume(shell, topic, count):
+    return shell.run(f"millstream topic consume {topic} -n {count} -f '%k %v\\n'").splitlines()
+
+
+def first_example(page):
+    """Runs the commands up to the first `topic consume`. The page shows what they print, apart from `wasm` tables."""
+    printed = command = ""
+    while "topic consume" not in command:
+        output = page.shell.run(command := page.take(""))
+        printed += "" if command.startswith("millstream wasm") else output
+    equal(page.output(), printed)
+
+
+def keys(state):
+    return [entry["key"] for entry in state["entries"]]
+
+
+def deployment(name):
+    return call("GET", f"/api/v1/processors/{name}", ok=200).json
 
 
 @case
-def the_first_examples_of_the_manual_need_no_files():
-    with own_node() as node, tempfile.TemporaryDirectory() as directory:
-        wait_ready()
-        pathlib.Path(directory, "millstream").symlink_to(server.binary().resolve())
-        environment = os.environ | {"MILLSTREAM_URL": node.http, "MILLSTREAM_BOOTSTRAP": node.bootstrap}
-        environment["PATH"] = f"{directory}{os.pathsep}{environment['PATH']}"
-        for page in ("README.md", "docs/processors.md", "docs/windows.md", "docs/validators.md"):
-            script, shown = EXAMPLE.findall((ROOT / page).read_text())[0]
-            ended = subprocess.run(
-                ["timeout", "300", "bash", "-e", "-o", "pipefail", "-c", script],
-                cwd=directory, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-            )  # fmt: skip
-            # `wasm deploy` prints a table before the records.
-            assert ended.returncode == 0 and ended.stdout.endswith(shown), f"{page}: {ended.stdout}{ended.stderr}"
+def the_first_processor_of_the_readme_runs_and_is_reprocessed():
+    with reader() as shell:
+        with Page("README.md", shell) as page:
+            page.skip("cargo install", "millstream demo", "millstream serve", "make run", "make cluster", "make test")
+            first_example(page)
+            shell.until(page.inline("millstream wasm status"), lambda output: "running" in output)
+            equal([2], [it["offset"] for it in page.json("LAX")["offsets"]])
+            wait_for_records(shell, page.take("/records"), [{"delay": 10}, {"delay": 30}, {"delay": 5}])
+            wait_for_records(shell, page.take("/search"), [{"delay": 30}])
+        with Page("docs/reprocessing.md", shell) as page:
+            reprocess(page, shell)
+
+
+def reprocess(page, shell):
+    results, first = consume(shell, "delays-by-airport", 3), deployment("delays")["module"]
+    page.run("wasm replay")
+    equal(results, consume(shell, "delays-v2", 3))
+    # An empty custom section changes only the digest.
+    module = (server.ROOT / "demo/delay-statistics.wasm").read_bytes() + b"\0\3\2v2"
+    (shell.directory / "delay-statistics-v2.wasm").write_bytes(module)
+    page.run("wasm shadow")
+    second = deployment("delays-shadow")["module"]
+    assert second != first
+    equal(results, consume(shell, "delays-shadow-output", 3))
+    shell.until(page.take("wasm compare"), lambda output: output == "3 same, 0 changed, 0 missing, 0 extra\n")
+    page.run("wasm promote")
+    equal(second, deployment("delays")["module"])
+    call("GET", "/api/v1/processors/delays-shadow", ok=404)
+    page.run("wasm rollback")
+    equal(first, deployment("delays")["module"])
+
+
+@case
+def the_examples_of_windows_transforms_and_validators_need_no_files():
+    with reader() as shell:
+        for name in ("docs/windows.md", "docs/validators.md"):
+            with Page(name, shell) as page:
+                first_example(page)
+        with Page("docs/processors.md", shell) as page:
+            first_example(page)
+            equal("INFO started\n", shell.run("millstream topic consume other-logs -n 1"))
+            write("clicks", [{"partition": 2, "key": key, "value": "home"} for key in ("bea", "cy")])
+            for text, key, absent in (("key=", "ada", "bea"), ("partition=", "bea", "cy")):
+                state = wait_for_json(shell, page.take(text), lambda found: key in keys(found))
+                assert absent not in keys(state), state
+
+
+@case
+def the_examples_of_tables_and_joins_give_results():
+    with reader() as shell, Page("docs/joins.md", shell) as page:
+        create("stock-changes", "clicks", "orders", "customers")
+        page.run("--table")
+        write("stock-changes", [{"key": "item-7", "value": count} for count in (5, 4)])
+        equal(["item-7 5", "item-7 4"], consume(shell, "stock", 2))
+        wait_for_json(shell, page.take("/state"), lambda state: [it["value"] for it in state["entries"]] == [4])
+        page.run("--rekey")
+        shell.run("""echo '{"user":"ada"}' | millstream topic produce clicks""")
+        equal(['ada {"user":"ada"}'], consume(shell, "clicks-by-user", 1))
+        write("customers", [{"key": "ada", "value": "London"}])
+        page.run("--join")
+        write("orders", [{"key": "ada", "value": 1}, {"key": "bea", "value": 2}])
+        equal(['ada [1,"London"]', "bea [2,null]"], sorted(consume(shell, "enriched-orders", 2)))
+
+
+@case
+def the_examples_of_records_and_consumers_over_http_work():
+    with reader() as shell:
+        with Page("docs/http-records.md", shell) as page:
+            equal(3, page.json('"name":"hello"')["partitions"])
+            equal([0], [it["offset"] for it in page.json('"records"')["offsets"]])
+            wait_for_records(shell, page.take("/records"), [{"n": 1}])
+            with Page("docs/http-consumers.md", shell) as consumers:
+                consume_in_a_group(consumers, shell)
+            write_and_export(page, shell)
+            assert all(value == "new" for value in values(json.loads(follow(shell, page.take("wait=")))))
+            events = follow(shell, page.take("text/event-stream"), until='"value":"new"')
+            assert "event: record" in events and '"n":' not in events, events
+
+
+def consume_in_a_group(page, shell):
+    page.run("consumer=")
+    wait_for_records(shell, page.take("/poll"), [{"n": 1}])
+    equal(1, sum(it["offset"] for it in page.json("/commit")["offsets"]))
+    equal("", page.run("DELETE"))
+    call("POST", "/api/v1/groups/billing/consumers/worker-1/commit", {}).problem(404, "unknown_consumer")
+
+
+def write_and_export(page, shell):
+    (shell.directory / "photo.jpg").write_bytes(b"\xff\xd8\xff")
+    page.run("photo.jpg")
+    (photo,) = [it for it in read("hello", "?value_format=base64")["records"] if it["key"] == "photo-1"]
+    equal(("/9j/", [{"name": "source", "value": "camera"}]), (photo["value"], photo["headers"]))
+    *shown, summary = map(json.loads, page.block('"done"').splitlines())
+    *reports, last = map(json.loads, page.run("x-ndjson").splitlines())
+    equal(([list(it) for it in shown], summary), ([list(it) for it in reports], last))
+    wait_for_records(shell, page.take("/search"), [{"n": 2}, {"n": 1}])
+    page.run("hello.ndjson")
+    exported = [json.loads(line) for line in (shell.directory / "hello.ndjson").read_text().splitlines()]
+    equal([1, 2, 3], sorted(it["value"]["n"] for it in exported if it["key"] != "photo-1"))
+    page.run("hello.csv")
+    table = csv.DictReader((shell.directory / "hello.csv").read_text(encoding="utf-8-sig").splitlines())
+    equal(["", "1", "2", "3"], sorted(line["value.n"] for line in table))
+
+
+def follow(shell, command, until=None):
+    """Returns the output of a read from the end of `hello`. Its start is not observable, so the writes are repeated."""
+    output = ""
+    with shell.terminal(command) as process:
+
+        def has_read():
+            nonlocal output
+            write("hello", [{"value": "new"}])
+            if not select.select([process.stdout], [], [], 0)[0]:
+                return False
+            output += (part := process.stdout.read(1 << 16).decode())
+            return not part or (until and until in output)
+
+        server.wait_for(has_read, command)
+    assert not until or until in output, output
+    return output
+
+
+@case
+def the_examples_of_the_rest_proxy_work():
+    def reads(command, expected):
+        return wait_for_json(shell, command, lambda found: [it["value"] for it in found] == expected)
+
+    with reader() as shell, Page("docs/rest-proxy.md", shell) as page:
+        page.run("url=")
+        equal([(0, None)], [(it["offset"], it["error"]) for it in page.json("/topics/hello")["offsets"]])
+        instance, subscription = page.take('"name":"a"'), page.take("/subscription")
+        equal("a", json.loads(shell.run(instance))["instance_id"])
+        shell.run(subscription)
+        reads(page.take("/records"), [{"n": 1}])
+        page.run("DELETE")
+        call("GET", "/consumers/shipping/instances/a/subscription", ok=404)
+
+        # The deletion has committed the first record. Only the count can commit the next ones.
+        shell.run(instance)
+        shell.run(subscription)
+        write("hello", [{"value": 2}])
+        equal(reads(page.take("received=0"), [2]), reads(page.take("received=0"), [2]))
+        write("hello", [{"value": 3}])
+        reads(page.take("received=1"), [3])
+        page.run("received=2")
+        committed = json.loads(shell.run("curl $url/consumers/shipping/instances/a/offsets"))
+        equal([3], [it["offset"] for it in committed["offsets"]])
+
+
+@case
+def the_examples_of_processors_plugins_and_operations_over_http_work():
+    with reader() as shell:
+        create("flights")
+        create("hello", **{"retention.ms": "-1", "message.timestamp.after.max.ms": str(1 << 62)})
+        with Page("docs/http.md", shell) as page:
+            page.skip("/cluster/moves", "millstream serve")
+            shutil.copytree(server.ROOT / "demo", shell.directory / "demo")
+            digest = page.json("/modules")["sha256"]
+            equal(1, json.loads(shell.run(page.take("/processors/").replace("DIGEST", digest)))["version"])
+            write("flights", [{"key": "SFO", "value": {"delay": delay}} for delay in (7, "unknown")])
+            equal(['SFO {"count":1,"minimum":7.0,"average":7.0}'], consume(shell, "flight-delays-by-origin", 1))
+            shell.run(page.take("/plugins").replace("DIGEST", upload("json-binary-serde")))
+            write("hello", [{"value": [1], "timestamp": f"2026-11-17T14:{minute}:00Z"} for minute in (29, 31, 32)])
+            equal(["kQE="] * 3, values(read("hello", "?value_format=base64")))
+        with Page("docs/http-monitoring.md", shell) as page:
+            operate(page, shell)
+
+
+def operate(page, shell):
+    shell.run("millstream topic consume hello --group billing -n 3 >/dev/null")
+    page.run("url=")
+    page.run("dry_run")
+    reset = page.json("plan")
+    equal((True, [(3, 1)]), (reset["applied"], [(it["old"], it["new"]) for it in reset["partitions"]]))
+    wait_for_json(shell, page.take("stats/groups"), lambda found: [it["lag"] for it in found["groups"]] == [2])
+    wait_for_json(shell, page.take("stats/topics?"), lambda found: "hello" in [it["name"] for it in found["topics"]])
+    wait_for_json(shell, page.take("stats/topics/"), lambda found: found["topic"]["name"] == "flights")
+    consume(shell, "flight-delays-dead-letter", 1)
+    equal(1, page.json("/redrive")["sent"])
+    equal([7, "unknown", "unknown"], [it["delay"] for it in values(read("flights"))])
 
 
 @case
