@@ -3,6 +3,7 @@
 import gzip
 import pathlib
 import re
+import shutil
 import sys
 
 import isolation
@@ -12,7 +13,9 @@ from confluent_kafka import Producer
 from container_file import Image
 from debian_root import Root
 from isolation import SCRATCH, run
-from usage import passed, running, succeeds
+from manual import Page
+from tutorials import cluster, readme
+from usage import listening, passed, running, succeeds
 
 UNIT = "/usr/lib/systemd/system/millstream.service"
 ENABLED = "/etc/systemd/system/multi-user.target.wants/millstream.service"
@@ -24,14 +27,31 @@ BINARY_BYTES_MAX = 100 << 20
 def archive(dist):
     run("sha256sum", "--check", "SHA256SUMS", cwd=dist)
     root = Root("archive")
-    (file,) = dist.glob("*.tar.gz")
-    root.run("tar", "-xzf", root.add(file), "-C", "/usr/local", "--strip-components=1", "--no-overwrite-dir")
+    install_archive(root, *dist.glob("*.tar.gz"))
     check_files(root, "/usr/local")
     passed("binary with function names, completions, man page, licenses; systemd-analyze verify")
     command = root.command("millstream", "demo", "--data-dir", "/tmp/demo", user="nobody:nogroup")
     with running(command, lambda: succeeds(root.command("millstream", "health"))):
         usage.check_demo()
     passed("`millstream demo` produces results from / as an ordinary user")
+
+
+def install_archive(root, file):
+    """Runs the commands of the manual. No systemd runs, so the test starts the unit itself."""
+    (root / "srv/dist").mkdir()
+    shutil.copy(file, root / "srv/dist")
+    with Page("docs/install.md") as page:
+        # `run` has the cargo command and `readme` the demo. The root has no apt and no container engine.
+        page.skip("cargo install", "millstream demo", "apt install", "docker build", "docker run", "daemon-reload")
+        for text in ("tar ", "useradd", "install -D", "enable --now"):
+            root.run("bash", "-c", page.take(text).removeprefix("sudo ").replace(" --now", ""), directory="/srv")
+        assert (root / ENABLED).is_symlink()
+        # systemd creates the unit's StateDirectory.
+        root.run("install", "--directory", "--owner=millstream", "--group=millstream", DATA)
+        with service_manager.simulated(root, f"/usr/local{UNIT.removeprefix('/usr')}"):
+            assert "ready" in root.run("bash", "-c", page.take("millstream health"))
+    assert (root / DATA / "log/meta.properties").is_file()
+    passed("the manual's commands install the archive as a service")
 
 
 def deb(dist):
@@ -166,12 +186,8 @@ def check_files(root, prefix):
     assert "millstream" not in messages, messages
 
 
-def listening():
-    return [line.split()[3] for line in run("ss", "--no-header", "--listening", "--tcp", "--numeric").splitlines()]
-
-
 if __name__ == "__main__":
     isolation.enter()
     run("ip", "link", "set", "lo", "up")
-    scenarios = {scenario.__name__: scenario for scenario in (archive, deb, container, systemd, cargo)}
+    scenarios = {scenario.__name__: scenario for scenario in (archive, deb, container, systemd, cargo, readme, cluster)}
     scenarios[sys.argv[1]](pathlib.Path(sys.argv[2]))

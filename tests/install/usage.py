@@ -36,6 +36,10 @@ def succeeds(command):
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
+def listening():
+    return [line.split()[3] for line in run("ss", "--no-header", "--listening", "--tcp", "--numeric").splitlines()]
+
+
 @contextlib.contextmanager
 def running(command, is_ready, **options):
     """Runs a node for the duration of the block. It must exit with 0 on SIGTERM. Prints its log on failure."""
