@@ -72,7 +72,7 @@ def any_broker_serves_a_v2_instance(cluster, admin):
 
 @scenario
 def a_forwarded_response_that_the_client_abandons_is_sent_again(cluster, admin):
-    first, second, third = prepare(cluster, admin)
+    first, _, third = prepare(cluster, admin)
     path = "/consumers/lossy/instances/clerk"
     third.api("POST", "/consumers/lossy", {**INSTANCE, "name": "clerk"})
     third.api("POST", f"{path}/subscription", {"topics": ["orders"]})
@@ -80,12 +80,13 @@ def a_forwarded_response_that_the_client_abandons_is_sent_again(cluster, admin):
     def connections():
         return next(line for line in third.request("GET", "/metrics")[1].splitlines() if line.startswith("millstream_http_connections "))
 
-    broken = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=60)
-    broken.request("GET", f"{path}/records?max_bytes=1&timeout=20000")
-    assert broken.sock.recv(10)
-    broken.close()
-    until_equal("millstream_http_connections 1", connections, "the connections of the instance's broker")
-    equal(list("abc"), [next_value(node, path) for node in (second, first, first)], "the records")
+    for value in "abcde":
+        broken = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=60)
+        broken.request("GET", f"{path}/records?max_bytes=1&timeout=20000")
+        assert broken.sock.recv(10)
+        broken.close()
+        until_equal("millstream_http_connections 1", connections, "the connections of the instance's broker")
+        equal(value, next_value(first, path), "the record after a reset")
 
 
 @scenario

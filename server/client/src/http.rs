@@ -1,6 +1,8 @@
 //! A connection to a node's HTTP API, for the command line and for other nodes.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -10,12 +12,11 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use network::Connector;
 use tokio::net::ToSocketAddrs;
-use tokio::sync::oneshot;
 
 /// Dropping it closes the connection, once a response that has begun is read.
 pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
-    reset: oneshot::Sender<()>,
+    ends_with_reset: Arc<AtomicBool>,
 }
 
 impl Connection {
@@ -23,17 +24,21 @@ impl Connection {
     /// See [`Connector::stream`].
     pub async fn open(connector: &Connector, address: impl ToSocketAddrs) -> io::Result<Self> {
         let stream = TokioIo::new(connector.stream(address).await?);
-        let (sender, mut driver) = handshake(stream).await.map_err(io::Error::other)?;
-        let (reset, is_reset) = oneshot::channel();
+        let (sender, driver) = handshake(stream).await.map_err(io::Error::other)?;
+        let ends_with_reset = Arc::<AtomicBool>::default();
+        let is_reset = ends_with_reset.clone();
         tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                Ok(()) = is_reset => driver.into_parts().io.inner().reset_on_drop(),
-                // `send` reports the connection's errors.
-                _ = &mut driver => {}
+            // `send` reports the connection's errors.
+            if let Ok(parts) = driver.without_shutdown().await
+                && is_reset.load(Ordering::Relaxed)
+            {
+                parts.io.inner().reset_on_drop();
             }
         });
-        Ok(Connection { sender, reset })
+        Ok(Connection {
+            sender,
+            ends_with_reset,
+        })
     }
 
     /// # Errors
@@ -48,8 +53,8 @@ impl Connection {
         self.sender.is_closed()
     }
 
-    /// Ends the connection so that the server takes its last response for lost.
-    pub fn reset(self) {
-        let _ = self.reset.send(());
+    /// While this is set, dropping the connection or a request makes the server take its last response for lost.
+    pub fn set_reset_on_drop(&self, resets: bool) {
+        self.ends_with_reset.store(resets, Ordering::Relaxed);
     }
 }

@@ -11,6 +11,7 @@ use std::ops::Range;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::deployment::From;
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::tally::{DAY_MS, RecordCounts};
@@ -105,6 +106,8 @@ impl ProcessorStatus {
             (Allowance::Late, self.split_sessions()),
             (Allowance::EventTime, self.unused_time_field()),
             (Allowance::EventTime, self.clock_skew()),
+            (Allowance::EventTime, self.times_in_1970()),
+            (Allowance::Unmatched, self.disjoint_tables()),
             (Allowance::Repeated, self.possibly_repeated_input()),
             (Allowance::Repeated, self.repeated_output()),
             (Allowance::Repeated, self.repeated_after_crash()),
@@ -117,6 +120,7 @@ impl ProcessorStatus {
         ];
         let all = self.small_losses(now).into_iter().chain(signs);
         all.filter_map(|it| self.unless_allowed(it))
+            .chain(self.partial_totals(now))
             .chain(self.upstream_fault(now))
             .collect()
     }
@@ -186,6 +190,28 @@ impl ProcessorStatus {
                 "Raise the input's retention, or keep the processor's lag lower. This fault ends 24 hours after the last loss.",
             )
         })
+    }
+
+    /// Other windows say this in a header of their results.
+    fn partial_totals(&self, now: Timestamp) -> Option<Fault> {
+        let is_new = now.millis().saturating_sub(self.deployed.since.millis()) < DAY_MS;
+        let wants_all =
+            self.operation().window == Some(WindowSpec::Global {}) && self.deployed.deployment.from == From::Earliest;
+        let task = self
+            .tasks
+            .iter()
+            .find(|task| is_new && wants_all && task.tally.joined_at_ms.is_some())?;
+        let detail = format!(
+            "The first records of partition {} were deleted before it started.",
+            task.partition
+        );
+        let remedy = "Raise the input's retention if later replays must be complete. This warning ends a day after the deployment.";
+        Some(incomplete(
+            "deleted_unread",
+            "has totals that lack the earliest records",
+            detail,
+            remedy,
+        ))
     }
 
     fn overdue(&self, now: Timestamp) -> Option<Fault> {

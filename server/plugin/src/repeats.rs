@@ -14,7 +14,7 @@ use model::{TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, From, ProcessorName, encode_value};
-use crate::operation::Kind;
+use crate::operation::{JoinSpec, Kind, WindowSpec};
 use crate::running::Deployed;
 use crate::string_encoded::{optional_text, text, texts};
 
@@ -51,6 +51,10 @@ pub enum Mixture {
     Start,
     /// The processor has moved to the output of an earlier run.
     Runs,
+    /// The processor keeps a value for each key, and has moved to a topic that lacks the earlier ones.
+    Moved,
+    /// The topic replaces the timestamps of a rekey's copies.
+    AppendTime,
 }
 
 /// The record in the deployments topic. A topic that is created again under the same name has no history.
@@ -95,6 +99,8 @@ pub struct Change<'a> {
     pub next: Option<&'a Deployment>,
     /// Whether the processor has used a record so far, or may have.
     pub has_results: bool,
+    /// Whether it is a rekey whose output gives each copy the time of its append.
+    pub loses_times: bool,
     /// Present if the processor starts without a state. A topic whose offsets are unknown is missing, and counts as filled.
     pub fresh_start: Option<BTreeMap<TopicName, TopicOffsets>>,
 }
@@ -157,6 +163,9 @@ impl Change<'_> {
         } else if let Some(mixture) = self.mixture(current, next, histories) {
             histories.entry(next.output.clone()).or_default().mixture = Some(mixture);
         }
+        if self.loses_times {
+            histories.entry(next.output.clone()).or_default().mixture = Some(Mixture::AppendTime);
+        }
         let inherited = next.inputs().find_map(|input| {
             let repeats = histories.get(input)?.repeats_for(self.name)?;
             Some(downstream(repeats, input, next))
@@ -178,7 +187,14 @@ impl Change<'_> {
             return has_changed(histories.get(&next.output)?.last_run.as_ref()?).then_some(Mixture::Settings);
         };
         if current.output != next.output {
-            histories.get(&next.output)?.has_earlier_run.then_some(Mixture::Runs)
+            let operation = &next.operation;
+            let keeps_values = operation.table.is_some()
+                || matches!(operation.join, Some(JoinSpec::TableTable { .. }))
+                || matches!(operation.window, Some(WindowSpec::Global {}));
+            let has_earlier_run = histories.get(&next.output).is_some_and(|it| it.has_earlier_run);
+            has_earlier_run
+                .then_some(Mixture::Runs)
+                .or((keeps_values && self.has_results).then_some(Mixture::Moved))
         } else if has_changed(&Run::of(current)) {
             Some(Mixture::Settings)
         } else {

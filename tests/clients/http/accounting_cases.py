@@ -232,6 +232,48 @@ def an_older_value_that_replaces_a_newer_one_has_a_sign_whose_remedy_works():
 
 
 @case
+def tables_without_a_common_key_are_a_warning():
+    users = source()
+    send(users, *[(f"u{number}", 1, 5) for number in range(30)])
+    for quote, expected in (("", []), ('"', ["unmatched_records"])):
+        towns = source()
+        send(towns, *[(f"{quote}u{number}{quote}", 1, 5) for number in range(5)])
+        with Processor(users, **join(towns, type="table-table")) as joined:
+            assert list(warnings(joined)) == expected
+
+
+@case
+def an_output_that_lacks_earlier_keys_or_replaces_the_event_times_is_a_warning():
+    events, stamped = source(), topic(**{"message.timestamp.type": "LogAppendTime"})
+    send(events, ("a", 1, 5))
+    with Processor(events, table={}) as table, Processor(events, rekey={"field": ""}, output=stamped) as copy:
+        assert warnings(table) == {} and "LogAppendTime" in warnings(copy)["mixed_output"]["detail"]
+        redeploy(table, output=source())
+        assert "lacks the keys" in warnings(table)["mixed_output"]["detail"]
+
+
+@case
+def a_total_that_is_replayed_without_its_first_records_is_a_warning():
+    events = source()
+    send(events, ("a", 1, 5), ("a", 1, 6))
+    with Processor(events, **counting(upload("window-aggregates"), TOTAL)) as totals:
+        assert warnings(totals) == {}
+        call("DELETE", f"/api/v1/topics/{events}/records", {"partitions": [{"partition": 0, "before": 1}]}, ok=200)
+        assert list(warnings(replay(totals, output=source()))) == ["deleted_unread"]
+
+
+@case
+def a_wrong_unit_and_ids_that_a_module_would_round_have_a_sign():
+    events = source()
+    send(events, *[("a", {"at": 1_700_000_000, "sim": 89490200001234567890 + number, "delay": 1}, 5) for number in range(5)])
+    with Processor(events, time="field:at:us", **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        assert list(warnings(minutes)) == ["unclear_time_unit"]
+    for name, config in (("window-aggregates", {"aggregate": "count", "rekey_field": "sim"}), ("delay-statistics", {"key_field": "sim"})):
+        with Processor(events, **counting(upload_example(name), TOTAL, config=config)) as totals:
+            assert "too long for a key" in faults(totals)["processor_rejecting"]["detail"]
+
+
+@case
 def readers_are_warned_if_a_processor_upstream_has_a_fault_changes_its_keys_or_moves_away():
     events = source()
     send(events, *[("a", {"town": "y"}, 1)] * 12, ("a", {"shop": "x", "town": "y"}, 1))

@@ -70,6 +70,12 @@ impl Keying for DelayStatistics {
             Some(name) => match field(&value, name) {
                 None | Some(Value::Null) => Key::Nothing,
                 Some(Value::String(text)) => Key::Is(text.clone().into_bytes()),
+                // The parser has rounded it, so different ids would become one key.
+                Some(number) if number.is_f64() && number.as_f64().is_some_and(|it| it.abs() >= 2f64.powi(63)) => {
+                    return Err(format!(
+                        "the number in field {name:?} is too long for a key; use --rekey instead"
+                    ));
+                }
                 Some(other) => Key::Is(other.to_string().into_bytes()),
             },
         };

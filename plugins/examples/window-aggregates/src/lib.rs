@@ -75,6 +75,12 @@ impl Keying for WindowAggregates {
             Some(value) if value.is_object() || field(&value, path).is_some() => match field(&value, path) {
                 None | Some(Value::Null) => Key::Nothing,
                 Some(Value::String(text)) => Key::Is(text.clone().into_bytes()),
+                // The parser has rounded it, so different ids would become one key.
+                Some(number) if number.is_f64() && number.as_f64().is_some_and(|it| it.abs() >= 2f64.powi(63)) => {
+                    return Err(format!(
+                        "the number in field {path:?} is too long for a key; use --rekey instead"
+                    ));
+                }
                 Some(other) => Key::Is(other.to_string().into_bytes()),
             },
             Some(_) => return Err("the value is not a JSON object".into()),

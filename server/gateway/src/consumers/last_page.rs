@@ -58,11 +58,15 @@ impl LastPage {
         }
         // The server marks a receipt before it lets go of it, so this must be read first.
         let is_pending = receipt.as_ref().is_some_and(Receipt::is_pending);
-        let fate = match (self.overtaken.take(), receipt) {
-            (Some(earlier), _) if earlier.is_broken() => Fate::EarlierLost,
-            (_, Some(last)) if last.is_broken() => Fate::Lost,
-            (earlier, last) => {
-                if earlier.is_some() || (last.is_some() && !is_pending) {
+        let earlier = self.overtaken.take().map(|it| it.is_broken());
+        if earlier == Some(false) {
+            self.breaks_in_a_row = 0;
+        }
+        let fate = match receipt {
+            _ if earlier == Some(true) => Fate::EarlierLost,
+            Some(last) if last.is_broken() => Fate::Lost,
+            last => {
+                if last.is_some() && !is_pending {
                     self.breaks_in_a_row = 0;
                 }
                 self.overtaken = last.filter(|_| is_pending);
@@ -111,6 +115,15 @@ mod tests {
             Vec::from_iter(fates.into_iter().filter(|it| *it != Received)),
             [Fate::EarlierLost, Fate::EarlierLost, BrokenTooOften]
         );
+    }
+
+    #[test]
+    fn resets_between_responses_on_a_connection_that_stays_open_are_not_in_a_row() {
+        let mut page = LastPage::default();
+        for _ in 0..20 {
+            let _open = page.receipt.insert(Receipt::default()).clone();
+            assert_eq!([page.settle(None), settle(&mut page, true, None)], [Received, Lost]);
+        }
     }
 
     #[test]

@@ -181,7 +181,7 @@ impl Peers {
         }
     }
 
-    /// Cancelling this closes the connection, so the other node also learns that the client is gone. The response has a
+    /// Cancelling this resets the connection, so the other node also learns that the client is gone. The response has a
     /// [`Receipt`] that holds the connection, and resets it if the client's connection breaks.
     async fn exchange(&self, node: &Node, mut request: Request<Bytes>) -> Result<Forwarded, Failure> {
         let connection = match self.take_idle(node.id) {
@@ -196,14 +196,14 @@ impl Peers {
             (FORWARDED_TO, label),
             (HOST, connection.address.to_string().try_into()?),
         ]);
+        connection.http.set_reset_on_drop(true);
         let (mut head, body) = connection.http.send(request).await?.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
         let (peers, since) = (self.clone(), Instant::now());
         head.extensions.insert(Receipt::then(move |is_broken| {
             let idle = &mut peers.cache().idle;
-            if is_broken {
-                connection.http.reset();
-            } else if idle.len() < IDLE_CONNECTIONS_MAX {
+            connection.http.set_reset_on_drop(is_broken);
+            if !is_broken && idle.len() < IDLE_CONNECTIONS_MAX {
                 idle.push((connection, since));
             }
         }));

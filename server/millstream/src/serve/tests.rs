@@ -194,6 +194,7 @@ async fn start_node(directory: &Path, id: u32, settings: &[&str], policy: &Arc<T
     let common = [
         &*id,
         "controller.listener.names=CONTROLLER",
+        "millstream.cluster.id=hg1RK-tcrIC9ZQhWJleeVg",
         "millstream.http.listeners=http://127.0.0.1:0",
     ];
     let settings = common

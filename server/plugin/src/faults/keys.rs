@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::{Fault, incomplete};
+use crate::operation::JoinSpec;
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{Partitioner, TaskPartition};
 
 /// Two partitioners rarely agree on this many keys.
 const PLACED_KEYS_MIN: usize = 12;
+const COMPARED_KEYS_MIN: usize = 3;
 
 impl ProcessorStatus {
     pub(super) fn split_keys(&self) -> Option<Fault> {
@@ -18,7 +20,7 @@ impl ProcessorStatus {
         let misplaced = Vec::from_iter((0..inputs.len()).filter(is_misplaced));
         let other_side = || match misplaced[..] {
             [side] if self.placed(1 - side, Partitioner::Java).0 >= PLACED_KEYS_MIN => Some(format!(
-                "{} places keys as Kafka's Java client does, and {} uses other partitions.",
+                "{} partitions keys as Kafka's Java client does, and {} uses other partitions.",
                 inputs[1 - side],
                 inputs[side]
             )),
@@ -41,12 +43,34 @@ impl ProcessorStatus {
         ))
     }
 
+    /// The first side of each key finds no partner, so the counts of a table-table join say nothing. The samples do, if they cover
+    /// enough keys of both sides.
+    pub(super) fn disjoint_tables(&self) -> Option<Fault> {
+        let lacks_partners = |side: usize| {
+            let found = self.tasks.iter().flat_map(|task| {
+                let samples = &task.tally.keys;
+                samples[side]
+                    .keys()
+                    .iter()
+                    .filter_map(move |key| samples[1 - side].has_had(*key))
+            });
+            found.clone().count() >= COMPARED_KEYS_MIN && !found.clone().any(|it| it)
+        };
+        let is_disjoint = matches!(self.operation().join, Some(JoinSpec::TableTable { .. }))
+            && [0, 1].into_iter().all(lacks_partners);
+        is_disjoint.then(|| {
+            let detail = "No sampled key of one table is in the other.".to_owned();
+            let remedy = "Check that both topics write their keys alike, for example without quotes.";
+            incomplete("unmatched_records", "may find no partners", detail, remedy)
+        })
+    }
+
     fn shared_key(&self, inputs: &[&str]) -> Option<String> {
-        let mut places = BTreeMap::new();
+        let mut partitions = BTreeMap::new();
         for task in &self.tasks {
             for (sample, input) in task.tally.keys.iter().zip(inputs) {
                 for key in sample.keys() {
-                    let (one, first) = *places.entry(*key).or_insert((input, task.partition));
+                    let (one, first) = *partitions.entry(*key).or_insert((input, task.partition));
                     if first != task.partition {
                         let second = task.partition;
                         return Some(format!(
@@ -70,7 +94,7 @@ impl ProcessorStatus {
             Partitioner::Librdkafka => "librdkafka",
         };
         Some(format!(
-            "{input} places most keys as {client} does, but partition {} has a key that this client writes to another one.",
+            "{input} partitions most keys as {client} does, but partition {} has a key that this client writes to another one.",
             self.outlier(side, usual)?.partition
         ))
     }

@@ -3,7 +3,7 @@
 use model::TopicName;
 
 use super::{Fault, incomplete};
-use crate::operation::Kind;
+use crate::operation::EmitSpec;
 use crate::repeats::{Mixture, OutputHistory, Repeats};
 use crate::running::ProcessorStatus;
 
@@ -41,11 +41,11 @@ impl ProcessorStatus {
         ))
     }
 
-    /// The repeated results of other kinds replace their first copies.
+    /// Repeated updates replace their first copies, so they need no warning.
     pub(super) fn repeated_after_crash(&self) -> Option<Fault> {
         let writes_events = match &self.operation().table {
             Some(table) => table.count_by.is_some(),
-            None => self.operation().kind() != Kind::Aggregate,
+            None => self.operation().emit.is_none_or(|it| it == EmitSpec::Final),
         };
         let (partition, offset) = self.tasks.iter().filter(|_| writes_events).find_map(|task| {
             let mut inputs = task
@@ -78,6 +78,10 @@ impl ProcessorStatus {
             Mixture::Start => {
                 "Its start position has changed, which has no effect while it keeps its state.".to_owned()
             }
+            Mixture::Moved => format!("It now writes to {output}, which lacks the keys that have not changed since."),
+            Mixture::AppendTime => format!(
+                "{output} has message.timestamp.type=LogAppendTime, so the copies lose their event times. A new topic needs CreateTime."
+            ),
             Mixture::Runs => {
                 format!("It now writes to {output}, which has the results of an earlier run and not those of this one.")
             }

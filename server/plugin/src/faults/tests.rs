@@ -393,6 +393,16 @@ fn a_rekey_that_has_read_records_again_after_a_crash_warns_its_readers_too() {
         (r#""rekey":{"field":"a"}"#, 8, 1),
         (r#""rekey":{"field":"a"}"#, 7, 0),
         (r#""table":{}"#, 8, 0),
+        (
+            r#""window":{"type":"tumbling","size_ms":1,"grace_ms":0},"emit":"final""#,
+            8,
+            1,
+        ),
+        (
+            r#""window":{"type":"tumbling","size_ms":1,"grace_ms":0},"emit":"update""#,
+            8,
+            0,
+        ),
     ] {
         let (mut source, mut reader) = (processor(2, fields), join(1, ""));
         (source.tasks[1].tally.repeated_from, source.tasks[1].position) = (vec![7], Some(model::Offset::new(position)));

@@ -4,12 +4,14 @@ use std::ops::Range;
 
 use super::{Fault, incomplete, rounded_up};
 use crate::json_field::split_unit;
-use crate::operation::{JoinSpec, TimeSource};
+use crate::operation::{JoinSpec, TimeSource, WindowSpec};
 use crate::running::ProcessorStatus;
 use crate::tally::DAY_MS;
 
 /// Seconds that are read as milliseconds are below this.
 const FIRST_YEAR_MS: i64 = 365 * DAY_MS;
+/// From the seconds of today that are read as microseconds, to those that are read as milliseconds.
+const MISREAD_MS: Range<i64> = 1_000_000..FIRST_YEAR_MS;
 /// The Unix seconds of the years 2001 to 2096.
 const RECENT_SECONDS: Range<i64> = 1_000_000_000..4_000_000_000;
 /// Times of this century that are written as year, month, day, hour and minute.
@@ -45,6 +47,25 @@ impl ProcessorStatus {
             detail,
             &remedy,
         ))
+    }
+
+    /// A simulation may count its time from 0, so this is only a warning.
+    pub(super) fn times_in_1970(&self) -> Option<Fault> {
+        let mut times = self.tasks.iter().filter_map(|task| task.stream_time);
+        let has_windows = self
+            .operation()
+            .window
+            .as_ref()
+            .is_some_and(|it| *it != WindowSpec::Global {});
+        (has_windows && self.unclear_time_unit().is_none() && times.any(|it| MISREAD_MS.contains(&it.millis()))).then(
+            || {
+                let detail =
+                    "Its event times are in 1970. They may have another unit, or be dates as digits.".to_owned();
+                let remedy =
+                    "Correct the unit in `--time`, or write Unix times or RFC 3339 times. Then replay the processor.";
+                incomplete("unclear_time_unit", "may misread its event times", detail, remedy)
+            },
+        )
     }
 
     /// The field may be a due date, so this is only a warning. It stays after `time` is corrected, until a replay.

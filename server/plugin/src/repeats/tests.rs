@@ -51,6 +51,7 @@ impl Cluster {
     ) {
         Change {
             has_results: true,
+            loses_times: false,
             name,
             next,
             fresh_start,

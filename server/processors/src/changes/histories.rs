@@ -42,11 +42,21 @@ impl Writer<'_> {
         let mut has_results = self.plugins.status(name).is_some_and(|it| it.records().used > 0);
         // The status lacks what is not committed yet, and the tasks that are restoring.
         if let Some(next) = next.filter(|_| !has_results && !is_fresh) {
-            let output = self.offsets_of(&next.output, From::Earliest).await;
+            let current = self.plugins.processor(name).map(|it| it.deployment);
+            let output = self
+                .offsets_of(&current.as_deref().unwrap_or(next).output, From::Earliest)
+                .await;
             has_results = output.is_none_or(|it| it.ends.iter().any(|end| *end > 0));
         }
+        let loses_times = match next.filter(|it| it.operation.rekey.is_some()) {
+            Some(next) => topics::has_append_time(&self.plugins.client, self.context, &next.output)
+                .await
+                .unwrap_or(false),
+            None => false,
+        };
         Change {
             has_results,
+            loses_times,
             name,
             next,
             fresh_start,

@@ -199,14 +199,16 @@ pub async fn check_time(
     deployment: &Deployment,
     input: &TopicName,
 ) -> Result<(), Error> {
-    if deployment.operation.time == TimeSource::Append
-        && setting(client, context, input, TIMESTAMP_TYPE_KEY).await? != APPEND_TIME
-    {
+    if deployment.operation.time == TimeSource::Append && !has_append_time(client, context, input).await? {
         let reason =
             format!("topic {input} keeps the producers' timestamps; set {TIMESTAMP_TYPE_KEY}={APPEND_TIME} on it");
         return Err(Error::field("time", reason));
     }
     Ok(())
+}
+
+pub(super) async fn has_append_time(client: &Client, context: &CallContext, topic: &TopicName) -> Result<bool, Error> {
+    Ok(setting(client, context, topic, TIMESTAMP_TYPE_KEY).await? == APPEND_TIME)
 }
 
 async fn setting(client: &Client, context: &CallContext, topic: &TopicName, key: &str) -> Result<String, Error> {
