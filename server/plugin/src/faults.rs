@@ -104,6 +104,7 @@ impl ProcessorStatus {
     pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
         let signs = [
             (Allowance::Late, self.split_sessions()),
+            (Allowance::Misordered, self.outdated_output()),
             (Allowance::EventTime, self.unused_time_field()),
             (Allowance::EventTime, self.clock_skew()),
             (Allowance::EventTime, self.times_in_1970()),

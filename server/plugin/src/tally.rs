@@ -81,8 +81,8 @@ pub struct Tally {
     pub changed_at_ms: [Option<i64>; 2],
     /// The most by which a record was behind stream time. With this grace period, no record would have missed a window.
     pub behind_ms: u64,
-    /// A record came after the grace period, so a session that it belongs to may have closed.
-    pub may_have_split_sessions: bool,
+    /// A record came after the grace period, so that its session may have closed. Or a table wrote it after a newer one of its key.
+    pub had_harmful_disorder: bool,
     /// The most by which one clock of a join was steadily behind another. Positive if it is on the right side.
     pub skew_ms: i64,
     /// By input: a time that a record had in its value while the task went by timestamps.
@@ -268,7 +268,7 @@ impl Tally {
             .extend(worst.flat_map(|(loss, (share, at_ms))| [loss, share.count, share.total, at_ms.cast_unsigned()]));
         numbers.extend([
             self.behind_ms,
-            self.may_have_split_sessions.into(),
+            self.had_harmful_disorder.into(),
             self.skew_ms.cast_unsigned(),
         ]);
         for field in &self.unused_times {
@@ -342,7 +342,7 @@ impl Tally {
         }
         let [behind_ms, has_split, skew_ms] = [(); 3].map(|()| numbers.next().unwrap_or(0));
         (tally.behind_ms, tally.skew_ms) = (behind_ms, skew_ms.cast_signed());
-        tally.may_have_split_sessions = has_split != 0;
+        tally.had_harmful_disorder = has_split != 0;
         for field in &mut tally.unused_times {
             let [distance_ms, length] = [(); 2].map(|()| numbers.next().unwrap_or(0));
             let path = String::from_utf8(numbers.by_ref().take(length as usize).map(|it| it as u8).collect()).ok()?;

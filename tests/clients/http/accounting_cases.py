@@ -228,7 +228,8 @@ def an_older_value_that_replaces_a_newer_one_has_a_sign_whose_remedy_works():
     with Processor(others, time="field:at", **join(changes)) as joined:
         assert "misordered_records" in faults(joined)
     with Processor(changes, time="field:at", table={"history_ms": 86_400_000}) as table:
-        assert not faults(table) and [it["value"] for it in everything(table.output)] == [gold, basic, gold]
+        assert not faults(table) and [it["value"] for it in everything(table.output)] == [gold, basic]
+        assert "may be outdated" in warnings(table)["misordered_records"]["detail"]
 
 
 @case

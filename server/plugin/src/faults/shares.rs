@@ -115,14 +115,28 @@ impl ProcessorStatus {
     /// A record that should have extended a closed session begins a new one. The task has forgotten the closed one, so it cannot
     /// count that record as late.
     pub(super) fn split_sessions(&self) -> Option<Fault> {
-        let is_possible = self.tasks.iter().any(|task| task.tally.may_have_split_sessions);
-        (is_possible && self.records().late == 0).then(|| {
+        (self.had_harmful_disorder() && self.operation().table.is_none() && self.records().late == 0).then(|| {
             let detail = format!(
                 "A record that comes after the grace period begins a new session if the previous one has closed.{}",
                 self.disorder()
             );
             incomplete("late_records", "may have split sessions", detail, self.late().remedy)
         })
+    }
+
+    /// Readers that keep a history need the older record, so the table cannot leave it out.
+    pub(super) fn outdated_output(&self) -> Option<Fault> {
+        (self.had_harmful_disorder() && self.operation().table.is_some() && self.records().misordered == 0).then(|| {
+            let detail = "It has written an older record after the latest value of a key. Its queries are right, but the last \
+                          record of a key in its output may be outdated.";
+            let remedy = "Query the table, or read each key's record with the latest timestamp, as `--history` does. Do not compact \
+                          the output.";
+            incomplete("misordered_records", "writes values out of time order", detail.to_owned(), remedy)
+        })
+    }
+
+    fn had_harmful_disorder(&self) -> bool {
+        self.tasks.iter().any(|task| task.tally.had_harmful_disorder)
     }
 
     fn rule(&self, loss: Loss) -> Rule {
@@ -271,8 +285,8 @@ impl ProcessorStatus {
         let (what, remedy) = match &operation.join {
             _ if goes_by_offset => (
                 "replaced a value that has a later event time, because the last record of a key counts. A rekey can cause this.",
-                "To keep the value with the latest time, deploy a new `--table` with a `--history` that covers the disorder. A join \
-                 can read that table's output, with `--allow misordered`.",
+                "To keep the value with the latest time, deploy a new `--table` or stream-table join with a `--history` that covers \
+                 the disorder. A table-table join needs the records of each key in time order.",
             ),
             Some(JoinSpec::StreamTable { history_ms: None, .. }) => (
                 "met the table out of time order, so some results have a table value from another time.",

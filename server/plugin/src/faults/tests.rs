@@ -176,7 +176,7 @@ fn disorder_beyond_the_grace_period_is_a_warning_for_sessions() {
             r#""window":{"type":"session","gap_ms":60,"grace_ms":40},"emit":"update""#,
         );
         read(&mut status, 0, 100, counts);
-        status.tasks[0].tally.may_have_split_sessions = may_have_split;
+        status.tasks[0].tally.had_harmful_disorder = may_have_split;
         let warnings = status.warnings(Timestamp::from_millis(0));
         assert_eq!(Vec::from_iter(warnings.iter().map(|it| it.condition)), expected);
     }

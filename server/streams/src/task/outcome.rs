@@ -34,7 +34,7 @@ pub(super) struct Outcome {
     first_time: Option<Timestamp>,
     /// See [`plugin::tally::Tally::behind_ms`].
     behind_ms: u64,
-    pub may_have_split_sessions: bool,
+    pub had_harmful_disorder: bool,
     unused_time: Option<TimeField>,
     pub results: Vec<ResultRow>,
     /// Set by [`Outcome::check_results`].
@@ -388,7 +388,7 @@ impl Core {
         self.mark_partial(&mut outcome.results);
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
-        self.tally.may_have_split_sessions |= outcome.may_have_split_sessions;
+        self.tally.had_harmful_disorder |= outcome.had_harmful_disorder;
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;

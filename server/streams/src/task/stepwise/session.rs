@@ -52,7 +52,7 @@ impl Pattern for Session {
             call.late(event, now);
             return Ok(());
         }
-        call.outcome.may_have_split_sessions |= now - time > self.grace_ms;
+        call.outcome.had_harmful_disorder |= now - time > self.grace_ms;
         let (mut parts, session, mut is_new) = (Vec::with_capacity(replaced.len() + 1), window(first, last), true);
         for (old_first, old_last, accumulator, entry) in replaced {
             call.entries().remove(&entry);

@@ -1,7 +1,7 @@
 //! A table: the latest value of each key. A null value deletes the key, and each change is a result.
 //!
-//! With history, the latest value is the one with the greatest event time. An older row is passed on for readers that keep a
-//! history, and then the latest value again for those that keep the last one. A tombstone is remembered for the length of the history.
+//! With history, the latest value is the one with the greatest event time. An older row is still passed on, as in Kafka
+//! Streams, and a tombstone is remembered for the length of the history.
 //!
 //! With `count_by`, the results are the changes in the sizes of groups. A sum over them counts the keys of each group,
 //! whichever partitions they are in.
@@ -68,9 +68,7 @@ impl Pattern for definition::Table {
         }
         if self.count_by.is_none() {
             call.send(event.row.shared_key(), value, event.time).headers = headers(&event.row);
-            if let Some(latest) = old.filter(|_| !is_latest) {
-                call.send(event.row.shared_key(), latest.value, latest.time);
-            }
+            call.outcome.had_harmful_disorder |= !is_latest;
         } else if is_latest {
             let old_group = self.group(old.and_then(|old| old.value).as_deref()).unwrap_or_default();
             let changes = match old_group == group {
