@@ -71,7 +71,7 @@ pub(super) fn processors(rows: &[Value]) -> Table {
         "WINDOW",
         "EMIT",
         "MODULE",
-        "FUTURE ROWS",
+        "FUTURE RECORDS",
         "KIND",
         "LAST REJECTION",
     ]);
@@ -229,7 +229,7 @@ pub(super) fn tasks(status: &Value) -> Table {
         "NO KEY",
         "REJECTED",
         "TRAPS",
-        "FUTURE ROWS",
+        "FUTURE RECORDS",
         "REASON",
     ];
     let names = [
