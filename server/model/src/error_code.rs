@@ -2,148 +2,159 @@
 
 use std::fmt;
 
-/// A Kafka error code, encoded as int16.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[repr(i16)]
-pub enum ErrorCode {
-    UnknownServerError = -1,
-    None = 0,
-    OffsetOutOfRange = 1,
-    CorruptMessage = 2,
-    UnknownTopicOrPartition = 3,
-    InvalidFetchSize = 4,
-    LeaderNotAvailable = 5,
-    NotLeaderOrFollower = 6,
-    RequestTimedOut = 7,
-    BrokerNotAvailable = 8,
-    ReplicaNotAvailable = 9,
-    MessageTooLarge = 10,
-    StaleControllerEpoch = 11,
-    OffsetMetadataTooLarge = 12,
-    NetworkException = 13,
-    CoordinatorLoadInProgress = 14,
-    CoordinatorNotAvailable = 15,
-    NotCoordinator = 16,
-    InvalidTopicException = 17,
-    RecordListTooLarge = 18,
-    NotEnoughReplicas = 19,
-    NotEnoughReplicasAfterAppend = 20,
-    InvalidRequiredAcks = 21,
-    IllegalGeneration = 22,
-    InconsistentGroupProtocol = 23,
-    InvalidGroupId = 24,
-    UnknownMemberId = 25,
-    InvalidSessionTimeout = 26,
-    RebalanceInProgress = 27,
-    InvalidCommitOffsetSize = 28,
-    TopicAuthorizationFailed = 29,
-    GroupAuthorizationFailed = 30,
-    ClusterAuthorizationFailed = 31,
-    InvalidTimestamp = 32,
-    UnsupportedSaslMechanism = 33,
-    IllegalSaslState = 34,
-    UnsupportedVersion = 35,
-    TopicAlreadyExists = 36,
-    InvalidPartitions = 37,
-    InvalidReplicationFactor = 38,
-    InvalidReplicaAssignment = 39,
-    InvalidConfig = 40,
-    NotController = 41,
-    InvalidRequest = 42,
-    UnsupportedForMessageFormat = 43,
-    PolicyViolation = 44,
-    OutOfOrderSequenceNumber = 45,
-    DuplicateSequenceNumber = 46,
-    InvalidProducerEpoch = 47,
-    InvalidTxnState = 48,
-    InvalidProducerIdMapping = 49,
-    InvalidTransactionTimeout = 50,
-    ConcurrentTransactions = 51,
-    TransactionCoordinatorFenced = 52,
-    TransactionalIdAuthorizationFailed = 53,
-    SecurityDisabled = 54,
-    OperationNotAttempted = 55,
-    KafkaStorageError = 56,
-    LogDirNotFound = 57,
-    SaslAuthenticationFailed = 58,
-    UnknownProducerId = 59,
-    ReassignmentInProgress = 60,
-    DelegationTokenAuthDisabled = 61,
-    DelegationTokenNotFound = 62,
-    DelegationTokenOwnerMismatch = 63,
-    DelegationTokenRequestNotAllowed = 64,
-    DelegationTokenAuthorizationFailed = 65,
-    DelegationTokenExpired = 66,
-    InvalidPrincipalType = 67,
-    NonEmptyGroup = 68,
-    GroupIdNotFound = 69,
-    FetchSessionIdNotFound = 70,
-    InvalidFetchSessionEpoch = 71,
-    ListenerNotFound = 72,
-    TopicDeletionDisabled = 73,
-    FencedLeaderEpoch = 74,
-    UnknownLeaderEpoch = 75,
-    UnsupportedCompressionType = 76,
-    StaleBrokerEpoch = 77,
-    OffsetNotAvailable = 78,
-    MemberIdRequired = 79,
-    PreferredLeaderNotAvailable = 80,
-    GroupMaxSizeReached = 81,
-    FencedInstanceId = 82,
-    EligibleLeadersNotAvailable = 83,
-    ElectionNotNeeded = 84,
-    NoReassignmentInProgress = 85,
-    GroupSubscribedToTopic = 86,
-    InvalidRecord = 87,
-    UnstableOffsetCommit = 88,
-    ThrottlingQuotaExceeded = 89,
-    ProducerFenced = 90,
-    ResourceNotFound = 91,
-    DuplicateResource = 92,
-    UnacceptableCredential = 93,
-    InconsistentVoterSet = 94,
-    InvalidUpdateVersion = 95,
-    FeatureUpdateFailed = 96,
-    PrincipalDeserializationFailure = 97,
-    SnapshotNotFound = 98,
-    PositionOutOfRange = 99,
-    UnknownTopicId = 100,
-    DuplicateBrokerRegistration = 101,
-    BrokerIdNotRegistered = 102,
-    InconsistentTopicId = 103,
-    InconsistentClusterId = 104,
-    TransactionalIdNotFound = 105,
-    FetchSessionTopicIdError = 106,
-    IneligibleReplica = 107,
-    NewLeaderElected = 108,
-    OffsetMovedToTieredStorage = 109,
-    FencedMemberEpoch = 110,
-    UnreleasedInstanceId = 111,
-    UnsupportedAssignor = 112,
-    StaleMemberEpoch = 113,
-    MismatchedEndpointType = 114,
-    UnsupportedEndpointType = 115,
-    UnknownControllerId = 116,
-    UnknownSubscriptionId = 117,
-    TelemetryTooLarge = 118,
-    InvalidRegistration = 119,
-    TransactionAbortable = 120,
-    InvalidRecordState = 121,
-    ShareSessionNotFound = 122,
-    InvalidShareSessionEpoch = 123,
-    FencedStateEpoch = 124,
-    InvalidVoterKey = 125,
-    DuplicateVoter = 126,
-    VoterNotFound = 127,
-    InvalidRegularExpression = 128,
-    RebootstrapRequired = 129,
-    StreamsInvalidTopology = 130,
-    StreamsInvalidTopologyEpoch = 131,
-    StreamsTopologyFenced = 132,
-    ShareSessionLimitReached = 133,
-    GroupDeletionFailed = 134,
-    StreamsTopologyDescriptionUpdateFailed = 135,
-    ControllerIdNotRegistered = 136,
+/// The rows `Variant = code, name, whether it is retriable;`, by ascending code.
+macro_rules! error_codes {
+    ($($variant:ident = $code:literal, $name:literal, $is_retriable:literal;)+) => {
+        /// A Kafka error code, encoded as int16.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+        #[repr(i16)]
+        pub enum ErrorCode {
+            $($variant = $code,)+
+        }
+
+        const ALL: &[(ErrorCode, &str, bool)] = &[$((ErrorCode::$variant, $name, $is_retriable),)+];
+    };
+}
+
+error_codes! {
+    UnknownServerError = -1, "UNKNOWN_SERVER_ERROR", false;
+    None = 0, "NONE", false;
+    OffsetOutOfRange = 1, "OFFSET_OUT_OF_RANGE", false;
+    CorruptMessage = 2, "CORRUPT_MESSAGE", true;
+    UnknownTopicOrPartition = 3, "UNKNOWN_TOPIC_OR_PARTITION", true;
+    InvalidFetchSize = 4, "INVALID_FETCH_SIZE", false;
+    LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE", true;
+    NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER", true;
+    RequestTimedOut = 7, "REQUEST_TIMED_OUT", true;
+    BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE", false;
+    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE", true;
+    MessageTooLarge = 10, "MESSAGE_TOO_LARGE", false;
+    StaleControllerEpoch = 11, "STALE_CONTROLLER_EPOCH", false;
+    OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE", false;
+    NetworkException = 13, "NETWORK_EXCEPTION", true;
+    CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS", true;
+    CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE", true;
+    NotCoordinator = 16, "NOT_COORDINATOR", true;
+    InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", false;
+    RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", false;
+    NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", true;
+    NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", true;
+    InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS", false;
+    IllegalGeneration = 22, "ILLEGAL_GENERATION", false;
+    InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL", false;
+    InvalidGroupId = 24, "INVALID_GROUP_ID", false;
+    UnknownMemberId = 25, "UNKNOWN_MEMBER_ID", false;
+    InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT", false;
+    RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", false;
+    InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE", false;
+    TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", false;
+    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED", false;
+    ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", false;
+    InvalidTimestamp = 32, "INVALID_TIMESTAMP", false;
+    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM", false;
+    IllegalSaslState = 34, "ILLEGAL_SASL_STATE", false;
+    UnsupportedVersion = 35, "UNSUPPORTED_VERSION", false;
+    TopicAlreadyExists = 36, "TOPIC_ALREADY_EXISTS", false;
+    InvalidPartitions = 37, "INVALID_PARTITIONS", false;
+    InvalidReplicationFactor = 38, "INVALID_REPLICATION_FACTOR", false;
+    InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT", false;
+    InvalidConfig = 40, "INVALID_CONFIG", false;
+    NotController = 41, "NOT_CONTROLLER", true;
+    InvalidRequest = 42, "INVALID_REQUEST", false;
+    UnsupportedForMessageFormat = 43, "UNSUPPORTED_FOR_MESSAGE_FORMAT", false;
+    PolicyViolation = 44, "POLICY_VIOLATION", false;
+    OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER", false;
+    DuplicateSequenceNumber = 46, "DUPLICATE_SEQUENCE_NUMBER", false;
+    InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH", false;
+    InvalidTxnState = 48, "INVALID_TXN_STATE", false;
+    InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING", false;
+    InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT", false;
+    ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS", true;
+    TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED", false;
+    TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", false;
+    SecurityDisabled = 54, "SECURITY_DISABLED", false;
+    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED", false;
+    KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", true;
+    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND", false;
+    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED", false;
+    UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID", false;
+    ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", false;
+    DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED", false;
+    DelegationTokenNotFound = 62, "DELEGATION_TOKEN_NOT_FOUND", false;
+    DelegationTokenOwnerMismatch = 63, "DELEGATION_TOKEN_OWNER_MISMATCH", false;
+    DelegationTokenRequestNotAllowed = 64, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", false;
+    DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED", false;
+    DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED", false;
+    InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE", false;
+    NonEmptyGroup = 68, "NON_EMPTY_GROUP", false;
+    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND", false;
+    FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", true;
+    InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", true;
+    ListenerNotFound = 72, "LISTENER_NOT_FOUND", true;
+    TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", false;
+    FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", true;
+    UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH", true;
+    UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE", false;
+    StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH", false;
+    OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE", true;
+    MemberIdRequired = 79, "MEMBER_ID_REQUIRED", false;
+    PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE", true;
+    GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED", false;
+    FencedInstanceId = 82, "FENCED_INSTANCE_ID", false;
+    EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", true;
+    ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED", true;
+    NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS", false;
+    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC", false;
+    InvalidRecord = 87, "INVALID_RECORD", false;
+    UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT", true;
+    ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED", true;
+    ProducerFenced = 90, "PRODUCER_FENCED", false;
+    ResourceNotFound = 91, "RESOURCE_NOT_FOUND", false;
+    DuplicateResource = 92, "DUPLICATE_RESOURCE", false;
+    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL", false;
+    InconsistentVoterSet = 94, "INCONSISTENT_VOTER_SET", false;
+    InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION", false;
+    FeatureUpdateFailed = 96, "FEATURE_UPDATE_FAILED", false;
+    PrincipalDeserializationFailure = 97, "PRINCIPAL_DESERIALIZATION_FAILURE", false;
+    SnapshotNotFound = 98, "SNAPSHOT_NOT_FOUND", false;
+    PositionOutOfRange = 99, "POSITION_OUT_OF_RANGE", false;
+    UnknownTopicId = 100, "UNKNOWN_TOPIC_ID", true;
+    DuplicateBrokerRegistration = 101, "DUPLICATE_BROKER_REGISTRATION", false;
+    BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED", false;
+    InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID", true;
+    InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID", false;
+    TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND", false;
+    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR", true;
+    IneligibleReplica = 107, "INELIGIBLE_REPLICA", false;
+    NewLeaderElected = 108, "NEW_LEADER_ELECTED", false;
+    OffsetMovedToTieredStorage = 109, "OFFSET_MOVED_TO_TIERED_STORAGE", false;
+    FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH", false;
+    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID", false;
+    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR", false;
+    StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH", false;
+    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", false;
+    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", false;
+    UnknownControllerId = 116, "UNKNOWN_CONTROLLER_ID", false;
+    UnknownSubscriptionId = 117, "UNKNOWN_SUBSCRIPTION_ID", false;
+    TelemetryTooLarge = 118, "TELEMETRY_TOO_LARGE", false;
+    InvalidRegistration = 119, "INVALID_REGISTRATION", false;
+    TransactionAbortable = 120, "TRANSACTION_ABORTABLE", false;
+    InvalidRecordState = 121, "INVALID_RECORD_STATE", false;
+    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND", true;
+    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH", true;
+    FencedStateEpoch = 124, "FENCED_STATE_EPOCH", false;
+    InvalidVoterKey = 125, "INVALID_VOTER_KEY", false;
+    DuplicateVoter = 126, "DUPLICATE_VOTER", false;
+    VoterNotFound = 127, "VOTER_NOT_FOUND", false;
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", false;
+    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", false;
+    StreamsInvalidTopology = 130, "STREAMS_INVALID_TOPOLOGY", false;
+    StreamsInvalidTopologyEpoch = 131, "STREAMS_INVALID_TOPOLOGY_EPOCH", false;
+    StreamsTopologyFenced = 132, "STREAMS_TOPOLOGY_FENCED", false;
+    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", true;
+    GroupDeletionFailed = 134, "GROUP_DELETION_FAILED", false;
+    StreamsTopologyDescriptionUpdateFailed = 135, "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", false;
+    ControllerIdNotRegistered = 136, "CONTROLLER_ID_NOT_REGISTERED", false;
 }
 
 impl ErrorCode {
@@ -184,248 +195,6 @@ impl fmt::Display for ErrorCode {
         f.write_str(self.name())
     }
 }
-
-/// Code, name, whether it is retriable; by ascending code.
-const ALL: &[(ErrorCode, &str, bool)] = &[
-    (ErrorCode::UnknownServerError, "UNKNOWN_SERVER_ERROR", false),
-    (ErrorCode::None, "NONE", false),
-    (ErrorCode::OffsetOutOfRange, "OFFSET_OUT_OF_RANGE", false),
-    (ErrorCode::CorruptMessage, "CORRUPT_MESSAGE", true),
-    (ErrorCode::UnknownTopicOrPartition, "UNKNOWN_TOPIC_OR_PARTITION", true),
-    (ErrorCode::InvalidFetchSize, "INVALID_FETCH_SIZE", false),
-    (ErrorCode::LeaderNotAvailable, "LEADER_NOT_AVAILABLE", true),
-    (ErrorCode::NotLeaderOrFollower, "NOT_LEADER_OR_FOLLOWER", true),
-    (ErrorCode::RequestTimedOut, "REQUEST_TIMED_OUT", true),
-    (ErrorCode::BrokerNotAvailable, "BROKER_NOT_AVAILABLE", false),
-    (ErrorCode::ReplicaNotAvailable, "REPLICA_NOT_AVAILABLE", true),
-    (ErrorCode::MessageTooLarge, "MESSAGE_TOO_LARGE", false),
-    (ErrorCode::StaleControllerEpoch, "STALE_CONTROLLER_EPOCH", false),
-    (ErrorCode::OffsetMetadataTooLarge, "OFFSET_METADATA_TOO_LARGE", false),
-    (ErrorCode::NetworkException, "NETWORK_EXCEPTION", true),
-    (
-        ErrorCode::CoordinatorLoadInProgress,
-        "COORDINATOR_LOAD_IN_PROGRESS",
-        true,
-    ),
-    (ErrorCode::CoordinatorNotAvailable, "COORDINATOR_NOT_AVAILABLE", true),
-    (ErrorCode::NotCoordinator, "NOT_COORDINATOR", true),
-    (ErrorCode::InvalidTopicException, "INVALID_TOPIC_EXCEPTION", false),
-    (ErrorCode::RecordListTooLarge, "RECORD_LIST_TOO_LARGE", false),
-    (ErrorCode::NotEnoughReplicas, "NOT_ENOUGH_REPLICAS", true),
-    (
-        ErrorCode::NotEnoughReplicasAfterAppend,
-        "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
-        true,
-    ),
-    (ErrorCode::InvalidRequiredAcks, "INVALID_REQUIRED_ACKS", false),
-    (ErrorCode::IllegalGeneration, "ILLEGAL_GENERATION", false),
-    (
-        ErrorCode::InconsistentGroupProtocol,
-        "INCONSISTENT_GROUP_PROTOCOL",
-        false,
-    ),
-    (ErrorCode::InvalidGroupId, "INVALID_GROUP_ID", false),
-    (ErrorCode::UnknownMemberId, "UNKNOWN_MEMBER_ID", false),
-    (ErrorCode::InvalidSessionTimeout, "INVALID_SESSION_TIMEOUT", false),
-    (ErrorCode::RebalanceInProgress, "REBALANCE_IN_PROGRESS", false),
-    (ErrorCode::InvalidCommitOffsetSize, "INVALID_COMMIT_OFFSET_SIZE", false),
-    (ErrorCode::TopicAuthorizationFailed, "TOPIC_AUTHORIZATION_FAILED", false),
-    (ErrorCode::GroupAuthorizationFailed, "GROUP_AUTHORIZATION_FAILED", false),
-    (
-        ErrorCode::ClusterAuthorizationFailed,
-        "CLUSTER_AUTHORIZATION_FAILED",
-        false,
-    ),
-    (ErrorCode::InvalidTimestamp, "INVALID_TIMESTAMP", false),
-    (ErrorCode::UnsupportedSaslMechanism, "UNSUPPORTED_SASL_MECHANISM", false),
-    (ErrorCode::IllegalSaslState, "ILLEGAL_SASL_STATE", false),
-    (ErrorCode::UnsupportedVersion, "UNSUPPORTED_VERSION", false),
-    (ErrorCode::TopicAlreadyExists, "TOPIC_ALREADY_EXISTS", false),
-    (ErrorCode::InvalidPartitions, "INVALID_PARTITIONS", false),
-    (ErrorCode::InvalidReplicationFactor, "INVALID_REPLICATION_FACTOR", false),
-    (ErrorCode::InvalidReplicaAssignment, "INVALID_REPLICA_ASSIGNMENT", false),
-    (ErrorCode::InvalidConfig, "INVALID_CONFIG", false),
-    (ErrorCode::NotController, "NOT_CONTROLLER", true),
-    (ErrorCode::InvalidRequest, "INVALID_REQUEST", false),
-    (
-        ErrorCode::UnsupportedForMessageFormat,
-        "UNSUPPORTED_FOR_MESSAGE_FORMAT",
-        false,
-    ),
-    (ErrorCode::PolicyViolation, "POLICY_VIOLATION", false),
-    (
-        ErrorCode::OutOfOrderSequenceNumber,
-        "OUT_OF_ORDER_SEQUENCE_NUMBER",
-        false,
-    ),
-    (ErrorCode::DuplicateSequenceNumber, "DUPLICATE_SEQUENCE_NUMBER", false),
-    (ErrorCode::InvalidProducerEpoch, "INVALID_PRODUCER_EPOCH", false),
-    (ErrorCode::InvalidTxnState, "INVALID_TXN_STATE", false),
-    (
-        ErrorCode::InvalidProducerIdMapping,
-        "INVALID_PRODUCER_ID_MAPPING",
-        false,
-    ),
-    (
-        ErrorCode::InvalidTransactionTimeout,
-        "INVALID_TRANSACTION_TIMEOUT",
-        false,
-    ),
-    (ErrorCode::ConcurrentTransactions, "CONCURRENT_TRANSACTIONS", true),
-    (
-        ErrorCode::TransactionCoordinatorFenced,
-        "TRANSACTION_COORDINATOR_FENCED",
-        false,
-    ),
-    (
-        ErrorCode::TransactionalIdAuthorizationFailed,
-        "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
-        false,
-    ),
-    (ErrorCode::SecurityDisabled, "SECURITY_DISABLED", false),
-    (ErrorCode::OperationNotAttempted, "OPERATION_NOT_ATTEMPTED", false),
-    (ErrorCode::KafkaStorageError, "KAFKA_STORAGE_ERROR", true),
-    (ErrorCode::LogDirNotFound, "LOG_DIR_NOT_FOUND", false),
-    (ErrorCode::SaslAuthenticationFailed, "SASL_AUTHENTICATION_FAILED", false),
-    (ErrorCode::UnknownProducerId, "UNKNOWN_PRODUCER_ID", false),
-    (ErrorCode::ReassignmentInProgress, "REASSIGNMENT_IN_PROGRESS", false),
-    (
-        ErrorCode::DelegationTokenAuthDisabled,
-        "DELEGATION_TOKEN_AUTH_DISABLED",
-        false,
-    ),
-    (ErrorCode::DelegationTokenNotFound, "DELEGATION_TOKEN_NOT_FOUND", false),
-    (
-        ErrorCode::DelegationTokenOwnerMismatch,
-        "DELEGATION_TOKEN_OWNER_MISMATCH",
-        false,
-    ),
-    (
-        ErrorCode::DelegationTokenRequestNotAllowed,
-        "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
-        false,
-    ),
-    (
-        ErrorCode::DelegationTokenAuthorizationFailed,
-        "DELEGATION_TOKEN_AUTHORIZATION_FAILED",
-        false,
-    ),
-    (ErrorCode::DelegationTokenExpired, "DELEGATION_TOKEN_EXPIRED", false),
-    (ErrorCode::InvalidPrincipalType, "INVALID_PRINCIPAL_TYPE", false),
-    (ErrorCode::NonEmptyGroup, "NON_EMPTY_GROUP", false),
-    (ErrorCode::GroupIdNotFound, "GROUP_ID_NOT_FOUND", false),
-    (ErrorCode::FetchSessionIdNotFound, "FETCH_SESSION_ID_NOT_FOUND", true),
-    (ErrorCode::InvalidFetchSessionEpoch, "INVALID_FETCH_SESSION_EPOCH", true),
-    (ErrorCode::ListenerNotFound, "LISTENER_NOT_FOUND", true),
-    (ErrorCode::TopicDeletionDisabled, "TOPIC_DELETION_DISABLED", false),
-    (ErrorCode::FencedLeaderEpoch, "FENCED_LEADER_EPOCH", true),
-    (ErrorCode::UnknownLeaderEpoch, "UNKNOWN_LEADER_EPOCH", true),
-    (
-        ErrorCode::UnsupportedCompressionType,
-        "UNSUPPORTED_COMPRESSION_TYPE",
-        false,
-    ),
-    (ErrorCode::StaleBrokerEpoch, "STALE_BROKER_EPOCH", false),
-    (ErrorCode::OffsetNotAvailable, "OFFSET_NOT_AVAILABLE", true),
-    (ErrorCode::MemberIdRequired, "MEMBER_ID_REQUIRED", false),
-    (
-        ErrorCode::PreferredLeaderNotAvailable,
-        "PREFERRED_LEADER_NOT_AVAILABLE",
-        true,
-    ),
-    (ErrorCode::GroupMaxSizeReached, "GROUP_MAX_SIZE_REACHED", false),
-    (ErrorCode::FencedInstanceId, "FENCED_INSTANCE_ID", false),
-    (
-        ErrorCode::EligibleLeadersNotAvailable,
-        "ELIGIBLE_LEADERS_NOT_AVAILABLE",
-        true,
-    ),
-    (ErrorCode::ElectionNotNeeded, "ELECTION_NOT_NEEDED", true),
-    (
-        ErrorCode::NoReassignmentInProgress,
-        "NO_REASSIGNMENT_IN_PROGRESS",
-        false,
-    ),
-    (ErrorCode::GroupSubscribedToTopic, "GROUP_SUBSCRIBED_TO_TOPIC", false),
-    (ErrorCode::InvalidRecord, "INVALID_RECORD", false),
-    (ErrorCode::UnstableOffsetCommit, "UNSTABLE_OFFSET_COMMIT", true),
-    (ErrorCode::ThrottlingQuotaExceeded, "THROTTLING_QUOTA_EXCEEDED", true),
-    (ErrorCode::ProducerFenced, "PRODUCER_FENCED", false),
-    (ErrorCode::ResourceNotFound, "RESOURCE_NOT_FOUND", false),
-    (ErrorCode::DuplicateResource, "DUPLICATE_RESOURCE", false),
-    (ErrorCode::UnacceptableCredential, "UNACCEPTABLE_CREDENTIAL", false),
-    (ErrorCode::InconsistentVoterSet, "INCONSISTENT_VOTER_SET", false),
-    (ErrorCode::InvalidUpdateVersion, "INVALID_UPDATE_VERSION", false),
-    (ErrorCode::FeatureUpdateFailed, "FEATURE_UPDATE_FAILED", false),
-    (
-        ErrorCode::PrincipalDeserializationFailure,
-        "PRINCIPAL_DESERIALIZATION_FAILURE",
-        false,
-    ),
-    (ErrorCode::SnapshotNotFound, "SNAPSHOT_NOT_FOUND", false),
-    (ErrorCode::PositionOutOfRange, "POSITION_OUT_OF_RANGE", false),
-    (ErrorCode::UnknownTopicId, "UNKNOWN_TOPIC_ID", true),
-    (
-        ErrorCode::DuplicateBrokerRegistration,
-        "DUPLICATE_BROKER_REGISTRATION",
-        false,
-    ),
-    (ErrorCode::BrokerIdNotRegistered, "BROKER_ID_NOT_REGISTERED", false),
-    (ErrorCode::InconsistentTopicId, "INCONSISTENT_TOPIC_ID", true),
-    (ErrorCode::InconsistentClusterId, "INCONSISTENT_CLUSTER_ID", false),
-    (ErrorCode::TransactionalIdNotFound, "TRANSACTIONAL_ID_NOT_FOUND", false),
-    (
-        ErrorCode::FetchSessionTopicIdError,
-        "FETCH_SESSION_TOPIC_ID_ERROR",
-        true,
-    ),
-    (ErrorCode::IneligibleReplica, "INELIGIBLE_REPLICA", false),
-    (ErrorCode::NewLeaderElected, "NEW_LEADER_ELECTED", false),
-    (
-        ErrorCode::OffsetMovedToTieredStorage,
-        "OFFSET_MOVED_TO_TIERED_STORAGE",
-        false,
-    ),
-    (ErrorCode::FencedMemberEpoch, "FENCED_MEMBER_EPOCH", false),
-    (ErrorCode::UnreleasedInstanceId, "UNRELEASED_INSTANCE_ID", false),
-    (ErrorCode::UnsupportedAssignor, "UNSUPPORTED_ASSIGNOR", false),
-    (ErrorCode::StaleMemberEpoch, "STALE_MEMBER_EPOCH", false),
-    (ErrorCode::MismatchedEndpointType, "MISMATCHED_ENDPOINT_TYPE", false),
-    (ErrorCode::UnsupportedEndpointType, "UNSUPPORTED_ENDPOINT_TYPE", false),
-    (ErrorCode::UnknownControllerId, "UNKNOWN_CONTROLLER_ID", false),
-    (ErrorCode::UnknownSubscriptionId, "UNKNOWN_SUBSCRIPTION_ID", false),
-    (ErrorCode::TelemetryTooLarge, "TELEMETRY_TOO_LARGE", false),
-    (ErrorCode::InvalidRegistration, "INVALID_REGISTRATION", false),
-    (ErrorCode::TransactionAbortable, "TRANSACTION_ABORTABLE", false),
-    (ErrorCode::InvalidRecordState, "INVALID_RECORD_STATE", false),
-    (ErrorCode::ShareSessionNotFound, "SHARE_SESSION_NOT_FOUND", true),
-    (ErrorCode::InvalidShareSessionEpoch, "INVALID_SHARE_SESSION_EPOCH", true),
-    (ErrorCode::FencedStateEpoch, "FENCED_STATE_EPOCH", false),
-    (ErrorCode::InvalidVoterKey, "INVALID_VOTER_KEY", false),
-    (ErrorCode::DuplicateVoter, "DUPLICATE_VOTER", false),
-    (ErrorCode::VoterNotFound, "VOTER_NOT_FOUND", false),
-    (ErrorCode::InvalidRegularExpression, "INVALID_REGULAR_EXPRESSION", false),
-    (ErrorCode::RebootstrapRequired, "REBOOTSTRAP_REQUIRED", false),
-    (ErrorCode::StreamsInvalidTopology, "STREAMS_INVALID_TOPOLOGY", false),
-    (
-        ErrorCode::StreamsInvalidTopologyEpoch,
-        "STREAMS_INVALID_TOPOLOGY_EPOCH",
-        false,
-    ),
-    (ErrorCode::StreamsTopologyFenced, "STREAMS_TOPOLOGY_FENCED", false),
-    (ErrorCode::ShareSessionLimitReached, "SHARE_SESSION_LIMIT_REACHED", true),
-    (ErrorCode::GroupDeletionFailed, "GROUP_DELETION_FAILED", false),
-    (
-        ErrorCode::StreamsTopologyDescriptionUpdateFailed,
-        "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED",
-        false,
-    ),
-    (
-        ErrorCode::ControllerIdNotRegistered,
-        "CONTROLLER_ID_NOT_REGISTERED",
-        false,
-    ),
-];
 
 #[cfg(test)]
 mod tests {
