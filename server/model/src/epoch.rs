@@ -1,37 +1,13 @@
 //! Epochs. Each election or producer session increments its epoch, which fences older ones.
 
-use std::fmt;
+use crate::number::non_negative;
 
 macro_rules! epoch {
     ($(#[$doc:meta])* $name:ident, $int:ty) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-        pub struct $name($int);
+        non_negative!($(#[$doc])* #[derive(Default)] $name, $int, "epoch must not be negative");
 
         impl $name {
             pub const ZERO: $name = $name(0);
-
-            /// # Panics
-            /// If `value` is negative. Use `from_wire` for values that may be protocol sentinels.
-            #[must_use]
-            #[inline]
-            pub const fn new(value: $int) -> Self {
-                assert!(value >= 0, "epoch must not be negative");
-                $name(value)
-            }
-
-            /// Returns `None` for a negative value, which the protocol uses as a sentinel.
-            #[must_use]
-            #[inline]
-            pub const fn from_wire(value: $int) -> Option<Self> {
-                if value < 0 { None } else { Some($name(value)) }
-            }
-
-            #[must_use]
-            #[inline]
-            pub const fn get(self) -> $int {
-                self.0
-            }
 
             /// Returns the next epoch, or `None` on overflow.
             #[must_use]
@@ -41,18 +17,6 @@ macro_rules! epoch {
                     Some(value) => Some($name(value)),
                     None => None,
                 }
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
             }
         }
     };

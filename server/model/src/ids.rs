@@ -4,61 +4,19 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-macro_rules! number {
-    ($(#[$doc:meta])* $name:ident, $int:ty) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name($int);
+use crate::number::non_negative;
 
-        impl $name {
-            /// # Panics
-            /// If `value` is negative. Use `from_wire` for values that may be protocol sentinels.
-            #[must_use]
-            #[inline]
-            pub const fn new(value: $int) -> Self {
-                assert!(value >= 0, "id must not be negative");
-                $name(value)
-            }
-
-            /// Returns `None` for a negative value, which the protocol uses as a sentinel.
-            #[must_use]
-            #[inline]
-            pub const fn from_wire(value: $int) -> Option<Self> {
-                if value < 0 { None } else { Some($name(value)) }
-            }
-
-            #[must_use]
-            #[inline]
-            pub const fn get(self) -> $int {
-                self.0
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-    };
-}
-
-number!(
+non_negative!(
     /// A node of the cluster, broker or controller (`node.id`).
-    BrokerId, i32
+    BrokerId, i32, "id must not be negative"
 );
-number!(
+non_negative!(
     /// A partition's number within its topic, from 0.
-    PartitionIndex, i32
+    PartitionIndex, i32, "id must not be negative"
 );
-number!(
+non_negative!(
     /// A producer id assigned by InitProducerId (KIP-98).
-    ProducerId, i64
+    ProducerId, i64, "id must not be negative"
 );
 
 /// 16 bytes, written as Kafka writes them: URL-safe base64 without padding, 22 characters.

@@ -10,6 +10,7 @@ pub mod epoch;
 pub mod error_code;
 mod gather;
 pub mod ids;
+mod number;
 pub mod offset;
 pub mod record_batch;
 pub mod rfc3339;

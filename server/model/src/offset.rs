@@ -1,38 +1,18 @@
 //! Partition offsets and producer sequence numbers.
 
-use std::fmt;
+use crate::number::{formatted_as_number, non_negative};
 
-/// A record's position in its partition: 0, 1, 2 … in append order, never reused. Also used for ends (exclusive), where
-/// it is the position of the next record.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Offset(i64);
+non_negative!(
+    /// A record's position in its partition: 0, 1, 2 … in append order, never reused. Also used for ends (exclusive), where
+    /// it is the position of the next record.
+    #[derive(Default)]
+    Offset, i64, "offset must not be negative"
+);
 
 impl Offset {
     pub const ZERO: Offset = Offset(0);
     /// The greatest position a log can hold.
     pub const MAX: Offset = Offset(i64::MAX);
-
-    /// # Panics
-    /// If `value` is negative: sentinels of the wire must have become an `Option` before ([`Offset::from_wire`]).
-    #[must_use]
-    #[inline]
-    pub const fn new(value: i64) -> Self {
-        assert!(value >= 0, "offset must not be negative");
-        Offset(value)
-    }
-
-    /// Returns `None` for a negative value, which the protocol uses as a sentinel.
-    #[must_use]
-    #[inline]
-    pub const fn from_wire(value: i64) -> Option<Self> {
-        if value < 0 { None } else { Some(Offset(value)) }
-    }
-
-    #[must_use]
-    #[inline]
-    pub const fn get(self) -> i64 {
-        self.0
-    }
 
     /// Adds `records` to the offset.
     ///
@@ -52,18 +32,6 @@ impl Offset {
     #[inline]
     pub const fn since(self, earlier: Offset) -> i64 {
         self.0 - earlier.0
-    }
-}
-
-impl fmt::Display for Offset {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for Offset {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 
@@ -95,17 +63,7 @@ impl Sequence {
     }
 }
 
-impl fmt::Debug for Sequence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Display for Sequence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
+formatted_as_number!(Sequence);
 
 #[cfg(test)]
 mod tests {

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::number::formatted_as_number;
+
 /// Wall-clock time in milliseconds since 1970-01-01T00:00:00Z. Producers may send any value from 0 on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(i64);
@@ -25,17 +27,7 @@ impl Timestamp {
     }
 }
 
-impl fmt::Display for Timestamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for Timestamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
+formatted_as_number!(Timestamp);
 
 /// Monotonic time, measured from a process-wide origin.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
