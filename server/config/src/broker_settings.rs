@@ -37,7 +37,6 @@ pub struct QuorumSettings {
     pub election_timeout: Duration,
     pub election_backoff_max: Duration,
     pub fetch_timeout: Duration,
-    pub append_linger: Duration,
     pub request_timeout: Duration,
     pub retry_backoff: Duration,
     pub fetch_bytes_max: u32,
@@ -73,20 +72,17 @@ pub struct ConnectionSettings {
     pub creation_rate_max: usize,
     /// `None` keeps idle connections open.
     pub idle_max: Option<Duration>,
-    pub queued_requests_max: usize,
     /// `None` leaves the size to the operating system.
     pub send_buffer_bytes: Option<u32>,
     pub receive_buffer_bytes: Option<u32>,
     pub listen_backlog: Option<u32>,
     pub request_timeout: Duration,
-    pub failed_authentication_delay: Duration,
 }
 
 /// Limits of Fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FetchSettings {
     pub response_bytes_max: u32,
-    pub session_cache_slots: usize,
     pub request_partitions_max: usize,
 }
 
@@ -103,7 +99,6 @@ pub struct LogSettings {
     pub retention_check_interval: Duration,
     pub initial_task_delay: Duration,
     pub recovery_point_interval: Duration,
-    pub start_offset_checkpoint_interval: Duration,
     /// How many logs of a directory are opened at a time.
     pub recovery_threads: usize,
     pub cleaner_enabled: bool,
@@ -120,7 +115,6 @@ pub struct LogSettings {
     /// The rate limit for moves between log directories. `None` means no limit.
     pub move_bytes_per_second: Option<f64>,
     pub producer_id_expiration: Duration,
-    pub producer_id_expiration_check_interval: Duration,
 }
 
 /// The replication settings of followers and leaders.
@@ -161,16 +155,6 @@ pub struct InternalTopicSettings {
     pub partitions: u32,
     pub replication_factor: u16,
     pub segment_bytes: u32,
-    /// `None` uses the broker's default.
-    pub min_insync_replicas: Option<u32>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TransactionSettings {
-    pub timeout_max: Duration,
-    pub transactional_id_expiration: Duration,
-    pub abort_timed_out_interval: Duration,
-    pub partition_verification: bool,
 }
 
 /// Everything that a node reads from its configuration.
@@ -190,9 +174,6 @@ pub struct BrokerSettings {
     pub replication: ReplicationSettings,
     pub groups: GroupSettings,
     pub offsets_topic: InternalTopicSettings,
-    pub transactions: TransactionSettings,
-    pub transaction_topic: InternalTopicSettings,
-    pub share_topic: InternalTopicSettings,
     /// The default partition count for new topics.
     pub partitions: u32,
     pub replication_factor: u16,
@@ -243,24 +224,16 @@ impl BrokerSettings {
             connections: connections(values)?,
             fetch: FetchSettings {
                 response_bytes_max: count(values, "fetch.max.bytes")?,
-                session_cache_slots: values.size("max.incremental.fetch.session.cache.slots")?,
                 request_partitions_max: values.size("max.request.partition.size.limit")?,
             },
             log: log(values)?,
             replication: replication(values)?,
             groups: groups(values)?,
-            offsets_topic: internal_topic(values, OFFSETS_TOPIC, None)?,
-            transactions: TransactionSettings {
-                timeout_max: millis(values, "transaction.max.timeout.ms")?,
-                transactional_id_expiration: millis(values, "transactional.id.expiration.ms")?,
-                abort_timed_out_interval: millis(
-                    values,
-                    "transaction.abort.timed.out.transaction.cleanup.interval.ms",
-                )?,
-                partition_verification: values.boolean("transaction.partition.verification.enable")?,
+            offsets_topic: InternalTopicSettings {
+                partitions: count(values, "offsets.topic.num.partitions")?,
+                replication_factor: factor(values, "offsets.topic.replication.factor")?,
+                segment_bytes: count(values, "offsets.topic.segment.bytes")?,
             },
-            transaction_topic: internal_topic(values, TRANSACTION_TOPIC, Some("transaction.state.log.min.isr"))?,
-            share_topic: internal_topic(values, SHARE_TOPIC, Some("share.coordinator.state.topic.min.isr"))?,
             partitions: count(values, "num.partitions")?,
             replication_factor: factor(values, "default.replication.factor")?,
             auto_create_topics: values.boolean("auto.create.topics.enable")?,
@@ -278,23 +251,6 @@ impl BrokerSettings {
         })
     }
 }
-
-/// Partitions, replication factor, segment size.
-const OFFSETS_TOPIC: [&str; 3] = [
-    "offsets.topic.num.partitions",
-    "offsets.topic.replication.factor",
-    "offsets.topic.segment.bytes",
-];
-const TRANSACTION_TOPIC: [&str; 3] = [
-    "transaction.state.log.num.partitions",
-    "transaction.state.log.replication.factor",
-    "transaction.state.log.segment.bytes",
-];
-const SHARE_TOPIC: [&str; 3] = [
-    "share.coordinator.state.topic.num.partitions",
-    "share.coordinator.state.topic.replication.factor",
-    "share.coordinator.state.topic.segment.bytes",
-];
 
 fn millis(values: &BrokerValues, name: &'static str) -> Result<Duration, ConfigError> {
     let value = values.integer(name)?;
@@ -365,7 +321,6 @@ fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<
         election_timeout: millis(values, "controller.quorum.election.timeout.ms")?,
         election_backoff_max: millis(values, "controller.quorum.election.backoff.max.ms")?,
         fetch_timeout: millis(values, "controller.quorum.fetch.timeout.ms")?,
-        append_linger: millis(values, "controller.quorum.append.linger.ms")?,
         request_timeout: millis(values, "controller.quorum.request.timeout.ms")?,
         retry_backoff: millis(values, "controller.quorum.retry.backoff.ms")?,
         fetch_bytes_max: count(values, "controller.quorum.fetch.max.bytes")?,
@@ -402,12 +357,10 @@ fn connections(values: &BrokerValues) -> Result<ConnectionSettings, ConfigError>
         connections_per_ip_overrides: per_ip_overrides(values)?,
         creation_rate_max: values.size("max.connection.creation.rate")?,
         idle_max: limit(values, "connections.max.idle.ms")?.map(Duration::from_millis),
-        queued_requests_max: values.size("queued.max.requests")?,
         send_buffer_bytes: if_set("socket.send.buffer.bytes")?,
         receive_buffer_bytes: if_set("socket.receive.buffer.bytes")?,
         listen_backlog: if_set("socket.listen.backlog.size")?,
         request_timeout: millis(values, "request.timeout.ms")?,
-        failed_authentication_delay: millis(values, "connection.failed.authentication.delay.ms")?,
     })
 }
 
@@ -443,7 +396,6 @@ fn log(values: &BrokerValues) -> Result<LogSettings, ConfigError> {
         retention_check_interval: millis(values, "log.retention.check.interval.ms")?,
         initial_task_delay: millis(values, "log.initial.task.delay.ms")?,
         recovery_point_interval: millis(values, "log.flush.offset.checkpoint.interval.ms")?,
-        start_offset_checkpoint_interval: millis(values, "log.flush.start.offset.checkpoint.interval.ms")?,
         recovery_threads: values.size("num.recovery.threads.per.data.dir")?,
         cleaner_enabled: values.boolean("log.cleaner.enable")?,
         cleaner_backoff: millis(values, "log.cleaner.backoff.ms")?,
@@ -457,7 +409,6 @@ fn log(values: &BrokerValues) -> Result<LogSettings, ConfigError> {
             .filter(|rate| *rate < i64::MAX.unsigned_abs())
             .map(|rate| rate as f64),
         producer_id_expiration: millis(values, "producer.id.expiration.ms")?,
-        producer_id_expiration_check_interval: millis(values, "producer.id.expiration.check.interval.ms")?,
     })
 }
 
@@ -490,19 +441,6 @@ fn groups(values: &BrokerValues) -> Result<GroupSettings, ConfigError> {
         offset_retention: Duration::from_secs(minutes.saturating_mul(60)),
         offset_retention_check_interval: millis(values, "offsets.retention.check.interval.ms")?,
         offset_commit_timeout: millis(values, "offsets.commit.timeout.ms")?,
-    })
-}
-
-fn internal_topic(
-    values: &BrokerValues,
-    [partitions, replicas, segment]: [&'static str; 3],
-    min_insync: Option<&'static str>,
-) -> Result<InternalTopicSettings, ConfigError> {
-    Ok(InternalTopicSettings {
-        partitions: count(values, partitions)?,
-        replication_factor: factor(values, replicas)?,
-        segment_bytes: count(values, segment)?,
-        min_insync_replicas: min_insync.map(|name| count(values, name)).transpose()?,
     })
 }
 
@@ -591,7 +529,6 @@ mod tests {
         assert_eq!(settings.log.cleaner_bytes_per_second, None);
         assert_eq!(settings.offsets_topic.partitions, 50);
         assert_eq!(settings.offsets_topic.replication_factor, 3);
-        assert_eq!(settings.transaction_topic.min_insync_replicas, Some(2));
         assert_eq!(settings.connections.idle_max, Some(Duration::from_mins(10)));
         assert_eq!(settings.heartbeat.session_timeout, Duration::from_secs(9));
         assert_eq!(settings.http_listeners, ["127.0.0.1:8080".parse().expect("an address")]);
@@ -612,10 +549,6 @@ mod tests {
         let settings = BrokerSettings::resolve(&configs).expect("valid");
         assert_eq!(settings.topic_defaults.retention, Some(Duration::from_secs(1)));
         assert_eq!(settings.topic_defaults.segment_bytes, 4_000_000);
-        assert_eq!(
-            configs.topic_value(&Configs::new(), "segment.bytes").as_deref(),
-            Some("4000000")
-        );
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Builds DescribeConfigs entries: each key's effective value, source and synonyms (KIP-226, KIP-569).
 
-use crate::definition::{DefaultValue, KeyDefinition, Kind};
+use crate::definition::{KeyDefinition, Kind};
 use crate::keys::{Scope, all, lookup};
 use crate::layers::{BrokerConfigs, BrokerValues, Configs, broker_chain};
 use crate::{group_checks, names, topic_settings};
@@ -261,10 +261,7 @@ fn own_synonym(name: &str, value: Option<String>, source: ConfigSource) -> Confi
 }
 
 fn default_value(key: &KeyDefinition) -> Option<String> {
-    match key.default {
-        DefaultValue::Text(text) => Some(text.to_owned()),
-        DefaultValue::Required | DefaultValue::Unset => None,
-    }
+    key.default_text().map(str::to_owned)
 }
 
 /// Lists the values of a broker key and its synonyms, layer by layer. As in Kafka, entries before the first one named

@@ -72,12 +72,10 @@ pub struct ListenerSettings {
     pub advertised_controller: Vec<Endpoint>,
     /// The listener used for traffic between brokers.
     pub inter_broker_name: String,
-    pub inter_broker_protocol: SecurityProtocol,
     /// The controller listener names. Brokers connect to the first.
     pub controller_names: Vec<String>,
     /// The protocol of the first controller listener, even if this node is not a controller.
     pub controller_protocol: SecurityProtocol,
-    pub early_start_names: Vec<String>,
 }
 
 type ProtocolMap = BTreeMap<String, SecurityProtocol>;
@@ -95,8 +93,7 @@ impl ListenerSettings {
             .into_iter()
             .partition(|listener| controller_names.contains(&listener.name));
         check_roles(&broker, &controller, &controller_names, is_broker, is_controller)?;
-        let inter_broker = inter_broker(values, &protocols, is_broker)?;
-        let (inter_broker_name, inter_broker_protocol) = inter_broker;
+        let inter_broker_name = inter_broker_name(values, &protocols, is_broker)?;
         let stated = values.list("advertised.listeners")?;
         let stated = parse_listeners("advertised.listeners", &stated, &protocols)?;
         let advertised_broker = advertised(&broker, &stated, !stated.is_empty());
@@ -119,10 +116,8 @@ impl ListenerSettings {
             broker,
             controller,
             inter_broker_name,
-            inter_broker_protocol,
             controller_names,
             controller_protocol,
-            early_start_names,
         })
     }
 }
@@ -270,12 +265,8 @@ fn check_roles(
     Ok(())
 }
 
-/// Returns the name and protocol of the inter-broker listener.
-fn inter_broker(
-    values: &BrokerValues,
-    protocols: &ProtocolMap,
-    is_broker: bool,
-) -> Result<(String, SecurityProtocol), ConfigError> {
+/// Returns the name of the inter-broker listener.
+fn inter_broker_name(values: &BrokerValues, protocols: &ProtocolMap, is_broker: bool) -> Result<String, ConfigError> {
     let by_protocol = values.text("security.inter.broker.protocol")?.unwrap_or_default();
     match values.text("inter.broker.listener.name")? {
         Some(_) if values.texts().contains_key("security.inter.broker.protocol") => Err(rule(
@@ -283,17 +274,12 @@ fn inter_broker(
         )),
         Some(name) => {
             let name = name.to_ascii_uppercase();
-            let protocol = protocols.get(&name).copied();
-            match protocol {
-                Some(protocol) => Ok((name, protocol)),
-                None if is_broker => Err(no_protocol(&name)),
-                None => Ok((name, SecurityProtocol::Plaintext)),
+            if is_broker && !protocols.contains_key(&name) {
+                return Err(no_protocol(&name));
             }
+            Ok(name)
         }
-        None => {
-            let protocol = SecurityProtocol::from_name(&by_protocol).unwrap_or(SecurityProtocol::Plaintext);
-            Ok((by_protocol.to_ascii_uppercase(), protocol))
-        }
+        None => Ok(by_protocol.to_ascii_uppercase()),
     }
 }
 

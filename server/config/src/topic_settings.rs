@@ -1,10 +1,10 @@
 //! A topic's configuration as typed fields, used by storage, replication and the produce path.
 
+use crate::BrokerSettings;
 use crate::error::ConfigError;
 use crate::keys::{Scope, all, lookup};
 use crate::layers::{BrokerValues, Configs};
 use crate::value::Value;
-use crate::{BrokerConfigs, BrokerSettings};
 use model::{BrokerId, PartitionIndex};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -207,21 +207,6 @@ pub(crate) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigErro
     Ok(texts)
 }
 
-impl BrokerConfigs {
-    /// Returns a topic key's effective value: override, per-broker, cluster-wide, static or default. Returns `None` if
-    /// no layer has one.
-    #[must_use]
-    pub fn topic_value(&self, overrides: &Configs, name: &str) -> Option<String> {
-        if let Some(text) = overrides.get(name) {
-            return Some(text.clone());
-        }
-        let key = lookup(Scope::Topic, name)?;
-        self.values()
-            .by_synonyms(key.synonyms)
-            .or_else(|| key.default_text().map(str::to_owned))
-    }
-}
-
 /// A topic's overrides and defaults, by topic key.
 struct TopicValues<'a> {
     overrides: &'a dyn Fn(&str) -> Option<String>,
@@ -329,6 +314,7 @@ impl TopicValues<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::BrokerConfigs;
 
     fn broker(lines: &str) -> BrokerSettings {
         let mut configs = BrokerConfigs::default();

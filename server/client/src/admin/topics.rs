@@ -256,31 +256,6 @@ impl Client {
         }
         Ok(())
     }
-
-    /// Looks up a topic by id.
-    ///
-    /// # Errors
-    /// UNKNOWN_TOPIC_ID, or an error from [`Client::call`].
-    pub async fn topic_by_id(&self, context: &CallContext, id: TopicId) -> Result<Topic, Error> {
-        let wanted = MetadataRequestTopic {
-            topic_id: id,
-            name: None,
-            ..Default::default()
-        };
-        let response = self.ask_metadata(context, Some(vec![wanted]), false).await?;
-        let row = response.topics.iter().find(|row| row.topic_id == id);
-        let row = row.ok_or_else(|| Error::MalformedAnswer {
-            api_key: ApiKey::Metadata,
-            lacking: format!("topic id {id}"),
-        })?;
-        Error::check(row.error_code, None, || format!("looking up topic id {id}"))?;
-        let name = row.name.as_deref().and_then(|name| TopicName::new(name).ok());
-        let name = name.ok_or_else(|| Error::MalformedAnswer {
-            api_key: ApiKey::Metadata,
-            lacking: format!("the name of topic id {id}"),
-        })?;
-        Ok(topic_from(row, name))
-    }
 }
 
 fn lacking(api_key: ApiKey, name: &TopicName) -> Error {

@@ -310,12 +310,6 @@ impl BatchHeader {
         self.base_sequence().map(|first| first.plus(self.last_offset_delta))
     }
 
-    /// `None` where no record has a timestamp.
-    #[must_use]
-    pub fn max_timestamp(&self) -> Option<Timestamp> {
-        Timestamp::from_wire(self.max_timestamp)
-    }
-
     /// The time after which the cleaner may remove this batch's tombstones and markers (KIP-534).
     #[must_use]
     pub fn delete_horizon(&self) -> Option<Timestamp> {
