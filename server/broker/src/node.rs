@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
-use metadata::image::{ConfigResource, ConfigResourceType};
+use metadata::image::{ConfigResource, texts};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
 use protocol::Text;
 use security::Authorizer;
@@ -21,7 +21,7 @@ use crate::controller_client::ControllerClient;
 use crate::errors::Refusal;
 use crate::faults::Faults;
 use crate::partitions::{LogDirectories, Partition, Partitions, TopicKey};
-use crate::view::{View, texts};
+use crate::view::View;
 
 /// Within how many fetch waits a live follower reports every partition.
 const FETCH_WAITS_PER_REPORT: u32 = 4;
@@ -255,15 +255,9 @@ impl Broker {
 
     /// The layers of this broker's configuration.
     pub(crate) fn configs(&self, view: &View) -> BrokerConfigs {
-        let own = ConfigResource {
-            kind: ConfigResourceType::Broker,
-            name: Text::from(self.id.to_string()),
-        };
-        BrokerConfigs {
-            static_values: self.static_configs.clone(),
-            dynamic_default: texts(view.image.configs.of(&ConfigResource::all_brokers())),
-            dynamic_broker: texts(view.image.configs.of(&own)),
-        }
+        view.image
+            .configs
+            .broker_layers(self.id.to_string().into(), &self.static_configs)
     }
 
     /// Returns the effective settings of a topic with these overrides.

@@ -1,12 +1,9 @@
 //! A broker's view of the cluster.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::Configs;
 use metadata::image::{BrokerRegistration, Image, PartitionImage};
-use model::{BrokerId, Gather};
-use protocol::Text;
+use model::BrokerId;
 
 /// A snapshot of the cluster metadata.
 #[derive(Clone, Default)]
@@ -43,12 +40,4 @@ impl View {
             .broker(id)
             .filter(|registration| !registration.fenced)
     }
-}
-
-/// Converts a resource's configuration to the form that the key table uses.
-pub(crate) fn texts(values: &BTreeMap<Text, Text>) -> Configs {
-    values
-        .iter()
-        .map(|(name, value)| (name.to_string(), value.to_string()))
-        .gather()
 }

@@ -18,7 +18,7 @@ mod topics;
 
 pub use client_quotas::{ClientQuotasImage, QuotaEntity};
 pub use cluster::{BrokerEpoch, BrokerRegistration, ClusterImage, ControllerRegistration, Endpoint, SupportedRange};
-pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
+pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage, texts};
 pub use features::FeaturesImage;
 pub use security::SecurityImage;
 pub use topics::{
@@ -91,10 +91,7 @@ impl Image {
     /// Whether a broker takes no new replicas (KIP-1066). The dynamic value counts before the broker has reported it,
     /// so a broker that is down can be drained too.
     pub(crate) fn is_cordoned(&self, broker: &BrokerRegistration) -> bool {
-        let resource = ConfigResource {
-            kind: ConfigResourceType::Broker,
-            name: broker.id.to_string().into(),
-        };
+        let resource = ConfigResource::broker(broker.id.to_string().into());
         let configured = self.configs.get(&resource, CORDONED_DIRECTORIES);
         let reported = broker.cordoned_directories.as_deref().unwrap_or_default();
         configured.is_some_and(|value| value.trim() == "*")

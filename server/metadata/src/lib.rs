@@ -13,6 +13,7 @@
 //! This crate performs no I/O. A record that cannot be replayed stops the node, because its state would diverge from
 //! that of other nodes.
 
+mod config_description;
 pub mod controller;
 pub mod delta;
 mod forwarding;
@@ -21,6 +22,7 @@ mod log_report;
 pub mod placement;
 mod record;
 
+pub use config_description::describe_resource;
 pub use controller::{Controller, ControllerOptions, Entropy, OpContext, Outcome, Refusal, mark_millstream_broker};
 pub use delta::{Delta, Replay, TopicDelta};
 pub use forwarding::FORWARDED_APIS;

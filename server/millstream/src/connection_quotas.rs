@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use config::{BrokerConfigs, BrokerSettings, Configs, ConnectionSettings};
-use metadata::image::{ConfigResource, ConfigResourceType};
+use metadata::image::ConfigResource;
 use model::BrokerId;
 use network::{Admission, ConnectionQuotas};
 use quorum::ImageStream;
@@ -38,10 +38,7 @@ pub(crate) async fn follow(
     command_line_keys: Vec<String>,
     listeners: Vec<Admission>,
 ) {
-    let own = ConfigResource {
-        kind: ConfigResourceType::Broker,
-        name: node_id.to_string().into(),
-    };
+    let own = ConfigResource::broker(node_id.to_string().into());
     let resources = [ConfigResource::all_brokers(), own];
     while let Some(published) = images.next().await {
         if !resources

@@ -7,18 +7,19 @@ use std::sync::Arc;
 
 use client::admin::ConfigHints;
 use config::{Check, ConfigEntry, Configs, Described, KeySupport, Scope, describe, lookup};
-use metadata::image::{ConfigResource, ConfigResourceType};
+use metadata::describe_resource;
+use metadata::image::{ConfigResource, ConfigResourceType, texts};
 use model::{ErrorCode, TopicName};
 use network::Answer;
 use protocol::Text;
 use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::messages::describe_configs_response::{
-    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
 };
 
 use crate::errors::Refusal;
 use crate::node::Broker;
-use crate::view::{View, texts};
+use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=4;
 
@@ -70,8 +71,7 @@ fn configs(
     request: &DescribeConfigsRequest,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-    let entries = entries(broker, view, resource)?.into_iter();
-    let mut configs: Vec<_> = entries.map(|entry| render(entry, request)).collect();
+    let mut configs = entries(broker, view, request, resource)?;
     if request.unknown_tagged_fields.get(ConfigHints::TAG).is_some() && topic_overrides(view, resource).is_some() {
         for default in describe(Described::Topic(&Configs::new()), &broker.configs(view), None) {
             if let Some(config) = configs.iter_mut().find(|it| *it.name == *default.name) {
@@ -106,7 +106,12 @@ fn hints(default: ConfigEntry) -> ConfigHints {
     hints
 }
 
-fn entries(broker: &Arc<Broker>, view: &View, resource: &DescribeConfigsResource) -> Result<Vec<ConfigEntry>, Refusal> {
+fn entries(
+    broker: &Arc<Broker>,
+    view: &View,
+    request: &DescribeConfigsRequest,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
     let unknown = || {
         let message = format!("resource type {} is not supported", resource.resource_type);
         Refusal::new(ErrorCode::InvalidRequest, message)
@@ -119,11 +124,7 @@ fn entries(broker: &Arc<Broker>, view: &View, resource: &DescribeConfigsResource
             name: name.clone(),
         }))
     };
-    let wanted: Option<Vec<&str>> = resource
-        .configuration_keys
-        .as_ref()
-        .map(|keys| keys.iter().map(|key| &**key).collect());
-    let described = |described: Described<'_>| describe(described, &broker.configs(view), wanted.as_deref());
+    let described = |described: Described<'_>| describe_resource(described, &broker.configs(view), request, resource);
     match kind {
         ConfigResourceType::Topic => {
             check_topic(view, name)?;
@@ -161,32 +162,5 @@ fn check_topic(view: &View, name: &str) -> Result<(), Refusal> {
     match TopicName::new(name) {
         Ok(_) => Err(ErrorCode::UnknownTopicOrPartition.into()),
         Err(error) => Err(Refusal::new(ErrorCode::InvalidTopicException, error.to_string())),
-    }
-}
-
-fn render(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
-    let synonyms = entry.synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
-        name: Text::from(synonym.name),
-        value: synonym.value.map(Text::from),
-        source: synonym.source.code(),
-        ..Default::default()
-    });
-    DescribeConfigsResourceResult {
-        name: Text::from(entry.name),
-        value: entry.value.map(Text::from),
-        read_only: entry.read_only,
-        config_source: entry.source.code(),
-        is_sensitive: entry.is_sensitive,
-        synonyms: if request.include_synonyms {
-            synonyms.collect()
-        } else {
-            Vec::new()
-        },
-        config_type: entry.kind.map_or(0, |kind| kind.code()),
-        documentation: entry
-            .documentation
-            .filter(|_| request.include_documentation)
-            .map(Text::from),
-        ..Default::default()
     }
 }

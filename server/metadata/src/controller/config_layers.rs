@@ -2,7 +2,7 @@
 
 use config::{BrokerConfigs, Configs};
 
-use crate::image::{ConfigResource, ConfigResourceType, TopicImage};
+use crate::image::{ConfigResource, TopicImage, texts};
 
 use super::Controller;
 
@@ -30,24 +30,15 @@ impl ElectionSettings {
 impl Controller {
     /// The values that are set for a resource.
     pub(super) fn configs_of(&self, resource: &ConfigResource) -> Configs {
-        let values = self.image().configs.of(resource).iter();
-        values
-            .map(|(name, value)| (name.to_string(), value.to_string()))
-            .collect()
+        texts(self.image().configs.of(resource))
     }
 
     /// Returns a broker's configuration layers. As in Kafka, the controller's static values are assumed for all
     /// brokers.
     pub(super) fn broker_layers(&self, broker: &str) -> BrokerConfigs {
-        let of_broker = ConfigResource {
-            kind: ConfigResourceType::Broker,
-            name: broker.into(),
-        };
-        BrokerConfigs {
-            static_values: self.options.static_configs.clone(),
-            dynamic_default: self.configs_of(&ConfigResource::all_brokers()),
-            dynamic_broker: self.configs_of(&of_broker),
-        }
+        self.image()
+            .configs
+            .broker_layers(broker.into(), &self.options.static_configs)
     }
 
     /// The layers that supply topic defaults.

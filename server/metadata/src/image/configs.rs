@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use model::TopicName;
+use config::{BrokerConfigs, Configs};
+use model::{Gather, TopicName};
 use protocol::Text;
 use protocol::internal_records::metadata::ConfigRecord;
 
@@ -55,13 +56,19 @@ impl ConfigResource {
         }
     }
 
+    /// One broker, by its id.
+    #[must_use]
+    pub fn broker(name: Text) -> Self {
+        ConfigResource {
+            kind: ConfigResourceType::Broker,
+            name,
+        }
+    }
+
     /// The defaults of all brokers.
     #[must_use]
     pub fn all_brokers() -> Self {
-        ConfigResource {
-            kind: ConfigResourceType::Broker,
-            name: Text::new(),
-        }
+        ConfigResource::broker(Text::new())
     }
 }
 
@@ -88,6 +95,16 @@ impl ConfigsImage {
     #[must_use]
     pub fn get(&self, resource: &ConfigResource, key: &str) -> Option<&Text> {
         self.of(resource).get(key)
+    }
+
+    /// The layers of a broker's configuration: `static_values`, and the dynamic values of all brokers and of this one.
+    #[must_use]
+    pub fn broker_layers(&self, broker: Text, static_values: &Configs) -> BrokerConfigs {
+        BrokerConfigs {
+            static_values: static_values.clone(),
+            dynamic_default: texts(self.of(&ConfigResource::all_brokers())),
+            dynamic_broker: texts(self.of(&ConfigResource::broker(broker))),
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&ConfigResource, &BTreeMap<Text, Text>)> {
@@ -123,4 +140,13 @@ impl ConfigsImage {
     pub(super) fn remove_topic(&mut self, topic: &TopicName) {
         self.values.remove(&ConfigResource::topic(topic.as_str()));
     }
+}
+
+/// Converts a resource's configuration to the form that the key table uses.
+#[must_use]
+pub fn texts(values: &BTreeMap<Text, Text>) -> Configs {
+    values
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .gather()
 }
