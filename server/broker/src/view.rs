@@ -22,6 +22,20 @@ impl View {
             .filter(|registration| !registration.fenced)
     }
 
+    /// Whether a broker is live and has this listener.
+    pub(crate) fn is_reachable(&self, broker: BrokerId, listener: &str) -> bool {
+        self.live_broker(broker)
+            .is_some_and(|it| it.endpoint(listener).is_some())
+    }
+
+    /// The ids of the replicas that a client of this listener cannot use.
+    pub(crate) fn offline_replicas(&self, partition: &PartitionImage, listener: &str) -> Vec<i32> {
+        let replicas = partition.replicas.iter().copied();
+        let offline =
+            replicas.filter(|it| !self.is_reachable(*it, listener) || !self.has_online_replica(*it, partition));
+        offline.map(BrokerId::get).collect()
+    }
+
     /// Whether a broker's replica of a partition is in an online log directory.
     pub(crate) fn has_online_replica(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
         let directory = partition.directory_of(broker);

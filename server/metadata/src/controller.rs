@@ -109,14 +109,15 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Refusal {
             code,
             message: Some(message.into()),
         }
     }
 
-    fn bare(code: ErrorCode) -> Self {
+    #[must_use]
+    pub fn bare(code: ErrorCode) -> Self {
         Refusal { code, message: None }
     }
 }

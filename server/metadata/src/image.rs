@@ -87,6 +87,13 @@ pub enum ReplayError {
     NoTransaction,
 }
 
+impl ReplayError {
+    fn value(field: &'static str, value: impl Into<i64>) -> Self {
+        let value = value.into();
+        ReplayError::Value { field, value }
+    }
+}
+
 impl Image {
     /// Whether a broker takes no new replicas (KIP-1066). The dynamic value counts before the broker has reported it,
     /// so a broker that is down can be drained too.

@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::Context;
 use broker::{Advertised, LogDisk};
 use config::{Address, BrokerSettings, Configs, QuorumSettings};
+use metadata::ControllerOptions;
 use metadata::image::Endpoint;
-use metadata::{ControllerOptions, Entropy};
 use model::{Timestamp, Uuid};
 use protocol::Text;
-use quorum::{FormatRequest, MetadataLogOptions, NodeError, NodeOptions, Quorum};
+use quorum::{FormatRequest, MetadataLogOptions, NodeError, NodeOptions, Quorum, SystemEntropy};
 use raft::{Tuning, VoterEndpoint};
 use storage::RealDisk;
 use tokio::time::sleep;
@@ -20,15 +20,6 @@ use crate::directories::draw;
 use crate::membership::{Membership, find_leader};
 
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Entropy of the operating system.
-struct SystemEntropy;
-
-impl Entropy for SystemEntropy {
-    fn next_u64(&mut self) -> u64 {
-        getrandom::u64().expect("the operating system has entropy")
-    }
-}
 
 /// Formats empty directories. A controller that names no other becomes the only voter of a new cluster.
 pub(crate) fn format(

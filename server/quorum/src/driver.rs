@@ -147,7 +147,8 @@ impl Clock {
 }
 
 /// Entropy from the operating system.
-struct SystemEntropy;
+#[derive(Debug)]
+pub struct SystemEntropy;
 
 impl Entropy for SystemEntropy {
     fn next_u64(&mut self) -> u64 {

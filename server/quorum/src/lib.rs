@@ -33,7 +33,7 @@ mod snapshot_file;
 mod waiting;
 
 pub use channel::{Channel, ChannelError};
-pub use driver::{Quorum, start};
+pub use driver::{Quorum, SystemEntropy, start};
 pub use format::{FormatError, FormatRequest, Formatted, format};
 pub use handle::{ControllerError, ControllerHandle, Status};
 pub use handlers::ControllerDispatch;

@@ -68,10 +68,7 @@ pub(crate) fn decide(controller: &mut Controller, input: &mut Input<'_>) -> Resu
         Request::ListPartitionReassignments(it) => Ok(general(controller.list_partition_reassignments(it))),
         Request::ElectLeaders(it) => controller.elect_leaders(it).map(general),
         Request::UnregisterBroker(it) => controller.unregister_broker(it).map(general),
-        _ => Err(Refusal {
-            code: ErrorCode::UnsupportedVersion,
-            message: None,
-        }),
+        _ => Err(Refusal::bare(ErrorCode::UnsupportedVersion)),
     }
 }
 
@@ -117,18 +114,12 @@ pub fn is_not_controller(response: &Response) -> bool {
 }
 
 pub(crate) fn not_controller() -> Refusal {
-    Refusal {
-        code: ErrorCode::NotController,
-        message: None,
-    }
+    Refusal::bare(ErrorCode::NotController)
 }
 
 /// The error for operations whose records could not be written.
 pub(crate) fn disk_refused() -> Refusal {
-    Refusal {
-        code: ErrorCode::KafkaStorageError,
-        message: Some("the controller cannot write to its disk".to_owned()),
-    }
+    Refusal::new(ErrorCode::KafkaStorageError, "the controller cannot write to its disk")
 }
 
 fn general<R: Into<Response>>(outcome: Outcome<R>) -> Outcome<Response> {

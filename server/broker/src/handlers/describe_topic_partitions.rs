@@ -143,11 +143,7 @@ fn render_partition(
     partition_index: i32,
     partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
-    let reachable = |broker: &BrokerId| {
-        view.live_broker(*broker)
-            .is_some_and(|it| it.endpoint(&context.listener).is_some())
-    };
-    let leader = partition.leader.filter(|leader| reachable(leader));
+    let leader = partition.leader.filter(|it| view.is_reachable(*it, &context.listener));
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|broker| broker.get()).collect::<Vec<i32>>();
     DescribeTopicPartitionsResponsePartition {
         partition_index,
@@ -157,12 +153,7 @@ fn render_partition(
         isr_nodes: ids(&partition.in_sync_replicas),
         eligible_leader_replicas: Some(ids(&partition.eligible_leader_replicas)),
         last_known_elr: Some(ids(&partition.last_known_eligible)),
-        offline_replicas: partition
-            .replicas
-            .iter()
-            .filter(|it| !reachable(it) || !view.has_online_replica(**it, partition))
-            .map(|it| it.get())
-            .collect(),
+        offline_replicas: view.offline_replicas(partition, &context.listener),
         ..Default::default()
     }
 }

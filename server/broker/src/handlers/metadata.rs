@@ -193,11 +193,7 @@ fn render_partition(
     partition_index: i32,
     partition: &PartitionImage,
 ) -> MetadataResponsePartition {
-    let reachable = |broker: &BrokerId| {
-        view.live_broker(*broker)
-            .is_some_and(|it| it.endpoint(&context.listener).is_some())
-    };
-    let leader = partition.leader.filter(|leader| reachable(leader));
+    let leader = partition.leader.filter(|it| view.is_reachable(*it, &context.listener));
     let registration = partition.leader.and_then(|leader| view.image.cluster.broker(leader));
     let lacks_listener = registration.is_some_and(|it| it.endpoint(&context.listener).is_none());
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|broker| broker.get()).collect::<Vec<i32>>();
@@ -215,12 +211,7 @@ fn render_partition(
         leader_epoch: LeaderEpoch::get(partition.leader_epoch),
         replica_nodes: ids(&partition.replicas),
         isr_nodes: ids(&partition.in_sync_replicas),
-        offline_replicas: partition
-            .replicas
-            .iter()
-            .filter(|it| !reachable(it) || !view.has_online_replica(**it, partition))
-            .map(|it| it.get())
-            .collect(),
+        offline_replicas: view.offline_replicas(partition, &context.listener),
         ..Default::default()
     }
 }

@@ -265,12 +265,17 @@ impl ClusterImage {
             0 => {}
             -1 => registration.fenced = false,
             1 => registration.fenced = true,
-            other => return Err(value("BrokerRegistrationChangeRecord.Fenced", other)),
+            other => return Err(ReplayError::value("BrokerRegistrationChangeRecord.Fenced", other)),
         }
         match record.in_controlled_shutdown {
             0 => {}
             1 => registration.in_controlled_shutdown = true,
-            other => return Err(value("BrokerRegistrationChangeRecord.InControlledShutdown", other)),
+            other => {
+                return Err(ReplayError::value(
+                    "BrokerRegistrationChangeRecord.InControlledShutdown",
+                    other,
+                ));
+            }
         }
         if !record.log_dirs.is_empty() {
             registration.directories = sorted(&record.log_dirs);
@@ -321,13 +326,6 @@ impl ClusterImage {
             Some(_) => Ok(()),
             None => Err(ReplayError::UnknownController(id)),
         }
-    }
-}
-
-fn value(field: &'static str, value: i8) -> ReplayError {
-    ReplayError::Value {
-        field,
-        value: value.into(),
     }
 }
 

@@ -112,10 +112,8 @@ impl ConfigsImage {
     }
 
     pub(super) fn set(&mut self, record: &ConfigRecord) -> Result<(), ReplayError> {
-        let kind = ConfigResourceType::from_wire(record.resource_type).ok_or(ReplayError::Value {
-            field: "ConfigRecord.ResourceType",
-            value: record.resource_type.into(),
-        })?;
+        let kind = ConfigResourceType::from_wire(record.resource_type)
+            .ok_or(ReplayError::value("ConfigRecord.ResourceType", record.resource_type))?;
         let resource = ConfigResource {
             kind,
             name: record.resource_name.clone(),

@@ -97,10 +97,8 @@ impl PartitionImage {
             [] => vec![DirectoryId::ZERO; replicas.len()],
             directories => directories.to_vec(),
         };
-        let leader_epoch = LeaderEpoch::from_wire(record.leader_epoch).ok_or(ReplayError::Value {
-            field: "PartitionRecord.LeaderEpoch",
-            value: record.leader_epoch.into(),
-        })?;
+        let leader_epoch = LeaderEpoch::from_wire(record.leader_epoch)
+            .ok_or(ReplayError::value("PartitionRecord.LeaderEpoch", record.leader_epoch))?;
         let partition = PartitionImage {
             replicas,
             directories,
@@ -169,10 +167,10 @@ impl PartitionImage {
         }
         if record.leader != NO_LEADER_CHANGE {
             next.leader = leader(record.leader)?;
-            next.leader_epoch = self.leader_epoch.next().ok_or(ReplayError::Value {
-                field: "PartitionRecord.LeaderEpoch",
-                value: self.leader_epoch.get().into(),
-            })?;
+            next.leader_epoch = self.leader_epoch.next().ok_or(ReplayError::value(
+                "PartitionRecord.LeaderEpoch",
+                self.leader_epoch.get(),
+            ))?;
         }
         if record.leader_recovery_state != -1 {
             next.leader_recovery_state = recovery_state(record.leader_recovery_state)?;
@@ -269,10 +267,7 @@ fn leader(id: i32) -> Result<Option<BrokerId>, ReplayError> {
 }
 
 fn recovery_state(value: i8) -> Result<LeaderRecoveryState, ReplayError> {
-    LeaderRecoveryState::from_wire(value).ok_or(ReplayError::Value {
-        field: "PartitionRecord.LeaderRecoveryState",
-        value: value.into(),
-    })
+    LeaderRecoveryState::from_wire(value).ok_or(ReplayError::value("PartitionRecord.LeaderRecoveryState", value))
 }
 
 /// A topic and its partitions, numbered from 0 without gaps.
@@ -387,10 +382,8 @@ impl TopicsImage {
 
     pub(super) fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayError> {
         let partition = PartitionImage::from_record(record)?;
-        let index = PartitionIndex::from_wire(record.partition_id).ok_or(ReplayError::Value {
-            field: "PartitionRecord.PartitionId",
-            value: record.partition_id.into(),
-        })?;
+        let index = PartitionIndex::from_wire(record.partition_id)
+            .ok_or(ReplayError::value("PartitionRecord.PartitionId", record.partition_id))?;
         let topic = self.topic_mut(record.topic_id)?;
         topic.partitions.insert(index, Arc::new(partition));
         Ok(())

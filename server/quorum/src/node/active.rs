@@ -272,8 +272,8 @@ fn end_after<T>(before: &Replay, records: &[T]) -> Offset {
 
 fn impossible(error: &(dyn std::error::Error + 'static)) -> Refusal {
     tracing::error!(error, "a controller operation generated invalid records");
-    Refusal {
-        code: ErrorCode::UnknownServerError,
-        message: Some("the controller generated an invalid record".to_owned()),
-    }
+    Refusal::new(
+        ErrorCode::UnknownServerError,
+        "the controller generated an invalid record",
+    )
 }
