@@ -13,8 +13,9 @@
 //! trusts a wall clock that is up to a day ahead of the recorded time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
+use client::clock::now as wall;
 use model::{Monotonic, Timestamp};
 use storage::log_directory::{KNOWN_TIME_FILE, KnownTime};
 use tracing::{info, warn};
@@ -82,11 +83,6 @@ impl Clock {
         let ahead = Duration::from_millis(u64::try_from(ahead).unwrap_or(0));
         if ahead > DIFFERENCE_MAX { ahead } else { Duration::ZERO }
     }
-}
-
-fn wall() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
 /// The time that the wall clock would show if it had not jumped.

@@ -1,7 +1,5 @@
 //! Parses points in time: RFC 3339, Unix times, and times relative to now.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use model::rfc3339;
 
 use crate::duration::duration_ms;
@@ -10,8 +8,7 @@ use crate::duration::duration_ms;
 pub(crate) const TIME_FORMS: &str = "2026-01-31T10:00:00Z, 2026-01-31, now or -90m";
 
 pub(crate) fn now_ms() -> i64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
+    client::clock::now().millis()
 }
 
 /// Parses an argument into milliseconds since 1970.

@@ -6,6 +6,7 @@
 
 pub mod admin;
 pub mod call;
+pub mod clock;
 pub mod conditional;
 mod error;
 pub mod fetcher;

@@ -22,7 +22,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use model::record_batch::{Compression, RecordHeader};
@@ -32,6 +32,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use crate::Boxed;
+use crate::clock::now;
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Topic};
 use delivery::Identities;
@@ -378,9 +379,4 @@ impl Inner {
         lanes.insert(partition, lane.clone());
         lane
     }
-}
-
-fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

@@ -17,13 +17,13 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::admin::NewTopic;
+use client::clock::now;
 use client::{CallContext, Client, FetchLimits, Isolation, ProduceRecord, Producer, Start};
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::clock::now;
 use crate::problem::Problem;
 use table::{Entry, Hash, Stage, Table};
 

@@ -17,7 +17,6 @@
 extern crate schema_attributes as utoipa;
 
 mod bodies;
-mod clock;
 mod compaction;
 mod consumers;
 mod cors;

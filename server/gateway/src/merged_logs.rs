@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use axum::http::{Request, StatusCode};
 use bytes::Bytes;
+use client::clock::now;
 use model::BrokerId;
 use plugin::ProcessorName;
 use plugin::logs::{KEPT_BYTES_MAX, KEPT_ENTRIES_MAX, Logs};
 
-use crate::clock::now;
 use crate::consumers::{Forwarded, Peers};
 use crate::problem::Problem;
 pub(crate) use entries::{LogEntries, LogLevel, ProcessorLogEntry};

@@ -11,10 +11,10 @@ mod plugins;
 
 use std::time::{Duration, Instant};
 
+use client::clock::now;
 use prometheus::core::Collector;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
 
-use crate::clock::now;
 use crate::gateway::{Build, Figures, Shared};
 pub(crate) use bodies::count_body_bytes;
 pub use figure::{Figure, OTHER};

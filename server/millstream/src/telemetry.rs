@@ -5,10 +5,9 @@
 use std::fmt;
 use std::io::IsTerminal;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
-use std::time::UNIX_EPOCH;
 
 use client::admin::NodeReport;
-use model::Timestamp;
+use client::clock::now;
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
@@ -61,11 +60,6 @@ impl<S: Subscriber> Layer<S> for WarningLayer {
         let mut report = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         report.warn(now(), &message, &fields.join(" "));
     }
-}
-
-fn now() -> Timestamp {
-    let millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-    Timestamp::from_millis(i64::try_from(millis).unwrap_or(i64::MAX))
 }
 
 /// A word that is not a level selects a module. Without a default level, a misspelt level would hide all warnings.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use client::admin::GroupSample;
 use client::{CallContext, Client};
@@ -183,7 +183,7 @@ impl Monitor {
         let size =
             sample.state.partitions.len() + sample.groups.values().map(|it| 1 + it.committed.len()).sum::<usize>();
         let processors = (self.processors)();
-        let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default();
+        let now = client::clock::now().millis();
         let (stats, clock) = (self.stats.clone(), Monotonic::from_start(self.started.elapsed()));
         let observed = spawn_blocking(move || {
             stats

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::clock::now;
 use model::BrokerId;
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::{ProcessorStatus, TaskStatus};
@@ -12,7 +13,6 @@ use processors::Plugins;
 use processors::coders::Coders;
 
 use super::Figure;
-use crate::clock::now;
 use crate::task_state::{TaskState, lag};
 
 /// Maximum processors exported.

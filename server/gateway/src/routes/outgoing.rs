@@ -4,12 +4,12 @@
 //! Each step handles the whole batch, and a failed record does not affect the others.
 
 use bytes::Bytes;
+use client::clock::now;
 use client::{CallContext, ProduceRecord};
 use model::TopicName;
 use plugin::serde::{Datum, Part};
 use processors::coders::{Bound, NewRow, Role};
 
-use crate::clock::now;
 use crate::format::Format;
 use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};

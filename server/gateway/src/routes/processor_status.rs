@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
+use client::clock::now;
 use plugin::Deployment;
 use plugin::faults::Fault;
 use plugin::running::{self, TaskPhase, TaskStatus};
@@ -11,7 +12,6 @@ use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedProcessor};
 use super::processors::unknown;
-use crate::clock::now;
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::task_state::{TaskState, lag};

@@ -3,13 +3,13 @@
 use axum::Json;
 use axum::extract::State;
 use client::admin::OffsetSpec;
+use client::clock::now;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedTopic, Parameters};
 use super::positions;
-use crate::clock::now;
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::read::{From, Reader};
