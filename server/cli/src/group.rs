@@ -312,11 +312,7 @@ async fn partitions_to_move(
     let mut partitions = BTreeSet::new();
     for name in topics {
         let topic = session.client.describe_topic(&session.context, name).await?;
-        let of = |index| TopicPartition {
-            topic: name.clone(),
-            partition: index,
-        };
-        partitions.extend(topic.partitions.iter().map(|partition| of(partition.index)));
+        partitions.extend(topic.partitions.iter().map(|partition| name.partition(partition.index)));
     }
     Ok(partitions)
 }

@@ -334,10 +334,7 @@ type Offsets = BTreeMap<PartitionIndex, i64>;
 async fn warn_of_leaderless(session: &Session, topic: &Topic) {
     let mut leaderless = topic.partitions.iter().filter(|partition| partition.leader.is_none());
     let Some(first) = leaderless.next() else { return };
-    let partition = TopicPartition {
-        topic: topic.name.clone(),
-        partition: first.index,
-    };
+    let partition = topic.name.partition(first.index);
     if let Err(error) = session.client.leader(&session.context, &partition).await {
         let more = match leaderless.count() {
             0 => String::new(),
@@ -350,15 +347,11 @@ async fn warn_of_leaderless(session: &Session, topic: &Topic) {
 
 /// Lists the offsets of the partitions that have a leader.
 async fn offsets(session: &Session, topic: &Topic, spec: OffsetSpec) -> Offsets {
-    let partition = |index| TopicPartition {
-        topic: topic.name.clone(),
-        partition: index,
-    };
     let specs = topic
         .partitions
         .iter()
         .filter(|found| found.leader.is_some())
-        .map(|found| (partition(found.index), spec))
+        .map(|found| (topic.name.partition(found.index), spec))
         .collect();
     let listed = session
         .client
@@ -456,10 +449,7 @@ async fn trim(
 
 /// Returns the partitions in `only`, or all partitions if it is empty.
 pub fn chosen_partitions(topic: &Topic, only: &[i32]) -> Result<Vec<TopicPartition>, Error> {
-    let of = |index| TopicPartition {
-        topic: topic.name.clone(),
-        partition: index,
-    };
+    let of = |index| topic.name.partition(index);
     if only.is_empty() {
         return Ok(topic.partitions.iter().map(|partition| of(partition.index)).collect());
     }

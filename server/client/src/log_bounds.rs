@@ -13,12 +13,7 @@ pub type Bounds = BTreeMap<TopicPartition, Range<i64>>;
 
 pub fn partitions_of(topic: &Topic) -> Vec<TopicPartition> {
     let indexes = topic.partitions.iter().map(|it| it.index);
-    indexes
-        .map(|partition| TopicPartition {
-            topic: topic.name.clone(),
-            partition,
-        })
-        .collect()
+    indexes.map(|partition| topic.name.partition(partition)).collect()
 }
 
 pub async fn bounds(client: &Client, context: &CallContext, partitions: &[TopicPartition]) -> Result<Bounds, Error> {

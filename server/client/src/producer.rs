@@ -348,10 +348,7 @@ impl Inner {
             Ok(room) => Arc::new(Ticket::new(collector.clone(), room)),
             Err(error) => return collector.settle(group.iter().map(|it| (it.index, Err(error.clone())))),
         };
-        let lane = self.lane(TopicPartition {
-            topic: topic.clone(),
-            partition,
-        });
+        let lane = self.lane(topic.partition(partition));
         let pending = group.into_iter().map(|it| Pending {
             record: it.record,
             timestamp: it.timestamp,

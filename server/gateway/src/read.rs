@@ -188,10 +188,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn partition(&self, index: PartitionIndex) -> TopicPartition {
-        TopicPartition {
-            topic: self.topic.clone(),
-            partition: index,
-        }
+        self.topic.partition(index)
     }
 
     /// Fetches go by name, so a long read would continue at its offsets in a new topic of that name.

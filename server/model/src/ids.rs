@@ -164,6 +164,14 @@ impl TopicName {
         &self.0
     }
 
+    /// One partition of this topic.
+    #[must_use]
+    #[inline]
+    pub fn partition(&self, partition: PartitionIndex) -> TopicPartition {
+        let topic = self.clone();
+        TopicPartition { topic, partition }
+    }
+
     /// Returns the name with `.` replaced by `_`. Kafka rejects a topic that collides in this form, because metric
     /// names would clash.
     #[must_use]

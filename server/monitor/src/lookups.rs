@@ -107,15 +107,7 @@ pub(crate) async fn date_topics(client: &Client, stats: &RwLock<Stats>) {
             && let Ok(name) = TopicName::new(name)
         {
             let indexes = (0..).map(PartitionIndex::new).take(topic.partitions.len());
-            specs.extend(indexes.map(|partition| {
-                (
-                    TopicPartition {
-                        topic: name.clone(),
-                        partition,
-                    },
-                    OffsetSpec::MaxTimestamp,
-                )
-            }));
+            specs.extend(indexes.map(|partition| (name.partition(partition), OffsetSpec::MaxTimestamp)));
         }
     }
     let listed = client

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use client::admin::Move;
 use client::{CallContext, Client};
+use model::BrokerId;
 use model::causes::describe;
-use model::{BrokerId, TopicPartition};
 use plugin::placement::{Layout, PartitionLayout, Placement};
 use plugin::running::Deployed;
 use tracing::{info, warn};
@@ -60,10 +60,7 @@ fn moves(layout: &dyn Layout, broker: BrokerId, deployed: &Deployed) -> Vec<Move
         Some(Move {
             to: grown(&input, &current)?,
             from: current.replicas,
-            partition: TopicPartition {
-                topic: changelog.clone(),
-                partition,
-            },
+            partition: changelog.partition(partition),
         })
     });
     moves.collect()

@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 use client::admin::{ClusterFault, FaultKind};
-use model::{BrokerId, PartitionIndex, TopicPartition};
+use model::{BrokerId, PartitionIndex};
 use plugin::faults::{Fault, Impact};
 use plugin::logs::Level;
 use plugin::running::ProcessorStatus;
@@ -62,10 +62,7 @@ impl Plugins {
                     .partitions(name.as_str())
                     .into_iter()
                     .filter(|(_, it)| it.replicas.iter().any(is_kafka));
-                partitions.extend(exposed.map(|(partition, _)| TopicPartition {
-                    topic: name.clone(),
-                    partition,
-                }));
+                partitions.extend(exposed.map(|(partition, _)| name.partition(partition)));
             }
         }
         let first = partitions.first()?;

@@ -30,10 +30,7 @@ pub(super) struct Assigned<'i> {
 
 impl Assigned<'_> {
     pub(super) fn name(&self) -> TopicPartition {
-        TopicPartition {
-            topic: self.topic.name.clone(),
-            partition: self.index,
-        }
+        self.topic.name.partition(self.index)
     }
 
     pub(super) fn log_options(&self, broker: &Broker) -> LogOptions {

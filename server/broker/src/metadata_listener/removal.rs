@@ -1,8 +1,8 @@
 //! Deletes the replicas of deleted topics, and those that a reassignment has moved to other brokers.
 
 use metadata::image::TopicImage;
+use model::PartitionIndex;
 use model::causes::describe;
-use model::{PartitionIndex, TopicPartition};
 use tracing::{error, warn};
 
 use crate::internal_topics::OFFSETS_TOPIC;
@@ -22,10 +22,7 @@ pub(super) fn remove_replicas(workers: &Workers, topic: &TopicImage, goes: impl 
         if let Some(running) = broker.partitions().remove(topic.id, *index) {
             running.delete();
         }
-        names.push(TopicPartition {
-            topic: topic.name.clone(),
-            partition: *index,
-        });
+        names.push(topic.name.partition(*index));
     }
     if names.is_empty() {
         return;

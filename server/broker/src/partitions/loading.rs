@@ -328,10 +328,7 @@ impl LogDirectories {
         options: LogOptions,
         now: Timestamp,
     ) -> Result<PartitionLog<LogDisk>, LogDirectoriesError> {
-        let partition = TopicPartition {
-            topic: topic.clone(),
-            partition: index,
-        };
+        let partition = topic.partition(index);
         open_files::check_for_log()?;
         let mut state = self.lock();
         let at = state.find(&partition, topic_id, placement)?;

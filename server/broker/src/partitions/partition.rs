@@ -211,10 +211,7 @@ impl Partition {
     }
 
     pub(crate) fn topic_partition(&self) -> TopicPartition {
-        TopicPartition {
-            topic: self.topic.clone(),
-            partition: self.index,
-        }
+        self.topic.partition(self.index)
     }
 
     pub(crate) fn options(&self) -> Arc<LogOptions> {

@@ -271,10 +271,7 @@ impl Client {
                     let Some(partition) = PartitionIndex::from_wire(row.partition_index) else {
                         continue;
                     };
-                    let partition = TopicPartition {
-                        topic: name.clone(),
-                        partition,
-                    };
+                    let partition = name.partition(partition);
                     let outcome = Error::check(row.error_code, None, || {
                         format!("setting the offset of group {id} in {partition}")
                     });
@@ -369,10 +366,7 @@ pub(super) fn committed(
             let Some(partition) = PartitionIndex::from_wire(row.partition_index) else {
                 continue;
             };
-            let partition = TopicPartition {
-                topic: name.clone(),
-                partition,
-            };
+            let partition = name.partition(partition);
             Error::check(row.error_code, None, || {
                 format!("fetching the offset of group {id} for {partition}")
             })?;
@@ -433,12 +427,12 @@ pub(super) fn consumer_group(id: &GroupId, row: &ConsumerGroup) -> GroupDescript
 fn consumer_assignment(assignment: &Assignment) -> BTreeSet<TopicPartition> {
     let topics = assignment.topic_partitions.iter().filter_map(|topic| {
         let name = TopicName::new(&topic.topic_name).ok()?;
-        Some(topic.partitions.iter().filter_map(move |index| {
-            Some(TopicPartition {
-                topic: name.clone(),
-                partition: PartitionIndex::from_wire(*index)?,
-            })
-        }))
+        Some(
+            topic
+                .partitions
+                .iter()
+                .filter_map(move |index| Some(name.partition(PartitionIndex::from_wire(*index)?))),
+        )
     });
     topics.flatten().gather()
 }

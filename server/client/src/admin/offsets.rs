@@ -182,10 +182,7 @@ impl Client {
                 let Some(partition) = PartitionIndex::from_wire(row.partition_index) else {
                     continue;
                 };
-                let partition = TopicPartition {
-                    topic: name.clone(),
-                    partition,
-                };
+                let partition = name.partition(partition);
                 let found = found(row, &partition);
                 if let Err(error) = &found {
                     self.invalidate_route(&Target::LeaderOf(partition.clone()), error);

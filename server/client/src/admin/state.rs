@@ -201,10 +201,7 @@ impl ClusterState {
                 Ok(all)
             };
         }
-        let names = partitions.iter().map(|index| TopicPartition {
-            topic: topic.clone(),
-            partition: *index,
-        });
+        let names = partitions.iter().map(|index| topic.partition(*index));
         names
             .map(|name| {
                 self.partitions

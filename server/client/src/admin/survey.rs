@@ -153,10 +153,7 @@ impl Client {
                     in_sync: ids_from(&row.isr_nodes),
                     ..PartitionState::default()
                 };
-                let name = TopicPartition {
-                    topic: name.clone(),
-                    partition: PartitionIndex::from_wire(row.partition_index)?,
-                };
+                let name = name.partition(PartitionIndex::from_wire(row.partition_index)?);
                 Some((name, partition))
             }));
         }

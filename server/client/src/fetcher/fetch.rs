@@ -129,10 +129,7 @@ fn answers(
             let Some(index) = model::PartitionIndex::from_wire(partition.partition_index) else {
                 continue;
             };
-            let of = TopicPartition {
-                topic: topic.name.clone(),
-                partition: index,
-            };
+            let of = topic.name.partition(index);
             let answer = partition_answer(&of, partition, isolation);
             answers.push((of, answer));
         }

@@ -107,10 +107,7 @@ fn assign_in_turn(members: &[&Subscription], partitions: &BTreeMap<TopicName, i3
 }
 
 fn partition(topic: &TopicName, index: i32) -> Option<TopicPartition> {
-    Some(TopicPartition {
-        topic: topic.clone(),
-        partition: PartitionIndex::from_wire(index)?,
-    })
+    Some(topic.partition(PartitionIndex::from_wire(index)?))
 }
 
 #[cfg(test)]

@@ -61,12 +61,12 @@ pub(crate) fn assigned_partitions(bytes: &Bytes) -> Option<BTreeSet<TopicPartiti
     let assignment: ConsumerProtocolAssignment = decode(bytes)?;
     let topics = assignment.assigned_partitions.iter().filter_map(|topic| {
         let name = TopicName::new(&topic.topic).ok()?;
-        Some(topic.partitions.iter().filter_map(move |index| {
-            Some(TopicPartition {
-                topic: name.clone(),
-                partition: PartitionIndex::from_wire(*index)?,
-            })
-        }))
+        Some(
+            topic
+                .partitions
+                .iter()
+                .filter_map(move |index| Some(name.partition(PartitionIndex::from_wire(*index)?))),
+        )
     });
     Some(topics.flatten().gather())
 }

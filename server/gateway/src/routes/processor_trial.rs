@@ -197,10 +197,7 @@ async fn samples(
         } else {
             (start, limit)
         };
-        let partition = TopicPartition {
-            topic: topic.clone(),
-            partition,
-        };
+        let partition = topic.partition(partition);
         let sampled = sample(gateway, context, &partition, input, start, limit).await;
         let (batch, is_whole) = sampled.map_err(|error| match error.code() {
             ErrorCode::UnknownTopicOrPartition => {

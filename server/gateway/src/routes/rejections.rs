@@ -305,10 +305,7 @@ async fn examples(
     offset: fn(&TaskStatus) -> Option<Offset>,
 ) -> Vec<RowPreview> {
     let address = |task: &TaskStatus| {
-        let partition = TopicPartition {
-            topic: status.deployed.deployment.input.clone(),
-            partition: task.partition,
-        };
+        let partition = status.deployed.deployment.input.partition(task.partition);
         Some((partition, offset(task)?.get()))
     };
     let addresses = status.tasks.iter().filter_map(address).take(EXAMPLES_MAX).collect();

@@ -8,7 +8,7 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
 use client::admin::{ConfigResource, NewTopic, OffsetSpec};
 use client::{CallContext, Client, Isolation, Topic};
-use model::{Gather, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{Gather, Offset, PartitionIndex, TopicName};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::report::TASKS_TOPIC;
 use plugin::validator::VALIDATORS_TOPIC;
@@ -273,7 +273,9 @@ async fn bounds(
     spec: OffsetSpec,
 ) -> BTreeMap<PartitionIndex, Offset> {
     let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
-    let specs = led.map(|partition| (of(&topic.name, partition.index), spec)).gather();
+    let specs = led
+        .map(|partition| (topic.name.partition(partition.index), spec))
+        .gather();
     let listed = client
         .list_available_offsets(context, &specs, Isolation::default())
         .await;
@@ -281,13 +283,6 @@ async fn bounds(
         .into_iter()
         .filter_map(|(partition, found)| Some((partition.partition, found.ok().flatten()?.offset)));
     found.gather()
-}
-
-fn of(topic: &TopicName, partition: PartitionIndex) -> TopicPartition {
-    TopicPartition {
-        topic: topic.clone(),
-        partition,
-    }
 }
 
 /// Delete a topic with all its records

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use client::{CallContext, Client};
-use model::{Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{Offset, PartitionIndex, TopicName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -99,9 +99,6 @@ async fn truncate_one(
     partition: PartitionIndex,
     before: Option<Offset>,
 ) -> Result<Offset, client::Error> {
-    let partition = TopicPartition {
-        topic: topic.clone(),
-        partition,
-    };
+    let partition = topic.partition(partition);
     client.delete_records(context, &partition, before).await
 }

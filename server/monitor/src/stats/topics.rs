@@ -175,10 +175,7 @@ impl Topic {
 
 /// The entries of one topic with their partition indexes.
 fn of_topic<'a, T>(all: &'a BTreeMap<TopicPartition, T>, topic: &TopicName) -> impl Iterator<Item = (i32, &'a T)> {
-    let [first, last] = [0, i32::MAX].map(|index| TopicPartition {
-        topic: topic.clone(),
-        partition: PartitionIndex::new(index),
-    });
+    let [first, last] = [0, i32::MAX].map(|index| topic.partition(PartitionIndex::new(index)));
     all.range(first..=last)
         .map(|(name, value)| (name.partition.get(), value))
 }

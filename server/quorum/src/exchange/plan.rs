@@ -314,10 +314,7 @@ fn check_partitions(
             return Err(Refusal::RemoteStorage(topic.name.to_string()));
         }
         for (index, known) in &topic.partitions {
-            let partition = TopicPartition {
-                topic: topic.name.clone(),
-                partition: *index,
-            };
+            let partition = topic.name.partition(*index);
             if known.replicas != [node_id] || !known.adding_replicas.is_empty() {
                 let all = known.replicas.iter().chain(&known.adding_replicas);
                 let ids: Vec<String> = all.map(ToString::to_string).collect();
