@@ -115,10 +115,9 @@ impl Client {
             .await?;
         let response = answer_of!(response, Produce);
         let mut rows = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        let row = rows.next().ok_or_else(|| Error::MalformedAnswer {
-            api_key: ApiKey::Produce,
-            lacking: format!("partition {partition}"),
-        })?;
+        let row = rows
+            .next()
+            .ok_or_else(|| Error::lacking(ApiKey::Produce, format!("partition {partition}")))?;
         if row.error_code == CONFLICT.code() {
             return Ok(Append::Conflict);
         }

@@ -119,6 +119,12 @@ impl From<Denial> for Error {
 }
 
 impl Error {
+    /// The error for a response in which `what` is missing.
+    pub(crate) fn lacking(api_key: ApiKey, what: impl Into<String>) -> Error {
+        let lacking = what.into();
+        Error::MalformedAnswer { api_key, lacking }
+    }
+
     /// Converts a response's error code to a result. `what` describes the operation.
     pub(crate) fn check(code: i16, message: Option<&str>, what: impl FnOnce() -> String) -> Result<(), Error> {
         if code == ErrorCode::None.code() {

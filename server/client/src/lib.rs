@@ -16,6 +16,7 @@ pub mod log_bounds;
 pub mod producer;
 mod retry;
 pub mod routing;
+mod topic_rows;
 
 #[cfg(test)]
 mod fake_node;

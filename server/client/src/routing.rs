@@ -257,10 +257,7 @@ impl Client {
             .topics
             .iter()
             .find(|row| row.name.as_deref() == Some(name.as_str()));
-        let row = row.ok_or_else(|| Error::MalformedAnswer {
-            api_key: ApiKey::Metadata,
-            lacking: format!("topic {name}"),
-        })?;
+        let row = row.ok_or_else(|| Error::lacking(ApiKey::Metadata, format!("topic {name}")))?;
         Error::check(row.error_code, None, || format!("looking up topic {name}"))?;
         Ok(self.routing().learn_topic(topic_from(row, name.clone())))
     }
@@ -402,10 +399,7 @@ impl Client {
             return Err(unexpected(ApiKey::FindCoordinator));
         };
         let row = response.coordinators.iter().find(|row| row.key == key);
-        let lacking = || Error::MalformedAnswer {
-            api_key: ApiKey::FindCoordinator,
-            lacking: format!("the coordinator of group {group}"),
-        };
+        let lacking = || Error::lacking(ApiKey::FindCoordinator, format!("the coordinator of group {group}"));
         let row = row.ok_or_else(lacking)?;
         Error::check(row.error_code, row.error_message.as_deref(), || {
             format!("looking up the coordinator of group {group}")
@@ -422,10 +416,7 @@ impl Client {
 
 /// The error for a response of another API, which indicates a bug in the node or the codec.
 pub(crate) fn unexpected(api_key: ApiKey) -> Error {
-    Error::MalformedAnswer {
-        api_key,
-        lacking: "a body of the expected type".to_owned(),
-    }
+    Error::lacking(api_key, "a body of the expected type")
 }
 
 fn node_from(row: &MetadataResponseBroker) -> Option<Node> {

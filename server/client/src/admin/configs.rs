@@ -293,10 +293,7 @@ impl Client {
 }
 
 fn lacking(api_key: ApiKey, resource: &ConfigResource) -> Error {
-    Error::MalformedAnswer {
-        api_key,
-        lacking: resource.shown(),
-    }
+    Error::lacking(api_key, resource.shown())
 }
 
 fn entry(row: &DescribeConfigsResourceResult) -> ConfigEntry {

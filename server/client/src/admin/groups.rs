@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, ErrorCode, Gather, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, Gather, GroupId, LeaderEpoch, Offset, TopicPartition};
 use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup as ConsumerGroup};
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
@@ -20,6 +20,7 @@ use protocol::{ApiKey, Text};
 use super::answer_of;
 use crate::group_member::assigned_partitions;
 use crate::retry::retrying;
+use crate::topic_rows::{by_topic, partitions_from, with_partitions};
 use crate::{CallContext, Client, Error, Target};
 
 /// The state that brokers before Kafka 4.0 report for an unknown group.
@@ -264,14 +265,7 @@ impl Client {
             let response = answer_of!(response, OffsetCommit);
             let mut outcomes = BTreeMap::new();
             for topic in &response.topics {
-                let Ok(name) = TopicName::new(&topic.name) else {
-                    continue;
-                };
-                for row in &topic.partitions {
-                    let Some(partition) = PartitionIndex::from_wire(row.partition_index) else {
-                        continue;
-                    };
-                    let partition = name.partition(partition);
+                for (partition, row) in with_partitions(&topic.name, &topic.partitions, |it| it.partition_index) {
                     let outcome = Error::check(row.error_code, None, || {
                         format!("setting the offset of group {id} in {partition}")
                     });
@@ -292,28 +286,23 @@ impl Client {
 
 /// Builds an OffsetCommit request without a member id or generation.
 pub(crate) fn commit_request(id: &GroupId, offsets: &BTreeMap<TopicPartition, Offset>) -> OffsetCommitRequest {
-    let mut topics: BTreeMap<&TopicName, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for (partition, offset) in offsets {
-        topics
-            .entry(&partition.topic)
-            .or_default()
-            .push(OffsetCommitRequestPartition {
-                partition_index: partition.partition.get(),
-                committed_offset: offset.get(),
-                committed_metadata: Some(Text::default()),
-                ..Default::default()
-            });
-    }
+    let rows = offsets.iter().map(|(partition, offset)| {
+        let row = OffsetCommitRequestPartition {
+            partition_index: partition.partition.get(),
+            committed_offset: offset.get(),
+            committed_metadata: Some(Text::default()),
+            ..Default::default()
+        };
+        (&partition.topic, row)
+    });
+    let topics = by_topic(rows).map(|(name, partitions)| OffsetCommitRequestTopic {
+        name,
+        partitions,
+        ..Default::default()
+    });
     OffsetCommitRequest {
         group_id: Text::from(id.as_str()),
-        topics: topics
-            .into_iter()
-            .map(|(name, partitions)| OffsetCommitRequestTopic {
-                name: Text::from(name.as_str()),
-                partitions,
-                ..Default::default()
-            })
-            .collect(),
+        topics: topics.collect(),
         ..Default::default()
     }
 }
@@ -329,24 +318,13 @@ fn is_no_consumer_group(error: &Error) -> bool {
 }
 
 fn lacking(api_key: ApiKey, id: &GroupId) -> Error {
-    Error::MalformedAnswer {
-        api_key,
-        lacking: format!("group {id}"),
-    }
+    Error::lacking(api_key, format!("group {id}"))
 }
 
 fn offset_fetch_topics(partitions: &BTreeSet<TopicPartition>) -> Vec<OffsetFetchRequestTopics> {
-    let mut topics: BTreeMap<&TopicName, Vec<i32>> = BTreeMap::new();
-    for partition in partitions {
-        topics
-            .entry(&partition.topic)
-            .or_default()
-            .push(partition.partition.get());
-    }
-    topics
-        .into_iter()
+    by_topic(partitions.iter().map(|it| (&it.topic, it.partition.get())))
         .map(|(name, partition_indexes)| OffsetFetchRequestTopics {
-            name: Text::from(name.as_str()),
+            name,
             partition_indexes,
             ..Default::default()
         })
@@ -359,14 +337,7 @@ pub(super) fn committed(
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
     let mut offsets = BTreeMap::new();
     for topic in &row.topics {
-        let Ok(name) = TopicName::new(&topic.name) else {
-            continue;
-        };
-        for row in &topic.partitions {
-            let Some(partition) = PartitionIndex::from_wire(row.partition_index) else {
-                continue;
-            };
-            let partition = name.partition(partition);
+        for (partition, row) in with_partitions(&topic.name, &topic.partitions, |it| it.partition_index) {
             Error::check(row.error_code, None, || {
                 format!("fetching the offset of group {id} for {partition}")
             })?;
@@ -425,14 +396,8 @@ pub(super) fn consumer_group(id: &GroupId, row: &ConsumerGroup) -> GroupDescript
 }
 
 fn consumer_assignment(assignment: &Assignment) -> BTreeSet<TopicPartition> {
-    let topics = assignment.topic_partitions.iter().filter_map(|topic| {
-        let name = TopicName::new(&topic.topic_name).ok()?;
-        Some(
-            topic
-                .partitions
-                .iter()
-                .filter_map(move |index| Some(name.partition(PartitionIndex::from_wire(*index)?))),
-        )
-    });
-    topics.flatten().gather()
+    let topics = assignment.topic_partitions.iter();
+    topics
+        .flat_map(|it| partitions_from(&it.topic_name, &it.partitions))
+        .gather()
 }

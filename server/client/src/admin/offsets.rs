@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer_of;
+use crate::topic_rows::{by_topic, with_partitions};
 use crate::{CallContext, Client, Error, Isolation, Target};
 
 /// The replica id that identifies a consumer.
@@ -175,14 +176,7 @@ impl Client {
         };
         let mut listed = ListedOffsets::new();
         for topic in response.topics {
-            let Ok(name) = TopicName::new(&topic.name) else {
-                continue;
-            };
-            for row in &topic.partitions {
-                let Some(partition) = PartitionIndex::from_wire(row.partition_index) else {
-                    continue;
-                };
-                let partition = name.partition(partition);
+            for (partition, row) in with_partitions(&topic.name, &topic.partitions, |it| it.partition_index) {
                 let found = found(row, &partition);
                 if let Err(error) = &found {
                     self.invalidate_route(&Target::LeaderOf(partition.clone()), error);
@@ -277,32 +271,27 @@ impl Client {
 }
 
 fn lacking(api_key: ApiKey, partition: &TopicPartition) -> Error {
-    Error::MalformedAnswer {
-        api_key,
-        lacking: format!("partition {partition}"),
-    }
+    Error::lacking(api_key, format!("partition {partition}"))
 }
 
 pub(super) fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> ListOffsetsRequest {
-    let mut topics: BTreeMap<&TopicName, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (partition, spec) in specs {
-        topics.entry(&partition.topic).or_default().push(ListOffsetsPartition {
+    let rows = specs.iter().map(|(partition, spec)| {
+        let row = ListOffsetsPartition {
             partition_index: partition.partition.get(),
             timestamp: spec.wire(),
             ..Default::default()
-        });
-    }
+        };
+        (&partition.topic, row)
+    });
+    let topics = by_topic(rows).map(|(name, partitions)| ListOffsetsTopic {
+        name,
+        partitions,
+        ..Default::default()
+    });
     ListOffsetsRequest {
         replica_id: NO_REPLICA,
         isolation_level: isolation.wire(),
-        topics: topics
-            .into_iter()
-            .map(|(name, partitions)| ListOffsetsTopic {
-                name: Text::from(name.as_str()),
-                partitions,
-                ..Default::default()
-            })
-            .collect(),
+        topics: topics.collect(),
         ..Default::default()
     }
 }

@@ -259,10 +259,7 @@ impl Client {
 }
 
 fn lacking(api_key: ApiKey, name: &TopicName) -> Error {
-    Error::MalformedAnswer {
-        api_key,
-        lacking: format!("topic {name}"),
-    }
+    Error::lacking(api_key, format!("topic {name}"))
 }
 
 fn creatable(topic: &NewTopic) -> CreatableTopic {

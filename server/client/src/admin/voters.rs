@@ -251,10 +251,7 @@ pub(super) fn quorum_from(response: Response) -> Result<Quorum, Error> {
 }
 
 fn lacking(what: &str) -> Error {
-    Error::MalformedAnswer {
-        api_key: ApiKey::DescribeQuorum,
-        lacking: what.to_owned(),
-    }
+    Error::lacking(ApiKey::DescribeQuorum, what)
 }
 
 #[cfg(test)]

@@ -42,10 +42,7 @@ pub(super) struct PartitionAnswer {
 }
 
 pub(super) fn lacking(partition: &TopicPartition) -> Error {
-    Error::MalformedAnswer {
-        api_key: ApiKey::Fetch,
-        lacking: format!("partition {partition}"),
-    }
+    Error::lacking(ApiKey::Fetch, format!("partition {partition}"))
 }
 
 impl Client {

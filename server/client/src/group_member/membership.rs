@@ -228,10 +228,8 @@ async fn sync_group(
     };
     Error::check(response.error_code, None, || format!("joining group {}", options.group))
         .inspect_err(|error| client.invalidate_route(&target, error))?;
-    wire::assigned_partitions(&response.assignment).ok_or_else(|| Error::MalformedAnswer {
-        api_key: ApiKey::SyncGroup,
-        lacking: "a valid assignment".to_owned(),
-    })
+    wire::assigned_partitions(&response.assignment)
+        .ok_or_else(|| Error::lacking(ApiKey::SyncGroup, "a valid assignment"))
 }
 
 fn wire_millis(duration: Duration) -> i32 {

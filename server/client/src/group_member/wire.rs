@@ -1,13 +1,15 @@
 //! Encodes and decodes the version-prefixed subscriptions and assignments that members exchange through the
 //! coordinator.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use model::{Gather, PartitionIndex, TopicName, TopicPartition};
+use model::{Gather, TopicName, TopicPartition};
 use protocol::messages::consumer_protocol_assignment::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use protocol::{EncodeError, Message, Reader, Text, Writer};
+
+use crate::topic_rows::{by_topic, partitions_from};
 
 /// This client writes version 0, which lists only topics. Other members may write newer versions.
 const VERSION_WRITTEN: i16 = 0;
@@ -33,20 +35,10 @@ pub(super) fn subscribed_topics(bytes: &Bytes) -> Option<BTreeSet<TopicName>> {
 }
 
 pub(super) fn encode_assignment(partitions: &BTreeSet<TopicPartition>) -> Result<Bytes, EncodeError> {
-    let mut topics: BTreeMap<&TopicName, Vec<i32>> = BTreeMap::new();
-    for partition in partitions {
-        topics
-            .entry(&partition.topic)
-            .or_default()
-            .push(partition.partition.get());
-    }
+    let topics = by_topic(partitions.iter().map(|it| (&it.topic, it.partition.get())));
     let assignment = ConsumerProtocolAssignment {
         assigned_partitions: topics
-            .into_iter()
-            .map(|(name, partitions)| consumer_protocol_assignment::TopicPartition {
-                topic: Text::from(name.as_str()),
-                partitions,
-            })
+            .map(|(topic, partitions)| consumer_protocol_assignment::TopicPartition { topic, partitions })
             .collect(),
         ..Default::default()
     };
@@ -59,16 +51,12 @@ pub(crate) fn assigned_partitions(bytes: &Bytes) -> Option<BTreeSet<TopicPartiti
         return Some(BTreeSet::new());
     }
     let assignment: ConsumerProtocolAssignment = decode(bytes)?;
-    let topics = assignment.assigned_partitions.iter().filter_map(|topic| {
-        let name = TopicName::new(&topic.topic).ok()?;
-        Some(
-            topic
-                .partitions
-                .iter()
-                .filter_map(move |index| Some(name.partition(PartitionIndex::from_wire(*index)?))),
-        )
-    });
-    Some(topics.flatten().gather())
+    let topics = assignment.assigned_partitions.iter();
+    Some(
+        topics
+            .flat_map(|it| partitions_from(&it.topic, &it.partitions))
+            .gather(),
+    )
 }
 
 fn encode<M: Message>(message: &M) -> Result<Bytes, EncodeError> {
@@ -91,6 +79,7 @@ fn decode<M: Message>(bytes: &Bytes) -> Option<M> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::PartitionIndex;
 
     fn partition(topic: &str, index: i32) -> TopicPartition {
         TopicPartition {

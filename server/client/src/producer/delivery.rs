@@ -84,10 +84,7 @@ async fn init_producer_id(client: &Client, context: &CallContext) -> Result<Iden
         ProducerEpoch::from_wire(response.producer_epoch),
     ) {
         (Some(id), Some(epoch)) => Ok(Identity { id, epoch }),
-        _ => Err(Error::MalformedAnswer {
-            api_key: ApiKey::InitProducerId,
-            lacking: "a producer id".to_owned(),
-        }),
+        _ => Err(Error::lacking(ApiKey::InitProducerId, "a producer id")),
     }
 }
 
@@ -510,16 +507,15 @@ fn only_row(lane: &Lane, response: ProduceResponse) -> Result<PartitionProduceRe
         .flat_map(|topic| topic.partition_responses);
     rows.into_iter()
         .find(|row| row.index == index)
-        .ok_or_else(|| Error::MalformedAnswer {
-            api_key: ApiKey::Produce,
-            lacking: format!("partition {}", lane.partition),
-        })
+        .ok_or_else(|| Error::lacking(ApiKey::Produce, format!("partition {}", lane.partition)))
 }
 
 fn appended(lane: &Lane, row: &PartitionProduceResponse) -> Result<Appended, Failure> {
-    let lacking = || Error::MalformedAnswer {
-        api_key: ApiKey::Produce,
-        lacking: format!("the base offset of the batch written to {}", lane.partition),
+    let lacking = || {
+        Error::lacking(
+            ApiKey::Produce,
+            format!("the base offset of the batch written to {}", lane.partition),
+        )
     };
     Ok(Appended {
         base_offset: Offset::from_wire(row.base_offset).ok_or_else(lacking)?,
