@@ -6,7 +6,7 @@ use model::TopicName;
 use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, StateSettings};
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use processors::Omitted;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
@@ -109,8 +109,9 @@ pub(crate) struct ProcessorSpec<'a> {
 }
 
 /// Controls when windows emit results.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
+#[derive(ToSchema)]
+#[schema(rename_all = "lowercase")]
+#[allow(dead_code, reason = "it only describes `EmitSpec` in the OpenAPI document")]
 pub(crate) enum Emit {
     Update,
     Final,
@@ -285,15 +286,5 @@ fn emit(text: String) -> Result<EmitSpec, Problem> {
         "final" => Ok(EmitSpec::Final),
         "interval" => Ok(EmitSpec::Interval),
         _ => Err(Problem::field("emit", "must be update, final or interval")),
-    }
-}
-
-impl Emit {
-    pub(super) fn show(emit: EmitSpec) -> Self {
-        match emit {
-            EmitSpec::Update => Emit::Update,
-            EmitSpec::Final => Emit::Final,
-            EmitSpec::Interval => Emit::Interval,
-        }
     }
 }

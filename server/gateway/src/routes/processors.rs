@@ -9,7 +9,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use plugin::faults::Allowance;
-use plugin::operation::{JoinSpec, Kind, RekeySpec, TableSpec};
+use plugin::operation::{EmitSpec, JoinSpec, Kind, RekeySpec, TableSpec};
 use plugin::{Deployment, ProcessorName};
 use processors::{Shadow, Stored};
 use security::Operation::Describe;
@@ -63,7 +63,8 @@ pub(crate) struct Processor {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorRekey>, nullable = false)]
     rekey: Option<RekeySpec>,
-    emit: Emit,
+    #[schema(value_type = Emit)]
+    emit: EmitSpec,
     /// The origin of the event time: `record`, `field:NAME`, `append` or `processing`.
     time: String,
     /// After this long without a record, a task's stream time advances with the clock.
@@ -176,7 +177,7 @@ impl Processor {
             join: operation.join,
             table: operation.table,
             rekey: operation.rekey,
-            emit: operation.emit.map_or(Emit::Update, Emit::show),
+            emit: operation.emit.unwrap_or(EmitSpec::Update),
             emit_interval_ms: operation.emit_interval_ms,
             time: operation.time.to_string(),
             idle_after_ms: operation.idle_after_ms,
