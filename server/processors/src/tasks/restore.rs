@@ -7,7 +7,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use client::{FetchLimits, Isolation, Start};
+use client::{FetchLimits, Fetched, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -268,6 +268,25 @@ impl Job {
         Ok(self.locate(partition, bound).await?.0)
     }
 
+    /// Fetches from `position`, and fails if the log ends there instead of at `end`.
+    async fn fetch_towards(
+        &self,
+        partition: &TopicPartition,
+        position: Offset,
+        end: Offset,
+        limits: &FetchLimits,
+    ) -> Result<Fetched, Halt> {
+        let (parts, start) = (&self.parts, Start::Offset(position));
+        let fetched = parts.client.fetch(&parts.context, partition, start, limits).await;
+        let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
+        if fetched.next == position {
+            return Err(Halt::Again(format!(
+                "{partition} ends at offset {position}, expected {end}"
+            )));
+        }
+        Ok(fetched)
+    }
+
     async fn locate(&self, partition: &TopicPartition, start: Start) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
         let parts = &self.parts;
         let found = parts
@@ -308,19 +327,7 @@ impl Job {
         while position < end {
             self.check_commands()?;
             self.entry.set_restored(Some((position, end)));
-            let parts = &self.parts;
-            let start = Start::Offset(position);
-            let fetched = parts
-                .client
-                .fetch(&parts.context, &self.changelog, start, &limits)
-                .await;
-            let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
-            if fetched.next == position {
-                return Err(Halt::Again(format!(
-                    "{} ends at offset {position}, expected {end}",
-                    self.changelog
-                )));
-            }
+            let fetched = self.fetch_towards(&self.changelog, position, end, &limits).await?;
             // Compaction may have removed tombstones that the store has not seen. Closed windows would then stay in it.
             if from > Offset::ZERO && usize::try_from(fetched.next.since(position)) != Ok(fetched.records.len()) {
                 return Err(Halt::Store(format!(
@@ -397,19 +404,10 @@ impl Job {
         };
         let key = Some(DeploymentsKey::Processor(self.name.clone()).encode());
         let end = self.bound(&deployments, Start::Latest).await?;
-        let (parts, limits) = (&self.parts, FetchLimits::default());
+        let limits = FetchLimits::default();
         let (mut position, mut latest) = (self.assignment.deployment_offset, None);
         while position < end {
-            let fetched = parts
-                .client
-                .fetch(&parts.context, &deployments, Start::Offset(position), &limits)
-                .await;
-            let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
-            if fetched.next == position {
-                return Err(Halt::Again(format!(
-                    "{deployments} ends at offset {position}, expected {end}"
-                )));
-            }
+            let fetched = self.fetch_towards(&deployments, position, end, &limits).await?;
             position = fetched.next;
             for record in fetched.records.into_iter().filter(|record| record.key == key) {
                 // An invalid record changes no deployment.
