@@ -15,7 +15,7 @@ use self::lag::{GroupProgress, Progress, TotalLag, add_log_offsets};
 use crate::config::{group_id, topic_name};
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
 
 const SEEK_EXAMPLES: &str = "\
 Examples:
@@ -169,7 +169,7 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         print_json(&total.add_to(group_json(&group, &progress)))?;
         return Ok(());
     }
-    let coordinator = group.coordinator.map_or_else(|| "-".to_owned(), |id| id.to_string());
+    let coordinator = cell(group.coordinator);
     print_line(&format!(
         "group {id}, state {}, assignor {}, coordinator {coordinator}, {}\n",
         group.state,
@@ -177,15 +177,14 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         counted(group.members.len(), "member")
     ))?;
     let mut table = Table::new(&["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"]);
-    let number = |value: Option<i64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     for row in &progress {
         table.row([
             row.partition.topic.to_string(),
             row.partition.partition.to_string(),
-            number(row.committed.map(Offset::get)),
-            number(row.end.map(Offset::get)),
-            number(row.lag()),
-            row.member.clone().unwrap_or_else(|| "-".to_owned()),
+            cell(row.committed),
+            cell(row.end),
+            cell(row.lag()),
+            cell(row.member.as_ref()),
         ]);
     }
     table.print()?;
@@ -340,7 +339,7 @@ fn show_move(
         table.row([
             partition.topic.to_string(),
             partition.partition.to_string(),
-            from(partition).map_or_else(|| "-".to_owned(), |offset| offset.to_string()),
+            cell(from(partition)),
             to.to_string(),
         ]);
     }

@@ -52,6 +52,11 @@ impl Table {
     }
 }
 
+/// The value, or a dash if there is none.
+pub(crate) fn cell(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
 /// Prints a JSON value on one line.
 pub fn print_json(value: &Value) -> io::Result<()> {
     let mut out = io::stdout().lock();

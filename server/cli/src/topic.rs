@@ -17,7 +17,7 @@ use crate::config::{alter, entry_json, entry_table, is_set, key_value, topic_nam
 use crate::http::HttpArgs;
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
 
 const TRIM_EXAMPLES: &str = "\
 Examples:
@@ -376,18 +376,15 @@ fn partition_table(topic: &Topic, starts: &Offsets, ends: &Offsets) -> Table {
             .collect::<Vec<_>>()
             .join(",")
     };
-    let offset = |offsets: &Offsets, index| offsets.get(index).map_or_else(|| "-".to_owned(), ToString::to_string);
     for partition in &topic.partitions {
         table.row([
             partition.index.to_string(),
             partition.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
-            partition
-                .leader_epoch
-                .map_or_else(|| "-".to_owned(), |epoch| epoch.to_string()),
+            cell(partition.leader_epoch),
             list(&partition.replicas),
             list(&partition.in_sync_replicas),
-            offset(starts, &partition.index),
-            offset(ends, &partition.index),
+            cell(starts.get(&partition.index)),
+            cell(ends.get(&partition.index)),
         ]);
     }
     table

@@ -7,7 +7,7 @@ use monitor::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, Clus
 use serde_json::json;
 
 use crate::options::{OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
 
 /// The most partitions shown for one fault.
 const PARTITIONS_SHOWN_MAX: usize = 8;
@@ -151,10 +151,6 @@ pub(super) fn print_quorum(quorum: &QuorumStatus) -> std::io::Result<()> {
         ]);
     }
     table.print()
-}
-
-fn cell(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 fn size(bytes: u64) -> String {
