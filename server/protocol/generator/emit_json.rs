@@ -17,10 +17,7 @@ pub(crate) fn emit_json(out: &mut Source, context: &Context<'_>) {
     out.line(format!("let {binding} = Object::begin(out);"));
     for field in context.fields() {
         let own = field.versions.expect("filtered");
-        let plain = match field.tagged {
-            Some(tagged) => own.before(tagged),
-            None => Some(own),
-        };
+        let plain = field.untagged_versions();
         emit_field(out, field, when(versions, plain), None);
         // A tagged field is shown only if it differs from its default.
         if let Some(tagged) = field.tagged.and_then(|tagged| tagged.and(own)) {

@@ -30,6 +30,16 @@ impl Context<'_> {
             .filter(|field| field.versions.is_some_and(|own| own.and(self.one.versions).is_some()))
     }
 
+    /// The struct's flexible versions, and each tagged field with those of them that have it.
+    pub(crate) fn tagged_fields(&self) -> (Versions, Vec<(&Field, Versions)>) {
+        let flexible = self.flexible.and_then(|flexible| flexible.and(self.one.versions));
+        let flexible = flexible.expect("sometimes flexible");
+        let tagged = self
+            .fields()
+            .filter_map(|field| Some((field, field.tagged?.and(flexible)?)));
+        (flexible, tagged.collect())
+    }
+
     /// Whether the field is an `Option`.
     pub(crate) fn is_nullable(&self, field: &Field) -> bool {
         field

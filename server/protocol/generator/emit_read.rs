@@ -10,11 +10,7 @@ pub(crate) fn emit_read(out: &mut Source, context: &Context<'_>) {
     emit_flexible(out, context);
     out.line("let mut this = Self::default();");
     for field in context.fields() {
-        let own = field.versions.expect("filtered");
-        let plain = match field.tagged {
-            Some(tagged) => own.before(tagged),
-            None => Some(own),
-        };
+        let plain = field.untagged_versions();
         let assign = |present| {
             format!(
                 "this.{} = {};",
@@ -53,15 +49,7 @@ pub(crate) fn emit_flexible(out: &mut Source, context: &Context<'_>) {
 
 fn emit_tags(out: &mut Source, context: &Context<'_>) {
     let path = format!("\"{}\"", context.one.path);
-    let versions = context.one.versions;
-    let flexible = context
-        .flexible
-        .and_then(|flexible| flexible.and(versions))
-        .expect("sometimes flexible");
-    let tagged: Vec<(&Field, Versions)> = context
-        .fields()
-        .filter_map(|field| Some((field, field.tagged?.and(flexible)?)))
-        .collect();
+    let (flexible, tagged) = context.tagged_fields();
     if tagged.is_empty() {
         out.line(format!(
             "reader.unknown_tags(&mut this.unknown_tagged_fields, {path})?;"

@@ -12,10 +12,7 @@ pub(crate) fn emit_write(out: &mut Source, context: &Context<'_>) {
     for field in context.fields() {
         let own = field.versions.expect("filtered");
         emit_check(out, context, field, own);
-        let plain = match field.tagged {
-            Some(tagged) => own.before(tagged),
-            None => Some(own),
-        };
+        let plain = field.untagged_versions();
         emit_when(out, when(versions, plain), |out| {
             let present = plain.and_then(|plain| plain.and(versions)).expect("sometimes present");
             write_field(out, context, field, present);
@@ -62,15 +59,7 @@ fn emit_when(out: &mut Source, when: When, body: impl FnOnce(&mut Source)) {
 }
 
 fn emit_tags(out: &mut Source, context: &Context<'_>) {
-    let versions = context.one.versions;
-    let flexible = context
-        .flexible
-        .and_then(|flexible| flexible.and(versions))
-        .expect("sometimes flexible");
-    let mut tagged: Vec<(&Field, Versions)> = context
-        .fields()
-        .filter_map(|field| Some((field, field.tagged?.and(flexible)?)))
-        .collect();
+    let (flexible, mut tagged) = context.tagged_fields();
     tagged.sort_by_key(|(field, _)| field.tag);
     out.line("if flexible {");
     out.line(if tagged.is_empty() {
@@ -93,7 +82,7 @@ fn emit_tags(out: &mut Source, context: &Context<'_>) {
         out.line("}");
     }
     out.line("tagged.write(&self.unknown_tagged_fields, writer);");
-    if !matches!(when(versions, context.flexible), When::Always) {
+    if !matches!(when(context.one.versions, context.flexible), When::Always) {
         out.line("} else if !self.unknown_tagged_fields.is_empty() {");
         let path = format!("\"{}.unknown_tagged_fields\"", context.one.path);
         out.line(format!(

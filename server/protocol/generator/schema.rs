@@ -69,6 +69,14 @@ pub(crate) struct Field {
     pub(crate) fields: Vec<Field>,
 }
 
+impl Field {
+    /// The versions that have the field in its place, and not under a tag.
+    pub(crate) fn untagged_versions(&self) -> Option<Versions> {
+        let own = self.versions?;
+        self.tagged.map_or(Some(own), |tagged| own.before(tagged))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Type {
     /// A number, bool or uuid, by the schema's name for it.
