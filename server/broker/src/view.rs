@@ -1,12 +1,9 @@
 //! A broker's view of the cluster.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::Configs;
 use metadata::image::{BrokerRegistration, Image, PartitionImage};
-use model::{BrokerId, Gather};
-use protocol::Text;
+use model::BrokerId;
 
 /// A snapshot of the cluster metadata.
 #[derive(Clone, Default)]
@@ -23,6 +20,20 @@ impl View {
             .values()
             .map(AsRef::as_ref)
             .filter(|registration| !registration.fenced)
+    }
+
+    /// Whether a broker is live and has this listener.
+    pub(crate) fn is_reachable(&self, broker: BrokerId, listener: &str) -> bool {
+        self.live_broker(broker)
+            .is_some_and(|it| it.endpoint(listener).is_some())
+    }
+
+    /// The ids of the replicas that a client of this listener cannot use.
+    pub(crate) fn offline_replicas(&self, partition: &PartitionImage, listener: &str) -> Vec<i32> {
+        let replicas = partition.replicas.iter().copied();
+        let offline =
+            replicas.filter(|it| !self.is_reachable(*it, listener) || !self.has_online_replica(*it, partition));
+        offline.map(BrokerId::get).collect()
     }
 
     /// Whether a broker's replica of a partition is in an online log directory.
@@ -43,12 +54,4 @@ impl View {
             .broker(id)
             .filter(|registration| !registration.fenced)
     }
-}
-
-/// Converts a resource's configuration to the form that the key table uses.
-pub(crate) fn texts(values: &BTreeMap<Text, Text>) -> Configs {
-    values
-        .iter()
-        .map(|(name, value)| (name.to_string(), value.to_string()))
-        .gather()
 }

@@ -17,7 +17,7 @@ use crate::config::{alter, entry_json, entry_table, is_set, key_value, topic_nam
 use crate::http::HttpArgs;
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
 
 const TRIM_EXAMPLES: &str = "\
 Examples:
@@ -334,10 +334,7 @@ type Offsets = BTreeMap<PartitionIndex, i64>;
 async fn warn_of_leaderless(session: &Session, topic: &Topic) {
     let mut leaderless = topic.partitions.iter().filter(|partition| partition.leader.is_none());
     let Some(first) = leaderless.next() else { return };
-    let partition = TopicPartition {
-        topic: topic.name.clone(),
-        partition: first.index,
-    };
+    let partition = topic.name.partition(first.index);
     if let Err(error) = session.client.leader(&session.context, &partition).await {
         let more = match leaderless.count() {
             0 => String::new(),
@@ -350,15 +347,11 @@ async fn warn_of_leaderless(session: &Session, topic: &Topic) {
 
 /// Lists the offsets of the partitions that have a leader.
 async fn offsets(session: &Session, topic: &Topic, spec: OffsetSpec) -> Offsets {
-    let partition = |index| TopicPartition {
-        topic: topic.name.clone(),
-        partition: index,
-    };
     let specs = topic
         .partitions
         .iter()
         .filter(|found| found.leader.is_some())
-        .map(|found| (partition(found.index), spec))
+        .map(|found| (topic.name.partition(found.index), spec))
         .collect();
     let listed = session
         .client
@@ -383,18 +376,15 @@ fn partition_table(topic: &Topic, starts: &Offsets, ends: &Offsets) -> Table {
             .collect::<Vec<_>>()
             .join(",")
     };
-    let offset = |offsets: &Offsets, index| offsets.get(index).map_or_else(|| "-".to_owned(), ToString::to_string);
     for partition in &topic.partitions {
         table.row([
             partition.index.to_string(),
             partition.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
-            partition
-                .leader_epoch
-                .map_or_else(|| "-".to_owned(), |epoch| epoch.to_string()),
+            cell(partition.leader_epoch),
             list(&partition.replicas),
             list(&partition.in_sync_replicas),
-            offset(starts, &partition.index),
-            offset(ends, &partition.index),
+            cell(starts.get(&partition.index)),
+            cell(ends.get(&partition.index)),
         ]);
     }
     table
@@ -456,10 +446,7 @@ async fn trim(
 
 /// Returns the partitions in `only`, or all partitions if it is empty.
 pub fn chosen_partitions(topic: &Topic, only: &[i32]) -> Result<Vec<TopicPartition>, Error> {
-    let of = |index| TopicPartition {
-        topic: topic.name.clone(),
-        partition: index,
-    };
+    let of = |index| topic.name.partition(index);
     if only.is_empty() {
         return Ok(topic.partitions.iter().map(|partition| of(partition.index)).collect());
     }

@@ -6,6 +6,7 @@
 
 pub mod admin;
 pub mod call;
+pub mod clock;
 pub mod conditional;
 mod error;
 pub mod fetcher;
@@ -15,6 +16,7 @@ pub mod log_bounds;
 pub mod producer;
 mod retry;
 pub mod routing;
+mod topic_rows;
 
 #[cfg(test)]
 mod fake_node;

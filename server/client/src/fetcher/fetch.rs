@@ -42,10 +42,7 @@ pub(super) struct PartitionAnswer {
 }
 
 pub(super) fn lacking(partition: &TopicPartition) -> Error {
-    Error::MalformedAnswer {
-        api_key: ApiKey::Fetch,
-        lacking: format!("partition {partition}"),
-    }
+    Error::lacking(ApiKey::Fetch, format!("partition {partition}"))
 }
 
 impl Client {
@@ -129,10 +126,7 @@ fn answers(
             let Some(index) = model::PartitionIndex::from_wire(partition.partition_index) else {
                 continue;
             };
-            let of = TopicPartition {
-                topic: topic.name.clone(),
-                partition: index,
-            };
+            let of = topic.name.partition(index);
             let answer = partition_answer(&of, partition, isolation);
             answers.push((of, answer));
         }
