@@ -82,6 +82,7 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
             it.topics.iter().for_each(|it| needs.right(Read, Topic(&it.name)));
         }
         Request::DescribeGroups(it) => it.groups.iter().for_each(|id| needs.right(Describe, Group(id))),
+        Request::ConsumerGroupDescribe(it) => it.group_ids.iter().for_each(|id| needs.right(Describe, Group(id))),
         Request::DeleteGroups(it) => it.groups_names.iter().for_each(|id| needs.right(Delete, Group(id))),
 
         Request::DescribeLogDirs(_) | Request::DescribeQuorum(_) | Request::ListPartitionReassignments(_) => needs.right(Describe, Cluster),

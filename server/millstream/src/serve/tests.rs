@@ -22,7 +22,7 @@ use crate::arguments::{Cli, Verb};
 
 /// The name of a topic, of a group and of a processor.
 const SECRET: &str = "secret";
-const ATTEMPTS_MAX: usize = 6_000;
+const ATTEMPTS_MAX: usize = 500;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum User {

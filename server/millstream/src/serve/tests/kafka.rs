@@ -110,7 +110,7 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
 
 fn is_refusal(response: &Response) -> bool {
     let shown = format!("{response:?}");
-    [29, 30, 31]
+    [29, 30, 31, 53]
         .iter()
         .any(|code| shown.contains(&format!("error_code: {code},")))
 }
@@ -153,6 +153,8 @@ pub(super) async fn every_api_refuses_mallory(cluster: &Cluster) {
                     ApiKey::ApiVersions | ApiKey::DescribeCluster | ApiKey::ListGroups => {
                         assert!(!format!("{response:?}").contains(SECRET))
                     }
+                    // These versions have no field for an error.
+                    ApiKey::DescribeLogDirs if version < 3 => assert!(format!("{response:?}").contains("results: []")),
                     _ => assert!(is_refusal(&response), "{address}: {api_key} {version}: {response:?}"),
                 }
                 refused += usize::from(is_refusal(&response));

@@ -108,19 +108,23 @@ pub(super) async fn a_processor_has_the_rights_of_its_owner(cluster: &Cluster) {
         .until(node, "PUT /api/v1/processors/copy", copy, "copies")
         .await;
     let status = "GET /api/v1/processors/copy/status";
-    for (key, operation, topic) in [
-        ("first", Operation::Write, "copies"),
-        ("second", Operation::Read, SECRET),
+    for (key, operation, topic, reason) in [
+        ("first", Operation::Write, "copies", "User:Ada lacks the right Write"),
+        (
+            "second",
+            Operation::Read,
+            SECRET,
+            "secret-0: TOPIC_AUTHORIZATION_FAILED",
+        ),
     ] {
         cluster.revoke(&[(operation, topic)]);
         let records = json!({"records": [{"key": key, "value": 3}]});
         admin
             .until(node, "POST /api/v1/topics/secret/records", records, "offset")
             .await;
-        let reason = format!("User:Ada lacks the right {operation:?}");
-        admin.until(node, status, Value::Null, &reason).await;
+        admin.until(node, status, Value::Null, reason).await;
         let (_, seen) = User::Ada.http(node, status, Value::Null).await;
-        assert!(operation != Operation::Read || !seen.contains(&reason), "{seen}");
+        assert!(operation != Operation::Read || !seen.contains(reason), "{seen}");
         cluster.revoke(&[]);
         admin
             .until(
