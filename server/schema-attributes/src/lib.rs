@@ -15,7 +15,12 @@ pub fn into_params(_item: TokenStream) -> TokenStream {
     TokenStream::new()
 }
 
+/// Takes the arguments of `utoipa::path`. The route table supplies the method, the path and the common path parameters.
+///
+/// # Panics
+/// Never, because the arguments were tokens before.
 #[proc_macro_attribute]
-pub fn path(_arguments: TokenStream, handler: TokenStream) -> TokenStream {
-    handler
+pub fn operation(arguments: TokenStream, handler: TokenStream) -> TokenStream {
+    let attribute = format!(r#"#[cfg_attr(test, utoipa::path(get, path = "/", {arguments}))]"#);
+    TokenStream::from_iter([attribute.parse().expect("these are tokens"), handler])
 }

@@ -2,13 +2,13 @@
 //!
 //! General information is defined here and the rest comes from the routes.
 
+use utoipa::PartialSchema;
+use utoipa::openapi::path::{Operation, Parameter, ParameterIn};
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{
     ComponentsBuilder, Content, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder, Ref, RefOr, Response,
     ResponseBuilder,
 };
-
-use utoipa_axum::router::OpenApiRouter;
 
 use crate::format::{Format, ReadFormat};
 use crate::problem::PROBLEM_JSON;
@@ -27,6 +27,15 @@ const TAGS: &[(&str, &str)] = &[
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),
     ("cluster", "The cluster and its brokers"),
     ("operations", "Health checks, metrics and API documentation"),
+];
+
+/// An operation describes these itself only if it has more to say.
+const PATH_PARAMETERS: [(&str, &str); 5] = [
+    ("group", "The group's name"),
+    ("name", "The processor's name"),
+    ("node", "The node's id"),
+    ("sha256", "The SHA-256 of the module's bytes"),
+    ("topic", "The topic's name"),
 ];
 
 /// The document without its routes.
@@ -61,41 +70,53 @@ fn frame() -> OpenApi {
 
 /// The OpenAPI 3.1.0 document of the HTTP API.
 fn openapi() -> OpenApi {
-    let mut router = OpenApiRouter::with_openapi(frame());
+    let mut document = frame();
     for route in routes::ManagementRoutes::compile_here().with_all_others() {
-        let Some(mut documentation) = route.documentation else {
+        let Some((schemas, mut paths, _)) = route.documentation else {
             continue;
         };
-        assert_eq!(Vec::from_iter(documentation.1.paths.keys()), [&route.path]);
-        let item = documentation.1.paths.values_mut().next().unwrap();
-        let operations = [
-            &mut item.get,
-            &mut item.post,
-            &mut item.put,
-            &mut item.patch,
-            &mut item.delete,
-        ];
-        for operation in operations
-            .into_iter()
-            .flatten()
-            .filter(|_| route.path.starts_with("/api/"))
-        {
-            operation
-                .responses
-                .responses
-                .entry("default".to_owned())
-                .or_insert_with(failure);
+        let mut operation = paths.paths.remove("/").and_then(|item| item.get).unwrap();
+        add_path_parameters(&mut operation, &route.path);
+        let responses = &mut operation.responses.responses;
+        responses.values_mut().for_each(name_problem_type);
+        if route.path.starts_with("/api/") {
+            responses.entry("default".to_owned()).or_insert_with(failure);
         }
-        router = router.routes(documentation);
+        let method = serde_json::from_value(route.method.into()).unwrap();
+        // The router's wildcard `{*path}` is an ordinary parameter in OpenAPI.
+        let path = route.path.replace("{*", "{");
+        document.paths.add_path_operation(path, vec![method], operation);
+        document.components.as_mut().unwrap().schemas.extend(schemas);
     }
-    let (_, mut document) = router.split_for_parts();
-    // The router's wildcard `{*path}` is an ordinary parameter in OpenAPI.
-    let paths = std::mem::take(&mut document.paths.paths);
-    document.paths.paths = paths
-        .into_iter()
-        .map(|(path, item)| (path.replace("{*", "{"), item))
-        .collect();
     document
+}
+
+fn add_path_parameters(operation: &mut Operation, path: &str) {
+    for (name, description) in PATH_PARAMETERS {
+        let is_described = |it: &RefOr<Parameter>| matches!(it, RefOr::T(it) if it.name == name && it.parameter_in == ParameterIn::Path);
+        if !path.contains(&format!("{{{name}}}")) || operation.parameters.iter().flatten().any(is_described) {
+            continue;
+        }
+        let mut parameter = Parameter::new(name);
+        parameter.description = Some(description.to_owned());
+        parameter.schema = Some(if name == "node" {
+            i32::schema()
+        } else {
+            String::schema()
+        });
+        operation
+            .parameters
+            .get_or_insert_default()
+            .insert(0, RefOr::T(parameter));
+    }
+}
+
+fn name_problem_type(response: &mut RefOr<Response>) {
+    let RefOr::T(response) = response else { return };
+    let problem = RefOr::T(Content::new(Some(Ref::from_schema_name("Problem"))));
+    if response.content.values().any(|it| *it == problem) {
+        response.content = [(PROBLEM_JSON.to_owned(), problem)].into();
+    }
 }
 
 /// The default response of an operation that does not describe its own.

@@ -43,9 +43,7 @@ pub(crate) struct StatusParameters {
 }
 
 /// Describe the cluster
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "describe_cluster",
     responses((status = 200, description = "The cluster", body = Cluster))
@@ -72,9 +70,7 @@ pub(crate) async fn describe(
 /// Describe the nodes, the quorum and the replicas
 ///
 /// Works while nodes are down. A node that does not answer within 2 seconds is reported as unreachable.
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/status",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "describe_cluster_status",
     params(StatusParameters),
@@ -92,9 +88,7 @@ pub(crate) async fn status(
 /// List the cluster's faults
 ///
 /// The status is 200 also if there are faults. To check a single node, use `/health/ready`.
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/health",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "check_cluster_health",
     responses((status = 200, description = "The faults, if any", body = ClusterHealth))
@@ -108,9 +102,7 @@ pub(crate) async fn health(
 }
 
 /// List the voters and observers of the controller quorum
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/voters",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "list_voters",
     responses((status = 200, description = "The quorum", body = QuorumStatus))
@@ -127,12 +119,9 @@ pub(crate) async fn voters(
 ///
 /// The node must run with the controller role and follow the quorum. Afterwards, put `bootstrap_line` into the
 /// configuration of each controller that names no other.
-#[utoipa::path(
-    put,
-    path = "/api/v1/cluster/voters/{node}",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "add_voter",
-    params(("node" = i32, Path, description = "The node's id")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 200, description = "The new quorum", body = QuorumStatus))
 )]
@@ -148,12 +137,9 @@ pub(crate) async fn add_voter(
 /// Remove a voter
 ///
 /// Fails if the remaining voters would have no running majority.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/cluster/voters/{node}",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "remove_voter",
-    params(("node" = i32, Path, description = "The node's id")),
     responses((status = 204, description = "The voter was removed"))
 )]
 pub(crate) async fn remove_voter(
@@ -168,12 +154,9 @@ pub(crate) async fn remove_voter(
 /// Unregister a broker
 ///
 /// The broker must be drained and stopped.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/cluster/brokers/{node}",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "unregister_broker",
-    params(("node" = i32, Path, description = "The node's id")),
     responses((status = 204, description = "The broker was unregistered"))
 )]
 pub(crate) async fn unregister(

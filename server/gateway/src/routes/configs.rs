@@ -73,12 +73,9 @@ pub(crate) struct AlterParameters {
 }
 
 /// Get a topic's configuration
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/configs",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "describe_topic_configs",
-    params(("topic" = String, Path, description = "The topic's name")),
     responses((status = 200, description = "All keys with their effective values", body = Configs))
 )]
 pub(crate) async fn describe(
@@ -109,12 +106,10 @@ pub(crate) async fn describe(
 }
 
 /// Change a topic's configuration
-#[utoipa::path(
-    patch,
-    path = "/api/v1/topics/{topic}/configs",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "alter_topic_configs",
-    params(("topic" = String, Path, description = "The topic's name"), AlterParameters),
+    params(AlterParameters),
     request_body = AlterConfigs<'_>,
     responses((status = 204, description = "The changes were applied or, with `validate_only`, the request is valid"))
 )]

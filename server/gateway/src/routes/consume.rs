@@ -185,13 +185,10 @@ impl ReadRecord {
 /// a problem document and ends the stream.
 ///
 /// With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header.
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/records",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "consume",
     params(
-        ("topic" = String, Path, description = "The topic's name"),
         ConsumeParameters,
         ("last-event-id" = Option<String>, Header, description = "The id of the last event received, to resume an event stream"),
     ),
@@ -201,12 +198,9 @@ impl ReadRecord {
             (String = "text/event-stream"),
             (String = "application/x-ndjson"),
         )),
-        (status = 409, description = "The cursor belongs to another topic, or to a deleted one of this name", body = Document,
-            content_type = "application/problem+json"),
-        (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document,
-            content_type = "application/problem+json"),
-        (status = 416, description = "The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to`", body = Document,
-            content_type = "application/problem+json"),
+        (status = 409, description = "The cursor belongs to another topic, or to a deleted one of this name", body = Document),
+        (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document),
+        (status = 416, description = "The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to`", body = Document),
     )
 )]
 pub(crate) async fn consume(

@@ -147,9 +147,7 @@ pub(crate) struct ConsumerDetail {
 ///
 /// The first poll creates the consumer and waits for its assignment. Each poll starts at the group's committed offsets,
 /// so records are returned again until you commit them. Any broker accepts the request.
-#[utoipa::path(
-    post,
-    path = "/api/v1/groups/{group}/consumers/{name}/poll",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "poll_consumer",
     params(ConsumerPath),
@@ -205,9 +203,7 @@ pub(crate) async fn poll(
 ///
 /// Send `{}` to commit the last poll, or `offsets` to commit up to a position. A commit never moves the group back, so
 /// it is safe to repeat.
-#[utoipa::path(
-    post,
-    path = "/api/v1/groups/{group}/consumers/{name}/commit",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "commit_consumer",
     params(ConsumerPath),
@@ -215,7 +211,7 @@ pub(crate) async fn poll(
     responses(
         (status = 200, description = "The offsets are stored", body = ConsumerCommitted),
         (status = "default", description = "The request failed; uncommitted records are delivered again",
-            body = Document, content_type = "application/problem+json"),
+            body = Document),
     )
 )]
 pub(crate) async fn commit(
@@ -242,9 +238,7 @@ pub(crate) async fn commit(
 /// Describe a consumer
 ///
 /// This also resets its idle timeout.
-#[utoipa::path(
-    get,
-    path = "/api/v1/groups/{group}/consumers/{name}",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "describe_consumer",
     params(ConsumerPath),
@@ -273,9 +267,7 @@ pub(crate) async fn describe(State(gateway): State<Gateway>, id: ConsumerId) -> 
 /// Remove a consumer from its group
 ///
 /// The other members take over its partitions. Nothing is committed.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/groups/{group}/consumers/{name}",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "delete_consumer",
     params(ConsumerPath),

@@ -17,9 +17,7 @@ const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 type Headers<const COUNT: usize> = [(HeaderName, &'static str); COUNT];
 
 /// Get the OpenAPI document
-#[utoipa::path(
-    get,
-    path = "/openapi.json",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "openapi",
     responses((status = 200, description = "The OpenAPI document", body = serde_json::Value))
@@ -30,9 +28,7 @@ pub(crate) async fn document(State(_): State<Gateway>) -> (Headers<2>, &'static 
 }
 
 /// Get the API reference page
-#[utoipa::path(
-    get,
-    path = "/docs",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "docs",
     responses((status = 200, description = "The page", body = String, content_type = "text/html"))
@@ -47,15 +43,13 @@ pub(crate) async fn page() -> (Headers<3>, &'static str) {
 }
 
 /// Get an asset of the API reference page
-#[utoipa::path(
-    get,
-    path = "/docs/{file}",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "docs_file",
     params(("file" = String, Path, description = "The file name, such as `page.js`")),
     responses(
         (status = 200, description = "The file", content((String = "text/javascript"), (String = "text/css"))),
-        (status = 404, description = "The file does not exist", body = Document, content_type = "application/problem+json"),
+        (status = 404, description = "The file does not exist", body = Document),
     )
 )]
 pub(crate) async fn asset(Named(file): Named) -> Result<(Headers<2>, &'static str), Problem> {

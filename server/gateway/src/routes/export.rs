@@ -83,12 +83,10 @@ struct Export {
 ///
 /// Streams the matching records that exist when the request starts. An NDJSON file can be written to a topic again. If
 /// reading fails partway, the connection is closed before the end of the body.
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/export",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "export_records",
-    params(("topic" = String, Path, description = "The topic's name"), Selection, FileOptions),
+    params(Selection, FileOptions),
     responses(
         (status = 200, description = "The file", content((String = "application/x-ndjson"), (String = "text/csv"))),
     )

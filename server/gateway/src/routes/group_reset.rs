@@ -123,12 +123,9 @@ type Changes = BTreeMap<TopicPartition, OffsetChange>;
 ///
 /// The group must have no members, except for a dry run. To apply exactly what a dry run showed, send its `partitions` as
 /// `plan`. That fails with `stale_plan` if a committed offset has changed or a new offset has left the log.
-#[utoipa::path(
-    post,
-    path = "/api/v1/groups/{group}/reset",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "reset_group_offsets",
-    params(("group" = String, Path, description = "The group's name")),
     request_body = ResetOffsets,
     responses((status = 200, description = "The changes", body = OffsetReset))
 )]

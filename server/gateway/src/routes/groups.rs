@@ -93,9 +93,7 @@ pub(crate) struct GroupOffset {
 }
 
 /// List consumer groups
-#[utoipa::path(
-    get,
-    path = "/api/v1/groups",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "list_groups",
     responses((status = 200, description = "The groups, sorted by name", body = Groups))
@@ -115,12 +113,9 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
 }
 
 /// Describe a group's members, offsets and lag
-#[utoipa::path(
-    get,
-    path = "/api/v1/groups/{group}",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "describe_group",
-    params(("group" = String, Path, description = "The group's name")),
     responses((status = 200, description = "The group", body = Group))
 )]
 pub(crate) async fn describe(
@@ -214,12 +209,9 @@ pub(super) fn members(group: &GroupDescription) -> Vec<Member> {
 }
 
 /// Delete an empty group and its offsets
-#[utoipa::path(
-    delete,
-    path = "/api/v1/groups/{group}",
+#[schema_attributes::operation(
     tag = "groups",
     operation_id = "delete_group",
-    params(("group" = String, Path, description = "The group's name")),
     responses((status = 204, description = "The group was deleted"))
 )]
 pub(crate) async fn delete(

@@ -102,16 +102,14 @@ type Uploaded = (StatusCode, [(HeaderName, String); 1], Json<Module>);
 ///
 /// The body is a WebAssembly component. The node validates it, compiles it and reads its descriptor before storing it.
 /// If it is rejected, `code` gives the reason. Uploading an existing module changes nothing.
-#[utoipa::path(
-    post,
-    path = "/api/v1/modules",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "upload_module",
     request_body(content = Vec<u8>, content_type = "application/wasm", description = "The component, at most 64 MiB"),
     responses(
         (status = 200, description = "The module already exists", body = Module),
         (status = 201, description = "The module was stored and is ready to use", body = Module),
-        (status = 422, description = "The module is invalid", body = Document, content_type = "application/problem+json"),
+        (status = 422, description = "The module is invalid", body = Document),
     )
 )]
 pub(crate) async fn upload(State(gateway): State<Gateway>, body: ModuleBody) -> Result<Uploaded, Problem> {
@@ -125,9 +123,7 @@ pub(crate) async fn upload(State(gateway): State<Gateway>, body: ModuleBody) -> 
 }
 
 /// List modules
-#[utoipa::path(
-    get,
-    path = "/api/v1/modules",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "list_modules",
     responses((status = 200, description = "All modules", body = Modules))
@@ -140,12 +136,9 @@ pub(crate) async fn list(State(gateway): State<Gateway>) -> Json<Modules> {
 }
 
 /// Describe a module
-#[utoipa::path(
-    get,
-    path = "/api/v1/modules/{sha256}",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "describe_module",
-    params(("sha256" = String, Path, description = "The SHA-256 of the module's bytes")),
     responses((status = 200, description = "The module", body = Module))
 )]
 pub(crate) async fn describe(
@@ -162,16 +155,12 @@ pub(crate) async fn describe(
 /// Delete a module
 ///
 /// Fails if a processor or topic uses the module.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/modules/{sha256}",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "delete_module",
-    params(("sha256" = String, Path, description = "The SHA-256 of the module's bytes")),
     responses(
         (status = 204, description = "The module was deleted"),
-        (status = 409, description = "The module is in use; `detail` lists the processors and topics", body = Document,
-            content_type = "application/problem+json"),
+        (status = 409, description = "The module is in use; `detail` lists the processors and topics", body = Document),
     )
 )]
 pub(crate) async fn delete(

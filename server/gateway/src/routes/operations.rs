@@ -21,9 +21,7 @@ pub(crate) struct Health {
 }
 
 /// Check liveness
-#[utoipa::path(
-    get,
-    path = "/health/live",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "health_live",
     responses((status = 200, description = "The process is running", body = Health))
@@ -33,15 +31,12 @@ pub(crate) async fn live() -> Json<Health> {
 }
 
 /// Check readiness
-#[utoipa::path(
-    get,
-    path = "/health/ready",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "health_ready",
     responses(
         (status = 200, description = "The node is ready for requests", body = Health),
-        (status = 503, description = "The node is starting or stopping", body = Document,
-            content_type = "application/problem+json"),
+        (status = 503, description = "The node is starting or stopping", body = Document),
     )
 )]
 pub(crate) async fn ready(State(gateway): State<Gateway>) -> Result<Json<Health>, Problem> {
@@ -51,9 +46,7 @@ pub(crate) async fn ready(State(gateway): State<Gateway>) -> Result<Json<Health>
 /// Check liveness with OPTIONS
 ///
 /// The same as GET. HAProxy's health checks use OPTIONS by default.
-#[utoipa::path(
-    options,
-    path = "/health/live",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "health_live_options",
     responses((status = 200, description = "The process is running", body = Health))
@@ -65,15 +58,12 @@ pub(crate) async fn live_options() -> Json<Health> {
 /// Check readiness with OPTIONS
 ///
 /// The same as GET. HAProxy's health checks use OPTIONS by default.
-#[utoipa::path(
-    options,
-    path = "/health/ready",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "health_ready_options",
     responses(
         (status = 200, description = "The node is ready", body = Health),
-        (status = 503, description = "The node is starting or stopping", body = Document,
-            content_type = "application/problem+json"),
+        (status = 503, description = "The node is starting or stopping", body = Document),
     )
 )]
 pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health>, Problem> {
@@ -81,9 +71,7 @@ pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health
 }
 
 /// Get metrics in the Prometheus text format
-#[utoipa::path(
-    get,
-    path = "/metrics",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "metrics",
     responses((status = 200, description = "Metrics", body = String, content_type = "text/plain"))

@@ -64,13 +64,10 @@ pub(crate) struct LogParameters {
 ///
 /// Returns entries from all brokers, which keep the newest ones in memory. With `accept: text/event-stream`, entries are
 /// streamed as `log` events until the client disconnects. To resume, send the last event id as `Last-Event-ID`.
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}/logs",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "processor_logs",
     params(
-        ("name" = String, Path, description = "The processor's name"),
         LogParameters,
         ("last-event-id" = Option<String>, Header, description = "The id of the last event received, to resume an event stream"),
     ),

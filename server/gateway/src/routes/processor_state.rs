@@ -129,12 +129,10 @@ impl ProcessorStore {
 ///
 /// Returns the open windows, the table or the stored records of one task, as they are now. That can be ahead of the last
 /// commit. Any broker answers. The task must be running or paused.
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}/state",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "read_processor_state",
-    params(("name" = String, Path, description = "The processor's name"), StateParameters),
+    params(StateParameters),
     responses((status = 200, description = "A page of the store", body = ProcessorStore))
 )]
 pub(crate) async fn read(

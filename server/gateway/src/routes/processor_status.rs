@@ -245,12 +245,9 @@ pub(super) fn last_rejection(tasks: &[TaskStatus]) -> Option<String> {
 /// Get a processor's status
 ///
 /// Lists the tasks on all brokers. The counts of a task on another broker are about half a second old.
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}/status",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "processor_status",
-    params(("name" = String, Path, description = "The processor's name")),
     responses((status = 200, description = "The current status", body = ProcessorStatus))
 )]
 pub(crate) async fn status(

@@ -93,17 +93,14 @@ pub(crate) struct TestLogLine {
 /// Runs the specification on records of one input partition, with an empty state. Nothing is written or created, and the
 /// processor need not exist. The sample begins at `from`. With `latest`, it is the last records. A table on the right
 /// side of a join is read from its beginning. A node runs one test at a time, for about 10 seconds at most.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/test",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "test_processor",
-    params(("name" = String, Path, description = "The processor's name"), TestParameters),
+    params(TestParameters),
     request_body = ProcessorSpec<'_>,
     responses(
         (status = 200, description = "The outcome", body = ProcessorTest),
-        (status = 422, description = "The specification is invalid; see `field`", body = Document,
-            content_type = "application/problem+json"),
+        (status = 422, description = "The specification is invalid; see `field`", body = Document),
     )
 )]
 pub(crate) async fn test(

@@ -203,19 +203,15 @@ impl Processor {
 ///
 /// Missing output, dead-letter and changelog topics are created with as many partitions as the input topic. An
 /// unchanged specification keeps its version. A changed one gets the next version. A paused processor stays paused.
-#[utoipa::path(
-    put,
-    path = "/api/v1/processors/{name}",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "deploy_processor",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body = ProcessorSpec<'_>,
     responses(
         (status = 200, description = "The processor was updated or is unchanged", body = Processor),
         (status = 201, description = "The processor was created", body = Processor),
-        (status = 409, description = "The deployment conflicts with existing state", body = Document, content_type = "application/problem+json"),
-        (status = 422, description = "The specification is invalid; see `field`", body = Document,
-            content_type = "application/problem+json"),
+        (status = 409, description = "The deployment conflicts with existing state", body = Document),
+        (status = 422, description = "The specification is invalid; see `field`", body = Document),
     )
 )]
 pub(crate) async fn deploy(
@@ -240,9 +236,7 @@ pub(super) fn status_of(stored: Stored) -> StatusCode {
 }
 
 /// List processors
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "list_processors",
     responses((status = 200, description = "All processors", body = Processors))
@@ -259,12 +253,9 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
 }
 
 /// Describe a processor
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "describe_processor",
-    params(("name" = String, Path, description = "The processor's name")),
     responses((status = 200, description = "The processor", body = Processor))
 )]
 pub(crate) async fn describe(
@@ -279,12 +270,10 @@ pub(crate) async fn describe(
 ///
 /// Also deletes its changelog topic unless `keep_state` is set. The output and dead-letter topics are kept. A shadow
 /// is deleted with its processor, and always with all its topics.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/processors/{name}",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "delete_processor",
-    params(("name" = String, Path, description = "The processor's name"), DeleteParameters),
+    params(DeleteParameters),
     responses((status = 204, description = "The processor was deleted"))
 )]
 pub(crate) async fn delete(
@@ -299,12 +288,9 @@ pub(crate) async fn delete(
 /// Pause a processor
 ///
 /// State and position are kept.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/pause",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "pause_processor",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 200, description = "The processor is paused", body = Processor))
 )]
@@ -319,12 +305,9 @@ pub(crate) async fn pause(
 /// Resume a processor
 ///
 /// Also restarts tasks that have stopped.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/resume",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "resume_processor",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 200, description = "The processor was resumed", body = Processor))
 )]

@@ -85,13 +85,10 @@ pub(crate) struct Produced {
 /// - `application/x-ndjson`: a stream of any length with one record on each line. The response has one report for each
 ///   record, in order, and ends with a line that has `done`.
 /// - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers.
-#[utoipa::path(
-    post,
-    path = "/api/v1/topics/{topic}/records",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "produce",
     params(
-        ("topic" = String, Path, description = "The topic's name"),
         ProduceParameters,
         ("idempotency-key" = Option<String>, Header, nullable = false,
             description = "For ten minutes, a request with the same key writes nothing and gets the first response"),
@@ -101,8 +98,7 @@ pub(crate) struct Produced {
         (status = 200, description = "All records were written, or a stream has begun",
             content((Produced = "application/json"), (String = "application/x-ndjson"))),
         (status = 207, description = "Some records were written; the others have an `error`", body = Produced),
-        (status = "default", description = "No record was acknowledged", body = Document,
-            content_type = "application/problem+json"),
+        (status = "default", description = "No record was acknowledged", body = Document),
     )
 )]
 pub(crate) async fn produce(

@@ -42,13 +42,10 @@ pub(crate) enum RecordPart {
 }
 
 /// Read one record
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "read_record",
     params(
-        ("topic" = String, Path, description = "The topic's name"),
         ("partition" = i32, Path, description = "The partition", minimum = 0),
         ("offset" = i64, Path, description = "The record's offset", minimum = 0),
         RecordParameters,

@@ -153,12 +153,9 @@ pub(crate) struct RedriveRequest {
 }
 
 /// List a processor's rejected and late records by reason
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}/rejections",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "list_rejections",
-    params(("name" = String, Path, description = "The processor's name")),
     responses((status = 200, description = "The reasons with examples", body = Rejections))
 )]
 pub(crate) async fn list(
@@ -198,12 +195,9 @@ pub(crate) async fn list(
 /// Copies rejected records to the end of the input topic. Other processors ignore the copies, but consumers of that topic
 /// receive them. A record whose windows have closed counts as late. Repeat the request while `remaining` is above zero, and
 /// after an error. It continues where the last one ended.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/redrive",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "redrive_dead_letters",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body = RedriveRequest,
     responses((status = 200, description = "What was sent and what is left", body = Redriven))
 )]

@@ -70,9 +70,7 @@ pub(crate) struct CancelParameters {
 }
 
 /// List the partition moves that are under way
-#[utoipa::path(
-    get,
-    path = "/api/v1/cluster/moves",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "list_moves",
     responses((status = 200, description = "The moves", body = PartitionMoves))
@@ -88,9 +86,7 @@ pub(crate) async fn moves(
 /// Move partitions or change their replication factor
 ///
 /// The moves continue after the response. They are complete when they are no longer listed.
-#[utoipa::path(
-    post,
-    path = "/api/v1/cluster/moves",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "move_partitions",
     params(ChangeParameters),
@@ -128,9 +124,7 @@ pub(crate) async fn start(
 /// Cancel partition moves
 ///
 /// The partitions return to their original replicas, and their throttles are removed.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/cluster/moves",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "cancel_moves",
     params(CancelParameters),
@@ -147,9 +141,7 @@ pub(crate) async fn cancel(
 }
 
 /// Remove the replication throttles of all topics that are not moving
-#[utoipa::path(
-    delete,
-    path = "/api/v1/cluster/throttles",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "clear_throttles",
     responses((status = 204, description = "The throttles were removed"))
@@ -165,12 +157,10 @@ pub(crate) async fn clear_throttles(
 /// Drain a broker
 ///
 /// Moves all its replicas to other brokers and cordons it, so that it gets no new ones. The broker may be down.
-#[utoipa::path(
-    put,
-    path = "/api/v1/cluster/brokers/{node}/drain",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "drain_broker",
-    params(("node" = i32, Path, description = "The node's id"), ChangeParameters),
+    params(ChangeParameters),
     request_body = DrainBroker,
     responses(
         (status = 200, description = "The moves that started or, with `validate_only`, would start", body = PartitionMoves),
@@ -193,12 +183,9 @@ pub(crate) async fn drain(
 }
 
 /// Let a drained broker take new replicas again
-#[utoipa::path(
-    delete,
-    path = "/api/v1/cluster/brokers/{node}/drain",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "undrain_broker",
-    params(("node" = i32, Path, description = "The node's id")),
     responses((status = 204, description = "The broker is no longer cordoned"))
 )]
 pub(crate) async fn undrain(
@@ -213,9 +200,7 @@ pub(crate) async fn undrain(
 /// Elect partition leaders
 ///
 /// By default, leadership returns to each preferred replica that is in sync.
-#[utoipa::path(
-    post,
-    path = "/api/v1/cluster/elections",
+#[schema_attributes::operation(
     tag = "cluster",
     operation_id = "elect_leaders",
     request_body = ElectLeaders,

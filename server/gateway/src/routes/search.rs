@@ -121,12 +121,10 @@ impl Selection {
 ///
 /// Returns the matches that it finds within `wait`. To continue, repeat the request with `cursor` in place of `from`.
 /// Without `text` and `filter`, this pages through all records.
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/search",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "search_records",
-    params(("topic" = String, Path, description = "The topic's name"), Selection, PageSize),
+    params(Selection, PageSize),
     responses((status = 200, description = "Matching records and the progress of the search", body = SearchPage))
 )]
 pub(crate) async fn search(

@@ -53,12 +53,10 @@ pub(crate) struct TimelineBucket {
 }
 
 /// Count records over time
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/timeline",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "topic_timeline",
-    params(("topic" = String, Path, description = "The topic's name"), TimelineParameters),
+    params(TimelineParameters),
     responses((status = 200, description = "The timeline", body = Timeline))
 )]
 pub(crate) async fn timeline(

@@ -102,12 +102,9 @@ impl BoundTopicPlugins {
 }
 
 /// Get a topic's plugins
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/plugins",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "describe_topic_plugins",
-    params(("topic" = String, Path, description = "The topic's name")),
     responses((status = 200, description = "The plugins", body = BoundTopicPlugins))
 )]
 pub(crate) async fn describe(
@@ -129,18 +126,14 @@ pub(crate) async fn describe(
 ///
 /// Replaces any previous binding. The validator judges the new records of all producers. The other plugins apply to
 /// records written and read over HTTP, including reads of existing records.
-#[utoipa::path(
-    put,
-    path = "/api/v1/topics/{topic}/plugins",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "bind_topic_plugins",
-    params(("topic" = String, Path, description = "The topic's name")),
     request_body = BindTopicPlugins<'_>,
     responses(
         (status = 200, description = "The binding was replaced or is unchanged", body = BoundTopicPlugins),
         (status = 201, description = "The plugins were bound", body = BoundTopicPlugins),
-        (status = 422, description = "The binding is invalid; see `field`", body = Document,
-            content_type = "application/problem+json"),
+        (status = 422, description = "The binding is invalid; see `field`", body = Document),
     )
 )]
 pub(crate) async fn bind(
@@ -157,15 +150,12 @@ pub(crate) async fn bind(
 }
 
 /// Unbind a topic's plugins
-#[utoipa::path(
-    delete,
-    path = "/api/v1/topics/{topic}/plugins",
+#[schema_attributes::operation(
     tag = "modules",
     operation_id = "unbind_topic_plugins",
-    params(("topic" = String, Path, description = "The topic's name")),
     responses(
         (status = 204, description = "The plugins were unbound"),
-        (status = 404, description = "The topic has no plugins", body = Document, content_type = "application/problem+json"),
+        (status = 404, description = "The topic has no plugins", body = Document),
     )
 )]
 pub(crate) async fn unbind(

@@ -73,12 +73,9 @@ enum PluginRole {
 /// List the groups, processors and plugins that use a topic
 ///
 /// Producers, and consumers without a group, are not listed.
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}/usage",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "describe_topic_usage",
-    params(("topic" = String, Path, description = "The topic's name")),
     responses((status = 200, description = "The current users", body = TopicUsage))
 )]
 pub(crate) async fn usage(

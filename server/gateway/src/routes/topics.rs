@@ -140,9 +140,7 @@ pub(crate) struct AddPartitions {
 }
 
 /// List topics
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "list_topics",
     params(ListParameters),
@@ -178,9 +176,7 @@ fn summary(topic: &Topic) -> TopicSummary {
 /// Create a topic
 ///
 /// The topic is ready to use when the response arrives.
-#[utoipa::path(
-    post,
-    path = "/api/v1/topics",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "create_topic",
     params(ChangeParameters),
@@ -217,12 +213,9 @@ pub(crate) async fn create(
 }
 
 /// Describe a topic's partitions and configuration
-#[utoipa::path(
-    get,
-    path = "/api/v1/topics/{topic}",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "describe_topic",
-    params(("topic" = String, Path, description = "The topic's name")),
     responses((status = 200, description = "The topic", body = TopicDetail))
 )]
 pub(crate) async fn describe(
@@ -286,12 +279,9 @@ async fn bounds(
 }
 
 /// Delete a topic with all its records
-#[utoipa::path(
-    delete,
-    path = "/api/v1/topics/{topic}",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "delete_topic",
-    params(("topic" = String, Path, description = "The topic's name")),
     responses((status = 204, description = "The topic was deleted"))
 )]
 pub(crate) async fn delete(
@@ -322,12 +312,10 @@ pub(super) fn is_own_topic(name: &TopicName) -> bool {
 /// Add partitions to a topic
 ///
 /// This changes the mapping of keys to partitions.
-#[utoipa::path(
-    post,
-    path = "/api/v1/topics/{topic}/partitions",
+#[schema_attributes::operation(
     tag = "topics",
     operation_id = "add_partitions",
-    params(("topic" = String, Path, description = "The topic's name"), ChangeParameters),
+    params(ChangeParameters),
     request_body = AddPartitions,
     responses((status = 204, description = "The partitions were added or, with `validate_only`, the request is valid"))
 )]

@@ -49,17 +49,14 @@ pub(crate) struct TruncatedPartition {
 }
 
 /// Delete records from the start of partitions
-#[utoipa::path(
-    delete,
-    path = "/api/v1/topics/{topic}/records",
+#[schema_attributes::operation(
     tag = "records",
     operation_id = "delete_records",
-    params(("topic" = String, Path, description = "The topic's name")),
     request_body = Truncate,
     responses(
         (status = 200, description = "The records were deleted", body = Truncated),
         (status = "default", description = "The request failed; records may already be deleted from earlier partitions in the request",
-            body = Document, content_type = "application/problem+json"),
+            body = Document),
     )
 )]
 pub(crate) async fn truncate(

@@ -13,9 +13,7 @@ const UI_LOCATION: &str = "ui/";
 /// Redirect to the web UI
 ///
 /// A request that accepts a REST Proxy type, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
-#[utoipa::path(
-    get,
-    path = "/",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "root",
     responses((status = 307, description = "The UI is at `/ui/`"))
@@ -25,9 +23,7 @@ pub(crate) async fn root(headers: HeaderMap) -> Response {
 }
 
 /// Redirect to the web UI
-#[utoipa::path(
-    get,
-    path = "/ui",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "ui_without_slash",
     responses((status = 307, description = "The UI is at `/ui/`"))
@@ -37,15 +33,12 @@ pub(crate) async fn without_slash() -> Redirect {
 }
 
 /// Get the web UI
-#[utoipa::path(
-    get,
-    path = "/ui/",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "ui",
     responses(
         (status = 200, description = "The page", body = String, content_type = "text/html"),
-        (status = 404, description = "The program was built without the UI", body = Document,
-            content_type = "application/problem+json"),
+        (status = 404, description = "The program was built without the UI", body = Document),
     )
 )]
 pub(crate) async fn page(headers: HeaderMap) -> Result<Response, Problem> {
@@ -53,16 +46,13 @@ pub(crate) async fn page(headers: HeaderMap) -> Result<Response, Problem> {
 }
 
 /// Get a file or page of the web UI
-#[utoipa::path(
-    get,
-    path = "/ui/{*path}",
+#[schema_attributes::operation(
     tag = "operations",
     operation_id = "ui_path",
     params(("path" = String, Path, description = "The path of a file or page")),
     responses(
         (status = 200, description = "The file or page", body = String, content_type = "text/html"),
-        (status = 404, description = "The file does not exist, or the program was built without the UI", body = Document,
-            content_type = "application/problem+json"),
+        (status = 404, description = "The file does not exist, or the program was built without the UI", body = Document),
     )
 )]
 pub(crate) async fn file(uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {

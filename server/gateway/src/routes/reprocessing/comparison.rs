@@ -118,12 +118,10 @@ struct Reader<'a> {
 /// Compare a shadow's results with its processor's
 ///
 /// Results are matched by output, key, window, timestamp and occurrence.
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}/shadow/comparison",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "compare_shadow",
-    params(("name" = String, Path, description = "The processor's name"), ComparisonParameters),
+    params(ComparisonParameters),
     responses((status = 200, description = "The counts with examples", body = Comparison))
 )]
 pub(crate) async fn compare(

@@ -33,12 +33,9 @@ pub(crate) struct Replay<'a> {
 ///
 /// Discards the state and starts the next version at `from`, also if the processor was paused. Earlier results stay in
 /// their topics. After an error, repeat the request.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/replay",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "replay_processor",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body = Replay<'_>,
     responses((status = 200, description = "The replay has started", body = Processor))
 )]

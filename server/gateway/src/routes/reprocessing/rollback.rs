@@ -13,17 +13,13 @@ use crate::routes::processors::{Processor, expect_nothing};
 ///
 /// The next version has the module and configuration from before their last change. State and position are kept. Only
 /// one step back is possible, so a repeated request does not undo the rollback.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/rollback",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "roll_back_processor",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses(
         (status = 200, description = "The processor was rolled back", body = Processor),
-        (status = 409, description = "There is no previous version, or its module was deleted", body = Document,
-            content_type = "application/problem+json"),
+        (status = 409, description = "There is no previous version, or its module was deleted", body = Document),
     )
 )]
 pub(crate) async fn roll_back(

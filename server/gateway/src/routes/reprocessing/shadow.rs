@@ -48,12 +48,9 @@ impl ShadowSpec<'_> {
 ///
 /// The shadow is the processor `{name}-shadow`. It reads the same input with an empty state and writes to topics of its
 /// own. A running shadow with the same specification goes on. Any other is deleted with its results.
-#[utoipa::path(
-    put,
-    path = "/api/v1/processors/{name}/shadow",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "deploy_shadow",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body = ShadowSpec<'_>,
     responses(
         (status = 200, description = "The shadow was replaced or is unchanged", body = Processor),
@@ -73,12 +70,9 @@ pub(crate) async fn deploy(
 }
 
 /// Describe a processor's shadow
-#[utoipa::path(
-    get,
-    path = "/api/v1/processors/{name}/shadow",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "describe_shadow",
-    params(("name" = String, Path, description = "The processor's name")),
     responses((status = 200, description = "The shadow", body = Processor))
 )]
 pub(crate) async fn describe(
@@ -92,12 +86,9 @@ pub(crate) async fn describe(
 /// Delete a processor's shadow
 ///
 /// Also deletes the shadow's state, results and dead letters.
-#[utoipa::path(
-    delete,
-    path = "/api/v1/processors/{name}/shadow",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "delete_shadow",
-    params(("name" = String, Path, description = "The processor's name")),
     responses((status = 204, description = "The shadow was deleted"))
 )]
 pub(crate) async fn delete(
@@ -112,12 +103,9 @@ pub(crate) async fn delete(
 ///
 /// The processor gets the shadow's module and configuration, and keeps its own state, position and outputs. The shadow
 /// is deleted.
-#[utoipa::path(
-    post,
-    path = "/api/v1/processors/{name}/shadow/promote",
+#[schema_attributes::operation(
     tag = "processors",
     operation_id = "promote_shadow",
-    params(("name" = String, Path, description = "The processor's name")),
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 200, description = "The processor was upgraded", body = Processor))
 )]

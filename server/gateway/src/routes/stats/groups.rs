@@ -172,9 +172,7 @@ pub(crate) struct PartitionLag {
 }
 
 /// List groups with their lag and its trend
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/groups",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "list_group_stats",
     params(ListParameters),
@@ -218,12 +216,10 @@ pub(crate) async fn list(
 }
 
 /// Get a group's lag by partition, and its history
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/groups/{group}",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "describe_group_stats",
-    params(("group" = String, Path, description = "The group's name"), HistoryParameters),
+    params(HistoryParameters),
     responses((status = 200, description = "The statistics and their history", body = GroupHistory))
 )]
 pub(crate) async fn describe(

@@ -129,9 +129,7 @@ pub(crate) struct DiskHistory {
 }
 
 /// Get the cluster's faults, throughput, brokers and recent warnings
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/overview",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "describe_overview",
     responses((status = 200, description = "The overview", body = Overview))
@@ -178,9 +176,7 @@ pub(crate) async fn overview(State(gateway): State<Gateway>) -> Result<Json<Over
 }
 
 /// Get the history of the cluster's throughput and disks
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/history",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "describe_cluster_history",
     params(HistoryParameters),

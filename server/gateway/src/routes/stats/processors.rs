@@ -51,9 +51,7 @@ pub(crate) struct ProcessorStats {
 }
 
 /// List processors with their status and rates
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/processors",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "list_processor_stats",
     responses((status = 200, description = "All processors", body = ProcessorStatsList))

@@ -150,9 +150,7 @@ pub(crate) struct TopicHistory {
 }
 
 /// List topics with their sizes, rates and readers
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/topics",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "list_topic_stats",
     params(ListParameters),
@@ -191,12 +189,10 @@ pub(crate) async fn list(
 }
 
 /// Get the history of a topic's rates and size
-#[utoipa::path(
-    get,
-    path = "/api/v1/stats/topics/{topic}",
+#[schema_attributes::operation(
     tag = "stats",
     operation_id = "describe_topic_stats",
-    params(("topic" = String, Path, description = "The topic's name"), HistoryParameters),
+    params(HistoryParameters),
     responses((status = 200, description = "The statistics and their history", body = TopicHistory))
 )]
 pub(crate) async fn describe(
