@@ -37,6 +37,8 @@ KEYS, VALUE, MINUTES = 10_000, b"x" * 90, 10
 # A long linger fills every batch, so that the number of requests does not depend on the node's speed.
 PRODUCER = {"batch.size": 16_384, "linger.ms": 1000, "queue.buffering.max.messages": 0, "acks": "all"}
 POLL_SECONDS = 0.25
+# Records in each REST request. REST gets a tenth of the records.
+REST_RECORDS = 100
 PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, PR_GET_AUXV = 22, 38, 0x41555856
 SECCOMP_MODE_FILTER, SECCOMP_ERRNO, SECCOMP_ALLOW = 2, 0x0005_0000, 0x7FFF_0000
 
@@ -65,6 +67,22 @@ def consume(node: HttpNode, topic: str, records: int) -> None:
             if not (read := consumer.consume(min(records, 10_000), CLIENT_SECONDS_MAX)):
                 raise ClientError(f"{records} records are missing")
             records -= len(read)
+
+
+def produce_by_rest(node: HttpNode, topic: str, records: int) -> None:
+    page = [{"key": f"key-{index}", "value": {"n": index, "text": VALUE.decode()}} for index in range(REST_RECORDS)]
+    body = json.dumps({"records": page})
+    for _ in range(records // REST_RECORDS):
+        node.api("POST", f"topics/{topic}/records", body)
+
+
+def consume_by_rest(node: HttpNode, topic: str, records: int) -> None:
+    position = "from=earliest"
+    while records:
+        page = node.get(f"topics/{topic}/records?limit={REST_RECORDS}&{position}")
+        if not page["records"]:
+            raise ClientError(f"{records} records are missing")
+        records, position = records - len(page["records"]), f"cursor={page['next']}"
 
 
 def count(node: HttpNode, module: str, topic: str, records: int) -> None:
@@ -129,11 +147,13 @@ def one_round(binary: str, records: int, counts_instructions: bool) -> Iterator[
         try:
             node.start()
             harness.wait_for(lambda: "Kafka clients: " in node.log_file.read_text(), "the node is ready")
-            for topic in ("plain", "idempotent"):
+            for topic in ("plain", "idempotent", "rest"):
                 node.api("POST", "topics", {"name": topic, "partitions": 1})
             yield "produce", meter(node, lambda: produce(node, "plain", records, False))
             yield "idempotent produce", meter(node, lambda: produce(node, "idempotent", records, True))
             yield "consume", meter(node, lambda: consume(node, "plain", records))
+            yield "REST produce", meter(node, lambda: produce_by_rest(node, "rest", records // 10))
+            yield "REST consume", meter(node, lambda: consume_by_rest(node, "rest", records // 10))
             yield "module upload", meter(node, lambda: uploaded.append(node.api("POST", "modules", MODULE.read_bytes())))
             module = json.loads(uploaded[0])["sha256"]
             yield "windowed count", meter(node, lambda: count(node, module, "idempotent", records))
