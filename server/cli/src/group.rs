@@ -31,7 +31,7 @@ const GROUPS_AT_ONCE_MAX: usize = 16;
 pub enum Verb {
     /// List consumer groups and their lag.
     ///
-    /// The lag is a range while an assigned partition has records but no committed offset.
+    /// The lag is a range while a partition has records but no committed offset.
     List(OutputArgs),
     /// Show a group's members, committed offsets and lag.
     Describe {
@@ -189,7 +189,7 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
     }
     table.print()?;
     let reason = match total {
-        TotalLag::Range { .. } => ", because assigned partitions have records but no committed offset",
+        TotalLag::Range { .. } => ", because some partitions have records but no committed offset",
         _ => "",
     };
     print_line(&format!("\ntotal lag {total}{reason}"))?;

@@ -1763,7 +1763,7 @@ export interface components {
             /** @description False if `lag` leaves out a partition, because its lag is unknown. */
             lag_complete: boolean;
             members: components["schemas"]["Member"][];
-            /** @description The partitions that have committed offsets or are assigned to a member. */
+            /** @description The partitions that have committed offsets or a member. If all members have left, also the others that have records. */
             offsets: components["schemas"]["GroupOffset"][];
             protocol_type: string;
             state: string;
@@ -1779,7 +1779,7 @@ export interface components {
             group: components["schemas"]["GroupStats"];
             lag: components["schemas"]["Points"];
             members: components["schemas"]["Member"][];
-            /** @description The partitions that have committed offsets or are assigned to a member. */
+            /** @description The partitions that have committed offsets or a member. If all members have left, also the others that have records. */
             partitions: components["schemas"]["PartitionLag"][];
             rate_read: components["schemas"]["Points"];
             rate_written: components["schemas"]["Points"];
@@ -1822,7 +1822,7 @@ export interface components {
             group: string;
             /**
              * Format: int64
-             * @description End offsets minus committed offsets. Null if an assigned partition has records but no committed offset.
+             * @description End offsets minus committed offsets. Null if a partition has records but no committed offset.
              */
             lag: number | null;
             /**
@@ -1921,7 +1921,7 @@ export interface components {
         LagRange: {
             /**
              * Format: int64
-             * @description `min` plus all records of the other assigned partitions.
+             * @description `min` plus all records of the other partitions.
              */
             max: number;
             /**

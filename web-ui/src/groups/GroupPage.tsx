@@ -80,7 +80,7 @@ function Summary({ group }: { group: GroupStats }) {
 }
 
 function lagSummary(group: GroupStats): string {
-  if (group.lag_range) return `${formatLag(group)} messages. Some assigned partitions have no committed offset.`;
+  if (group.lag_range) return `${formatLag(group)} messages. Some partitions have no committed offset.`;
   return group.lag === null ? "Unknown" : formatQuantity(group.lag, "message");
 }
 

@@ -2,17 +2,17 @@
 //!
 //! A total never leaves out a partition. It is a range or unknown instead, as in the statistics of the HTTP API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
-use client::admin::{CommittedOffset, GroupDescription, OffsetSpec};
+use client::admin::{GroupDescription, OffsetSpec};
 use client::{CallContext, Client, Error, Isolation};
 use model::{GroupId, Offset, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::options::Session;
 
-/// A group, and its progress in the partitions that are assigned to it or have a committed offset.
+/// A group, and its progress in its partitions.
 pub(super) struct GroupProgress {
     pub(super) description: GroupDescription,
     pub(super) partitions: Vec<Progress>,
@@ -30,7 +30,7 @@ pub(super) struct Progress {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum TotalLag {
     Exact(i64),
-    /// Assigned partitions have records but no committed offset. A consumer may start at either end of them.
+    /// Some partitions have records but no committed offset. A consumer may start at either end of them.
     Range {
         min: i64,
         max: i64,
@@ -43,27 +43,21 @@ impl GroupProgress {
     pub(super) async fn read(client: &Client, context: &CallContext, id: &GroupId) -> Result<Self, Error> {
         let description = client.describe_group(context, id).await?;
         let offsets = client.group_offsets(context, id, None, false).await?;
+        let partitions = client.group_partitions(context, &description, &offsets).await?;
+        let reader = |partition: &_| description.members.iter().find(|it| it.assignment.contains(partition));
+        let rows = partitions.into_iter().map(|partition| Progress {
+            committed: offsets.get(&partition).map(|committed| committed.offset),
+            start: None,
+            end: None,
+            member: reader(&partition).map(|it| it.id.clone()),
+            partition,
+        });
+        let partitions = rows.collect();
         Ok(GroupProgress {
-            partitions: partitions(&description, &offsets),
             description,
+            partitions,
         })
     }
-}
-
-fn partitions(group: &GroupDescription, offsets: &BTreeMap<TopicPartition, CommittedOffset>) -> Vec<Progress> {
-    let mut readers: BTreeMap<&TopicPartition, &String> = BTreeMap::new();
-    for member in &group.members {
-        readers.extend(member.assignment.iter().map(|partition| (partition, &member.id)));
-    }
-    let partitions: BTreeSet<&TopicPartition> = offsets.keys().chain(readers.keys().copied()).collect();
-    let rows = partitions.into_iter().map(|partition| Progress {
-        partition: partition.clone(),
-        committed: offsets.get(partition).map(|committed| committed.offset),
-        start: None,
-        end: None,
-        member: readers.get(partition).map(|id| (*id).clone()),
-    });
-    rows.collect()
 }
 
 /// Looks up the logs of all rows together. Those of a partition without a leader stay unknown.

@@ -17,11 +17,11 @@ use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRe
 use protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use protocol::{ApiKey, Text};
 
-use super::answer_of;
+use super::{OffsetSpec, answer_of};
 use crate::group_member::assigned_partitions;
 use crate::retry::retrying;
 use crate::topic_rows::{by_topic, partitions_from, with_partitions};
-use crate::{CallContext, Client, Error, Target};
+use crate::{CallContext, Client, Error, Isolation, Target};
 
 /// The state that brokers before Kafka 4.0 report for an unknown group.
 const STATE_DEAD: &str = "Dead";
@@ -49,6 +49,15 @@ pub struct GroupDescription {
     pub assignor: String,
     pub coordinator: Option<BrokerId>,
     pub members: Vec<GroupMemberDescription>,
+}
+
+impl GroupDescription {
+    /// Whether its members have left or are rebalancing. They had subscribed to whole topics, so the group's lag then covers all
+    /// partitions of the topics that it has committed in. A group that never had members chooses its partitions itself.
+    #[must_use]
+    pub fn awaits_assignment(&self) -> bool {
+        self.protocol_type == "consumer" && self.members.iter().all(|it| it.assignment.is_empty())
+    }
 }
 
 /// A group member and its assignment.
@@ -124,6 +133,45 @@ impl Client {
         let mut described = described?;
         described.coordinator = self.coordinator(context, id).await.ok();
         Ok(described)
+    }
+
+    /// The partitions that count for a group's lag: those with a committed offset or a member, and the others of these topics
+    /// that are not empty, if the group [awaits an assignment](GroupDescription::awaits_assignment).
+    ///
+    /// # Errors
+    /// An error from [`Client::describe_topic`], unless the topic is gone.
+    pub async fn group_partitions(
+        &self,
+        context: &CallContext,
+        group: &GroupDescription,
+        committed: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<BTreeSet<TopicPartition>, Error> {
+        let assigned = group.members.iter().flat_map(|it| &it.assignment);
+        let mut found: BTreeSet<_> = committed.keys().chain(assigned).cloned().gather();
+        let topics: BTreeSet<_> = committed.keys().map(|it| &it.topic).gather();
+        let mut others = Vec::new();
+        for name in topics.into_iter().filter(|_| group.awaits_assignment()) {
+            match self.describe_topic(context, name).await {
+                Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
+                topic => others.extend(topic?.partitions.iter().map(|it| name.partition(it.index))),
+            }
+        }
+        others.retain(|it| !found.contains(it));
+        let mut bounds = Vec::new();
+        for spec in [OffsetSpec::Earliest, OffsetSpec::Latest]
+            .into_iter()
+            .filter(|_| !others.is_empty())
+        {
+            let specs = others.iter().map(|it| (it.clone(), spec)).gather();
+            bounds.push(self.list_available_offsets(context, &specs, Isolation::default()).await);
+        }
+        let bound = |side: usize, name: &TopicPartition| Some(bounds[side].get(name)?.as_ref().ok()?.as_ref()?.offset);
+        found.extend(
+            others
+                .into_iter()
+                .filter(|it| bound(0, it).is_none() || bound(0, it) != bound(1, it)),
+        );
+        Ok(found)
     }
 
     async fn describe_consumer_group(&self, context: &CallContext, id: &GroupId) -> Result<GroupDescription, Error> {

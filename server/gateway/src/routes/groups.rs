@@ -1,6 +1,6 @@
 //! Consumer groups: list, describe with offsets and lag, delete.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::State;
@@ -45,7 +45,7 @@ pub(crate) struct Group {
     #[schema(required)]
     coordinator: Option<i32>,
     members: Vec<Member>,
-    /// The partitions that have committed offsets or are assigned to a member.
+    /// The partitions that have committed offsets or a member. If all members have left, also the others that have records.
     offsets: Vec<GroupOffset>,
     /// Total lag of all partitions whose lag is known.
     lag: i64,
@@ -127,15 +127,15 @@ pub(crate) async fn describe(
     let description = client.describe_group(&context, &id).await?;
     let committed = client.group_offsets(&context, &id, None, false).await?;
     let readers = readers(&description);
-    let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(readers.keys().copied()).gather();
+    let partitions = client.group_partitions(&context, &description, &committed).await?;
     let specs = partitions
         .iter()
-        .map(|partition| ((*partition).clone(), OffsetSpec::Latest));
+        .map(|partition| (partition.clone(), OffsetSpec::Latest));
     let ends = client
         .list_available_offsets(&context, &specs.gather(), Isolation::default())
         .await;
     let offsets: Vec<GroupOffset> = partitions
-        .into_iter()
+        .iter()
         .map(|partition| {
             let end = ends.get(partition).and_then(|end| end.as_ref().ok()?.as_ref());
             let end = end.map(|end| end.offset);

@@ -302,7 +302,7 @@ fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
         _ if !current.uncommitted.is_empty() => (
             format!(
                 "It has committed no offset in {}, so it may be further behind.",
-                counted(current.uncommitted.len(), "assigned partition")
+                counted(current.uncommitted.len(), "partition")
             ),
             speed_up,
         ),

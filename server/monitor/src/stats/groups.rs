@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::admin::{ClusterSample, Commit, GroupDescription, GroupSample};
-use model::{Gather, TopicName, TopicPartition};
+use model::{Gather, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -70,7 +70,7 @@ pub struct GroupFigures {
     pub positions: Vec<Position>,
     /// The topics that it has offsets or assignments in, sorted.
     pub topics: Vec<TopicName>,
-    /// The assigned partitions that have no committed offset and are not empty, with their number of records. Their lag is unknown,
+    /// Its partitions that have no committed offset and are not empty, with their number of records. Their lag is unknown,
     /// because a consumer may start at either end of the log.
     pub uncommitted: Vec<(TopicPartition, Option<i64>)>,
     pub lag: Option<i64>,
@@ -104,7 +104,7 @@ pub struct Position {
 pub struct LagRange {
     /// The lag in the partitions that have a committed offset.
     pub min: i64,
-    /// `min` plus all records of the other assigned partitions.
+    /// `min` plus all records of the other partitions.
     pub max: i64,
 }
 
@@ -392,11 +392,22 @@ impl GroupFigures {
 
     fn list_uncommitted(&mut self, found: &GroupSample, topics: &Topics) {
         let assigned = found.description.members.iter().flat_map(|it| &it.assignment);
-        let uncommitted = assigned.filter(|name| found.committed.binary_search_by(|(it, _)| it.cmp(name)).is_err());
+        let committed = found.committed.chunk_by(|one, other| one.0.topic == other.0.topic);
+        let subscribed = committed
+            .filter(|_| found.description.awaits_assignment())
+            .flat_map(|rows| {
+                let name = &rows[0].0.topic;
+                let count = topics.by_name.get(name.as_str()).map_or(0, |it| it.partitions.len());
+                (0..)
+                    .take(count)
+                    .map(|index| name.partition(PartitionIndex::new(index)))
+            });
+        let all = assigned.cloned().chain(subscribed);
+        let uncommitted = all.filter(|name| found.committed.binary_search_by(|(it, _)| it.cmp(name)).is_err());
         let counted = uncommitted.filter_map(|name| {
-            let log = topics.partition(name)?;
+            let log = topics.partition(&name)?;
             let records = log.start.zip(log.end).map(|(start, end)| (end - start).max(0));
-            (records != Some(0)).then(|| (name.clone(), records))
+            (records != Some(0)).then_some((name, records))
         });
         self.uncommitted = counted.collect();
     }

@@ -168,7 +168,7 @@ fn an_assigned_partition_without_a_commit_makes_the_lag_unknown() {
     assert_eq!(script.group().lag_in(&second.topic), None);
     assert_eq!(script.group().trend(), LagTrend::Unknown);
     let fault = script.fault("groups_behind").unwrap();
-    assert!(fault.severity == Severity::Warning && fault.detail.contains("no offset in 1 assigned partition"));
+    assert!(fault.severity == Severity::Warning && fault.detail.contains("no offset in 1 partition"));
 
     script.committed = script.end;
     observe(&mut script, 7, 507);
@@ -176,6 +176,24 @@ fn an_assigned_partition_without_a_commit_makes_the_lag_unknown() {
         (script.group().lag_ms, script.group().trend()),
         (None, LagTrend::Unknown)
     );
+}
+
+#[test]
+fn a_group_whose_members_have_left_keeps_the_lag_of_partitions_without_a_commit() {
+    for (protocol_type, expected) in [("consumer", Some(500)), ("", None)] {
+        let mut script = Script::new();
+        script.run(MINUTE_MS, 10, 10);
+        script.elapsed_ms += STEP_MS;
+        let (mut sample, second) = (script.sample(), partition().topic.partition(PartitionIndex::new(1)));
+        let state = sample.state.partitions[&partition()].clone();
+        sample.state.partitions.insert(second.clone(), state);
+        sample.starts.insert(second.clone(), Offset::new(7));
+        sample.ends.insert(second, Offset::new(507));
+        let group = &mut sample.groups.values_mut().next().unwrap().description;
+        (group.members, group.protocol_type) = (Vec::new(), protocol_type.to_owned());
+        script.observe(&sample);
+        assert_eq!(script.group().lag_range().map(|it| it.max - it.min), expected);
+    }
 }
 
 #[test]

@@ -102,10 +102,10 @@ pub(crate) struct GroupStats {
     /// The first 10 topics that it reads.
     topics: Vec<String>,
     topic_count: usize,
-    /// End offsets minus committed offsets. Null if an assigned partition has records but no committed offset.
+    /// End offsets minus committed offsets. Null if a partition has records but no committed offset.
     #[schema(required)]
     lag: Option<i64>,
-    /// The limits of the lag, if it is null because an assigned partition has no committed offset.
+    /// The limits of the lag, if it is null because a partition has no committed offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     lag_range: Option<LagRange>,
     /// An estimate of how long the oldest unread record has waited.
@@ -138,7 +138,7 @@ pub(crate) struct GroupHistory {
     members: Vec<Member>,
     /// The last 16 members that left, newest first.
     departed: Vec<DepartedMember>,
-    /// The partitions that have committed offsets or are assigned to a member.
+    /// The partitions that have committed offsets or a member. If all members have left, also the others that have records.
     partitions: Vec<PartitionLag>,
     axis: TimeAxis,
     lag: Points,
@@ -259,7 +259,11 @@ pub(crate) async fn describe(
 
 fn partitions(stats: &Stats, group: &GroupFigures) -> Vec<PartitionLag> {
     let readers = group.description.as_ref().map(readers).unwrap_or_default();
-    let mut positions: BTreeMap<_, _> = readers.keys().map(|name| (*name, None)).gather();
+    let names = readers
+        .keys()
+        .copied()
+        .chain(group.uncommitted.iter().map(|(name, _)| name));
+    let mut positions: BTreeMap<_, _> = names.map(|name| (name, None)).gather();
     positions.extend(group.positions.iter().map(|it| (&it.partition, Some(it))));
     let rows = positions.into_iter().map(|(name, position)| {
         let log = stats.topics.partition(name);
