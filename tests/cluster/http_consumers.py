@@ -80,13 +80,16 @@ def a_forwarded_response_that_the_client_abandons_is_sent_again(cluster, admin):
     def connections():
         return next(line for line in third.request("GET", "/metrics")[1].splitlines() if line.startswith("millstream_http_connections "))
 
+    # With one client connection at a time, the first broker needs only one to the third.
+    client, read = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=60), f"{path}/records?max_bytes=1&timeout=20000"
     for value in "abcde":
-        broken = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=60)
-        broken.request("GET", f"{path}/records?max_bytes=1&timeout=20000")
-        assert broken.sock.recv(10)
-        broken.close()
+        client.request("GET", read)
+        assert client.sock.recv(10)
+        client.close()
         until_equal("millstream_http_connections 1", connections, "the connections of the instance's broker")
-        equal(value, next_value(first, path), "the record after a reset")
+        client.request("GET", read)
+        equal([value], [it["value"] for it in json.load(client.getresponse())], "the records after a reset")
+    client.close()
 
 
 @scenario

@@ -238,7 +238,7 @@ def tables_without_a_common_key_are_a_warning():
     send(users, *[(f"u{number}", 1, 5) for number in range(30)])
     for quote, expected in (("", []), ('"', ["unmatched_records"])):
         towns = source()
-        send(towns, *[(f"{quote}u{number}{quote}", 1, 5) for number in range(5)])
+        send(towns, *[(f"{quote}u{number}{quote}", 1, 5) for number in range(25)])
         with Processor(users, **join(towns, type="table-table")) as joined:
             assert list(warnings(joined)) == expected
 
@@ -513,7 +513,7 @@ def one_record_from_a_producer_with_another_partitioner_is_a_fault():
     with Processor(events, **counting(upload("window-aggregates"), TOTAL)) as totals:
         assert faults(totals) == {}
         write(events, [{"key": keys[0], "value": 1, "partition": (as_librdkafka(keys[0], 3) + 1) % 3}])
-        assert "places most keys as librdkafka does" in faults(totals)["split_keys"]["detail"]
+        assert "partitions most keys as librdkafka does" in faults(totals)["split_keys"]["detail"]
 
 
 @case
