@@ -48,12 +48,13 @@ impl ProcessorStatus {
             None => self.operation().emit.is_none_or(|it| it == EmitSpec::Final),
         };
         let (partition, offset) = self.tasks.iter().filter(|_| writes_events).find_map(|task| {
-            let mut inputs = task
-                .tally
-                .repeated_from
-                .iter()
-                .zip([task.position, task.right_position]);
-            let (from, _) = inputs.find(|(from, position)| position.is_some_and(|it| it.get() > **from))?;
+            // The position moves only with the next commit, which comes after the repeats.
+            let ends = [
+                task.position.max(task.end_offset),
+                task.right_position.max(task.right_end_offset),
+            ];
+            let mut inputs = task.tally.repeated_from.iter().zip(ends);
+            let (from, _) = inputs.find(|(from, end)| end.is_some_and(|it| it.get() > **from))?;
             Some((task.partition, from))
         })?;
         let detail =

@@ -389,7 +389,7 @@ fn a_warning_about_clocks_names_the_topic_that_is_behind() {
 fn a_rekey_that_has_read_records_again_after_a_crash_warns_its_readers_too() {
     let warnings =
         |status: &ProcessorStatus| Vec::from_iter(status.warnings(Timestamp::from_millis(0)).iter().map(|it| it.code));
-    for (fields, position, count) in [
+    for (fields, end, count) in [
         (r#""rekey":{"field":"a"}"#, 8, 1),
         (r#""rekey":{"field":"a"}"#, 7, 0),
         (r#""table":{}"#, 8, 0),
@@ -405,7 +405,7 @@ fn a_rekey_that_has_read_records_again_after_a_crash_warns_its_readers_too() {
         ),
     ] {
         let (mut source, mut reader) = (processor(2, fields), join(1, ""));
-        (source.tasks[1].tally.repeated_from, source.tasks[1].position) = (vec![7], Some(model::Offset::new(position)));
+        (source.tasks[1].tally.repeated_from, source.tasks[1].end_offset) = (vec![7], Some(model::Offset::new(end)));
         assert_eq!(warnings(&source), ["repeated_after_crash"][..count]);
         reader.upstream.push(source);
         assert_eq!(warnings(&reader), ["upstream_fault"][..count]);
