@@ -17,9 +17,6 @@ use smallvec::SmallVec;
 const LEAF_BYTES: usize = if cfg!(test) { 32 } else { 2_048 };
 /// A leaf's entry in the index, whose nodes can be half empty.
 const LEAF_OVERHEAD_BYTES: usize = 2 * size_of::<(Fence, Leaf)>();
-/// The leaves of a larger layer are mostly outside the processor's caches.
-const CACHED_BYTES_MAX: usize = 4 << 20;
-const CACHE_LINE_BYTES: usize = 64;
 const HAS_VALUE: u8 = 1;
 const IS_NEW: u8 = 2;
 const IS_STORED: u8 = 4;
@@ -132,7 +129,6 @@ impl Layer {
             }
             return self.attach(Fence::default(), leaf);
         };
-        leaf.preload(self.size_bytes);
         let found = leaf.search(key);
         let change = replace(found.map_or(Change::ABSENT, |at| leaf.item(at).1));
         self.size_bytes -= leaf.size_bytes();
@@ -184,8 +180,7 @@ impl Layer {
     }
 
     fn leaf_of(&self, key: &[u8]) -> Option<(&Fence, &Leaf)> {
-        let found = self.leaves.range(..=Fence::of(key)).next_back();
-        found.inspect(|(_, leaf)| leaf.preload(self.size_bytes))
+        self.leaves.range(..=Fence::of(key)).next_back()
     }
 
     /// Adds a leaf, unless it is empty, and splits it as far as necessary.
@@ -225,7 +220,7 @@ pub(super) struct Leaf {
 
 #[derive(Clone, Copy)]
 struct Slot {
-    /// The position of the entry's flags.
+    /// The place of the entry's flags.
     start: u32,
     key_bytes: u32,
 }
@@ -274,17 +269,6 @@ impl Leaf {
         (key, change)
     }
 
-    /// A binary search waits for one cache miss after the other. These reads do not depend on each other, so their misses overlap.
-    fn preload(&self, layer_bytes: usize) {
-        if layer_bytes > CACHED_BYTES_MAX {
-            let slots = self.slots.iter().step_by(CACHE_LINE_BYTES / size_of::<Slot>());
-            let bytes = self.bytes.iter().step_by(CACHE_LINE_BYTES);
-            let bytes = bytes.take(LEAF_BYTES.div_ceil(CACHE_LINE_BYTES));
-            let sum = slots.fold(0, |sum, slot| sum ^ slot.start);
-            std::hint::black_box(bytes.fold(sum, |sum, byte| sum ^ u32::from(*byte)));
-        }
-    }
-
     fn search(&self, key: &[u8]) -> Result<usize, usize> {
         self.slots.binary_search_by(|slot| self.key(*slot).cmp(key))
     }
@@ -293,7 +277,7 @@ impl Leaf {
         self.search(key).unwrap_or_else(|at| at)
     }
 
-    /// Puts `item` or nothing at the position that a search has found.
+    /// Puts `item` or nothing at the place that a search has found.
     fn splice(&mut self, found: Result<usize, usize>, item: Option<Item<'_>>) {
         let (at, after) = found.map_or_else(|at| (at, at), |at| (at, at + 1));
         let (start, old_end, old_length) = (self.start(at), self.start(after), self.bytes.len());
@@ -304,7 +288,7 @@ impl Leaf {
             self.bytes.resize(old_length.max(new_length), 0);
             self.bytes.copy_within(old_end..old_length, new_end);
             self.bytes.truncate(new_length);
-            let shift = position(new_end).wrapping_sub(position(old_end));
+            let shift = place(new_end).wrapping_sub(place(old_end));
             for slot in &mut self.slots[after..] {
                 slot.start = slot.start.wrapping_add(shift);
             }
@@ -339,7 +323,7 @@ impl Leaf {
             bytes: self.bytes.split_off(start),
             slots: self.slots.split_off(at),
         };
-        upper.slots.iter_mut().for_each(|slot| slot.start -= position(start));
+        upper.slots.iter_mut().for_each(|slot| slot.start -= place(start));
         self.bytes.shrink_to_fit();
         self.slots.shrink_to_fit();
         upper
@@ -349,13 +333,13 @@ impl Leaf {
 impl Slot {
     fn new(start: usize, key: &[u8]) -> Self {
         Slot {
-            start: position(start),
-            key_bytes: position(key.len()),
+            start: place(start),
+            key_bytes: place(key.len()),
         }
     }
 }
 
-fn position(bytes: usize) -> u32 {
+fn place(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("the writes of a call are bounded")
 }
 
