@@ -18,7 +18,14 @@
 //! - A failed plugin call has no effect, nor has a row that a transform rejects.
 
 mod aligned;
+mod busy_keys;
 mod cache;
+mod counters;
+mod delay;
+mod fire;
+mod merge_tree;
+mod recent_lookups;
+mod setback;
 mod commit;
 mod effect;
 mod entries;
@@ -36,6 +43,8 @@ mod stepwise;
 mod transform;
 mod work;
 
+pub use counters::{Calls, Counters};
+pub use setback::QueryError;
 pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
 pub use merge::TOMBSTONE_RUN_MAX;
 pub use operator::Plugin;
@@ -55,42 +64,7 @@ use crate::rejections::Rejections;
 use crate::store::{Store, StoreError};
 use operator::{Core, Operator};
 use step::Step;
-use work::Halt;
-
-/// Row counters. They are part of each commit, so a reprocessed row is counted once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Counters {
-    /// All rows below the positions, regardless of outcome.
-    pub processed: u64,
-    /// Late rows. In aligned windows, a row counts once for each closed window that it missed.
-    pub late: u64,
-    /// Rows that were too late to have any effect.
-    pub late_rows: u64,
-    /// Rows without a key.
-    pub null_keys: u64,
-    /// Rows and results that went to the dead-letter topic.
-    pub rejected: u64,
-    /// Rows whose event time was too far ahead of the wall clock. They are also counted in `rejected`.
-    pub future_rows: u64,
-}
-
-impl Counters {
-    fn add(&mut self, other: &Counters) {
-        self.processed += other.processed;
-        self.late += other.late;
-        self.late_rows += other.late_rows;
-        self.null_keys += other.null_keys;
-        self.rejected += other.rejected;
-        self.future_rows += other.future_rows;
-    }
-}
-
-/// Plugin call counts since the task started.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Calls {
-    pub guest_calls: u64,
-    pub traps: u64,
-}
+use setback::Halt;
 
 /// Whether the task accepts rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,19 +78,6 @@ pub enum TaskState {
     Stopped {
         reason: String,
     },
-}
-
-/// Why a query has no answer.
-#[derive(Debug, thiserror::Error)]
-pub enum QueryError {
-    #[error("the processor has no store {0:?}")]
-    UnknownStore(String),
-    #[error("the cursor does not belong to this store")]
-    Cursor,
-    #[error("the module cannot compute the results")]
-    Plugin(#[from] plugin::CallError),
-    #[error(transparent)]
-    Store(#[from] StoreError),
 }
 
 /// One partition of one processor.

@@ -9,8 +9,7 @@ mod worlds;
 
 use std::sync::Arc;
 
-use plugin::host::{Digest, InstanceSettings, MODULE_BYTES_MAX, Module, ModuleError, ModuleInfo, World};
-use plugin::{Joiner, Partitioner, Serde, Transform, Validator, WindowAggregator};
+use plugin::host::{Digest, MODULE_BYTES_MAX, ModuleError, ModuleInfo, World};
 use sha2::{Digest as _, Sha256};
 use wasmtime::Store;
 use wasmtime::component::{Component, Instance, InstancePre};
@@ -18,12 +17,6 @@ use wasmtime::component::{Component, Instance, InstancePre};
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
 use crate::host::HostState;
-use crate::joiner::GuestJoiner;
-use crate::partitioner::GuestPartitioner;
-use crate::serde::GuestSerde;
-use crate::transform::{GuestProcessor, GuestTransform};
-use crate::validator::GuestValidator;
-use crate::window_aggregator::GuestAggregator;
 
 /// The WebAssembly magic number. The version and file kind follow it.
 const MAGIC: &[u8] = b"\0asm";
@@ -32,7 +25,7 @@ const CORE_VERSION: &[u8] = &[1, 0, 0, 0];
 #[derive(Clone)]
 pub(crate) struct CompiledPlugin {
     pub(crate) shared: Arc<Shared>,
-    info: Arc<ModuleInfo>,
+    pub(crate) info: Arc<ModuleInfo>,
     pub(crate) ready: InstancePre<HostState>,
     pub(crate) lifecycle: exports::lifecycle::GuestIndices,
     pub(crate) indices: Indices,
@@ -96,7 +89,7 @@ impl CompiledPlugin {
         })
     }
 
-    fn unlike(&self, wanted: &'static str) -> ModuleError {
+    pub(crate) fn unlike(&self, wanted: &'static str) -> ModuleError {
         let got = self.info.world;
         ModuleError::Kind { wanted, got }
     }
@@ -163,58 +156,3 @@ impl Indices {
     }
 }
 
-impl Module for CompiledPlugin {
-    fn info(&self) -> &ModuleInfo {
-        &self.info
-    }
-
-    fn partitioner(&self, settings: InstanceSettings) -> Result<Box<dyn Partitioner>, ModuleError> {
-        match &self.indices {
-            Indices::Partitioner(indices) => Ok(Box::new(GuestPartitioner::start(self, settings, indices)?)),
-            _ => Err(self.unlike("partitioner")),
-        }
-    }
-
-    fn serde(&self, settings: InstanceSettings) -> Result<Box<dyn Serde>, ModuleError> {
-        match &self.indices {
-            Indices::Serde(indices) => Ok(Box::new(GuestSerde::start(self, settings, indices)?)),
-            _ => Err(self.unlike("serde")),
-        }
-    }
-
-    fn validator(&self, settings: InstanceSettings) -> Result<Box<dyn Validator>, ModuleError> {
-        match &self.indices {
-            Indices::Validator(indices) => Ok(Box::new(GuestValidator::start(self, settings, indices)?)),
-            _ => Err(self.unlike("validator")),
-        }
-    }
-
-    fn window_aggregator(&self, settings: InstanceSettings) -> Result<Box<dyn WindowAggregator>, ModuleError> {
-        let Indices::Aggregator { aggregation, keying } = self.indices.clone() else {
-            return Err(self.unlike("window aggregator"));
-        };
-        let started = GuestAggregator::start(self, settings, keying, move |store, instance| {
-            aggregation.load(store, instance)
-        });
-        Ok(Box::new(started?))
-    }
-
-    fn transform(&self, mut settings: InstanceSettings) -> Result<Box<dyn Transform>, ModuleError> {
-        settings.task.stores.clone_from(&self.info.descriptor.stores);
-        match &self.indices {
-            Indices::Transform(indices) => Ok(Box::new(GuestTransform::start(self, settings, indices)?)),
-            Indices::Processor(indices) => Ok(Box::new(GuestProcessor::start(self, settings, indices)?)),
-            _ => Err(self.unlike("transform")),
-        }
-    }
-
-    fn joiner(&self, settings: InstanceSettings) -> Result<Box<dyn Joiner>, ModuleError> {
-        let Indices::Joiner { joining, keying } = self.indices.clone() else {
-            return Err(self.unlike("joiner"));
-        };
-        let started = GuestJoiner::start(self, settings, keying, move |store, instance| {
-            joining.load(store, instance)
-        });
-        Ok(Box::new(started?))
-    }
-}

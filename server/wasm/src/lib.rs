@@ -8,6 +8,7 @@ mod bindings;
 mod compiled_plugin;
 mod deadline;
 mod engine;
+mod guests;
 mod host;
 mod instance;
 mod joiner;

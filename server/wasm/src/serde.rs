@@ -1,36 +1,16 @@
 //! The `coding` export.
 
 use bytes::Bytes;
-use plugin::host::{InstanceSettings, ModuleError};
 use plugin::serde::{Datum, Part, check_items};
 use plugin::{Serde, Trap};
 
 use crate::bindings::exports::millstream::plugin::coding;
-use crate::compiled_plugin::CompiledPlugin;
 use crate::instance::{CallSettings, Instance};
 
-pub(crate) struct GuestSerde {
-    instance: Instance<coding::Guest>,
-}
-
-impl GuestSerde {
-    /// # Errors
-    /// If the instance does not start.
-    pub(crate) fn start(
-        plugin: &CompiledPlugin,
-        settings: InstanceSettings,
-        indices: &coding::GuestIndices,
-    ) -> Result<Self, ModuleError> {
-        let indices = indices.clone();
-        let instance = Instance::start(plugin, settings, move |store, instance| indices.load(store, instance))?;
-        Ok(GuestSerde { instance })
-    }
-}
-
-impl Serde for GuestSerde {
+impl Serde for Instance<coding::Guest> {
     fn encode(&mut self, topic: &str, part: Part, items: &[Datum]) -> Result<Vec<Result<Bytes, String>>, Trap> {
         let guest_items: Vec<_> = items.iter().map(datum).collect();
-        let (answer, _) = self.instance.call(CallSettings::default(), |store, guest| {
+        let (answer, _) = self.call(CallSettings::default(), |store, guest| {
             guest.call_encode(store, topic, guest_part(part), &guest_items)
         })?;
         check_items(answer.len(), items.len())?;
@@ -42,7 +22,7 @@ impl Serde for GuestSerde {
 
     fn decode(&mut self, topic: &str, part: Part, items: &[Bytes]) -> Result<Vec<Result<Datum, String>>, Trap> {
         let guest_items: Vec<&[u8]> = items.iter().map(|item| &item[..]).collect();
-        let (answer, _) = self.instance.call(CallSettings::default(), |store, guest| {
+        let (answer, _) = self.call(CallSettings::default(), |store, guest| {
             guest.call_decode(store, topic, guest_part(part), &guest_items)
         })?;
         check_items(answer.len(), items.len())?;
@@ -53,7 +33,7 @@ impl Serde for GuestSerde {
     }
 
     fn json_schema(&mut self, topic: &str, part: Part) -> Result<Option<String>, Trap> {
-        let (answer, _) = self.instance.call(CallSettings::default(), |store, guest| {
+        let (answer, _) = self.call(CallSettings::default(), |store, guest| {
             guest.call_json_schema(store, topic, guest_part(part))
         })?;
         Ok(answer)

@@ -1,34 +1,14 @@
 //! The exports `transforming` (typed rows) and `processing` (columns and timers).
 
-use plugin::host::{InstanceSettings, ModuleError};
 use plugin::state::{Clock, SharedState, Timer};
 use plugin::{Batch, CallError, ColumnsError, Output, Rejection, Transform, Trap, TrapKind};
 
 use crate::bindings::exports::millstream::plugin::{processing, transforming};
 use crate::bindings::millstream::plugin::{timers, types};
-use crate::compiled_plugin::CompiledPlugin;
 use crate::host::output_row;
 use crate::instance::{self, CallSettings, Instance, failure};
 
-pub(crate) struct GuestProcessor {
-    instance: Instance<processing::Guest>,
-}
-
-impl GuestProcessor {
-    /// # Errors
-    /// If the instance does not start.
-    pub(crate) fn start(
-        plugin: &CompiledPlugin,
-        settings: InstanceSettings,
-        indices: &processing::GuestIndices,
-    ) -> Result<Self, ModuleError> {
-        let indices = indices.clone();
-        let instance = Instance::start(plugin, settings, move |store, instance| indices.load(store, instance))?;
-        Ok(GuestProcessor { instance })
-    }
-}
-
-impl Transform for GuestProcessor {
+impl Transform for Instance<processing::Guest> {
     fn transform(
         &mut self,
         rows: &Batch,
@@ -39,7 +19,7 @@ impl Transform for GuestProcessor {
             state: Some(state.clone()),
             ..CallSettings::of_rows(rows)
         };
-        let answer = self.instance.call_with_output(purpose, output, |store, guest| {
+        let answer = self.call_with_output(purpose, output, |store, guest| {
             guest.call_process(store, instance::batch(rows))
         })?;
         Ok(instance::rejections(answer.map_err(failure)?))
@@ -53,7 +33,6 @@ impl Transform for GuestProcessor {
         };
         let fired: Vec<_> = timers.iter().map(fired).collect();
         let answer = self
-            .instance
             .call_with_output(purpose, output, |store, guest| guest.call_on_timers(store, &fired))?;
         answer.map_err(failure)
     }
@@ -71,25 +50,7 @@ fn fired(timer: &Timer) -> timers::Fired<'_> {
     }
 }
 
-pub(crate) struct GuestTransform {
-    instance: Instance<transforming::Guest>,
-}
-
-impl GuestTransform {
-    /// # Errors
-    /// If the instance does not start.
-    pub(crate) fn start(
-        plugin: &CompiledPlugin,
-        settings: InstanceSettings,
-        indices: &transforming::GuestIndices,
-    ) -> Result<Self, ModuleError> {
-        let indices = indices.clone();
-        let instance = Instance::start(plugin, settings, move |store, instance| indices.load(store, instance))?;
-        Ok(GuestTransform { instance })
-    }
-}
-
-impl Transform for GuestTransform {
+impl Transform for Instance<transforming::Guest> {
     fn transform(
         &mut self,
         rows: &Batch,
@@ -126,7 +87,6 @@ impl Transform for GuestTransform {
             ..CallSettings::of_rows(rows)
         };
         let (answer, _) = self
-            .instance
             .call(purpose, |store, guest| guest.call_transform(store, source, &messages))?;
         let answers = answer.map_err(failure)?;
         if answers.len() != rows.len() {

@@ -10,17 +10,16 @@ mod panes;
 mod stored;
 mod updates;
 
-pub(super) use firing::{fire, render};
-
 use bytes::Bytes;
 use model::{Offset, Timestamp};
 use plugin::state::{StatePage, StateQuery};
 use plugin::{Batch, CallError, WindowAggregator};
 
 use super::QueryError;
+use super::fire::render;
 use super::operator::{Core, Operator};
 use super::step::Step;
-use super::work::{Halt, Setback};
+use super::setback::{Halt, Setback};
 use crate::changelog::pane_bound;
 use crate::definition::Aligned;
 use crate::emit::Emit;

@@ -20,7 +20,7 @@ use model::Timestamp;
 use plugin::state::{Clock, StateEntry, StatePage, StateQuery};
 
 use super::entry_format::{Key, Parts, Stored, read_timer_key, timer_key, timer_kind};
-use super::work::Setback;
+use super::setback::Setback;
 use super::{Limits, QueryError};
 use crate::changelog::{ChangelogError, ChangelogRecord, ENTRY, WALL_TIMER, record_bytes};
 use crate::store::{MemoryStore, STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};

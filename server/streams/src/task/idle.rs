@@ -12,7 +12,7 @@ use plugin::operation::TimeSource;
 use super::TaskOptions;
 use super::operator::Operator;
 use super::step::Step;
-use super::work::Halt;
+use super::setback::Halt;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Idle {

@@ -15,7 +15,8 @@ use plugin::operation::TimeSource;
 
 use super::operator::{Core, Operator};
 use super::step::Step;
-use super::work::{self, Halt};
+use super::work;
+use super::setback::Halt;
 use crate::definition::Definition;
 
 /// A batch should not end with a tombstone that lacks an event time while its input has more rows, unless it ends with this

@@ -15,7 +15,7 @@ use plugin::{Batch, Header, Keys, Rejection, Row};
 
 use super::operator::Core;
 use super::step::Step;
-use super::work::Setback;
+use super::setback::Setback;
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, TaskOptions};
 use crate::definition::Definition;
 use crate::emit::{WINDOW_PARTIAL, window_header_bytes};

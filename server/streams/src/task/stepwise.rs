@@ -8,8 +8,6 @@
 //! timer fires right after the row that makes it due, so results do not depend on where a call ends.
 
 mod call;
-mod delay;
-mod recent_lookups;
 mod rekey;
 mod results;
 mod session;
@@ -20,10 +18,6 @@ mod table;
 mod table_table;
 mod updates;
 mod versions;
-
-pub(super) use delay::Delay;
-pub(super) use recent_lookups::RecentLookups;
-pub(super) use sliding::BusyKeys;
 
 use std::ops::RangeInclusive;
 
@@ -38,7 +32,8 @@ use super::operator::{Core, Operator, Plugin};
 use super::outcome::Outcome;
 use super::schedule::Action;
 use super::step::Step;
-use super::work::{Halt, Remedy, Setback};
+use super::setback::{Halt, Setback};
+use super::work::Remedy;
 use crate::changelog::ChangelogError;
 use crate::definition::Definition;
 use crate::emit::Emit;
@@ -340,7 +335,7 @@ impl Operator for Stepwise {
     fn render(&mut self, page: &mut StatePage) -> Result<(), CallError> {
         match &mut self.plugin {
             Plugin::Aggregator(aggregator) => {
-                super::aligned::render(aggregator.as_mut(), self.core.options.outputs, page)
+                super::fire::render(aggregator.as_mut(), self.core.options.outputs, page)
             }
             _ => Ok(()),
         }

@@ -13,7 +13,7 @@ use super::firing::{DuePane, DuePanes};
 use crate::changelog::{PaneEncoder, pane_after, pane_bound, pane_record_bytes};
 use crate::store::StoreError;
 use crate::task::step::Step;
-use crate::task::work::Halt;
+use crate::task::setback::Halt;
 
 /// The memory of a tombstone in the store's buffer, apart from its record.
 const BUFFERED_TOMBSTONE_BYTES: usize = 96;

@@ -8,11 +8,11 @@ use plugin::{Batch, CallError, Row};
 
 use super::Aggregation;
 use super::close::Advance;
-use super::firing::fire;
+use crate::task::fire::fire;
 use super::panes::{Change, KeyedRow, Panes};
 use crate::changelog::pane_record_bytes;
 use crate::task::outcome::{Assigned, Outcome, reasons};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 use crate::task::{DeadLetterSource, Refused};
 use crate::watermark::Watermark;
 use crate::window::Windows;

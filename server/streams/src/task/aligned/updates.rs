@@ -11,7 +11,7 @@ use super::stored::pane_end;
 use crate::changelog::pane_after;
 use crate::task::schedule::Action;
 use crate::task::step::Step;
-use crate::task::work::Halt;
+use crate::task::setback::Halt;
 
 /// An emission in progress.
 pub(super) enum Emission {

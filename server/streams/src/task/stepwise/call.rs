@@ -10,14 +10,14 @@ use plugin::{Batch, Pane, Trap, TrapKind, Window};
 use super::Event;
 use super::rekey::SeenKeys;
 use super::results::Pending;
-use super::sliding::BusyKey;
+use crate::task::busy_keys::BusyKey;
 use crate::store::ScanLimit;
 use crate::task::Refused;
 use crate::task::entries::{Entries, Layers};
 use crate::task::entry_format::Stored;
 use crate::task::operator::{Core, Plugin};
 use crate::task::outcome::{Assigned, Outcome, reasons};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 pub(super) struct Call<'a> {
     pub core: &'a mut Core,

@@ -16,7 +16,7 @@ use super::{Event, Pattern};
 use crate::task::Refused;
 use crate::task::entry_format::{Key, Stored, Table};
 use crate::task::outcome::headers;
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 pub(super) struct Rekey {
     pub field: Option<String>,

@@ -5,10 +5,10 @@ use model::{Offset, PartitionIndex, Timestamp};
 use plugin::{Batch, BatchBuilder, Firing, FiringReason, Header, NULL, Output, OutputBounds, Trap, TrapKind, Window};
 
 use super::call::Call;
-use crate::task::aligned::fire;
+use crate::task::fire::fire;
 use crate::task::operator::Plugin;
 use crate::task::outcome::{header_bytes, reasons};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 use crate::task::{DeadLetter, DeadLetterSource, ResultRow};
 
 /// One side of a match.

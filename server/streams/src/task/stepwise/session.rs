@@ -19,7 +19,7 @@ use crate::definition::Session;
 use crate::emit::Emit;
 use crate::store::ScanLimit;
 use crate::task::entry_format::{Key, Parts, Stored, Table, time_of};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 const IN_REACH: ScanLimit = ScanLimit {
     entries: 2,

@@ -14,11 +14,7 @@
 //! A row is merged into all its windows when it arrives, unless its key is [busy].
 
 mod busy;
-mod busy_keys;
 mod changed;
-mod merge_tree;
-
-pub(in crate::task) use busy_keys::{BusyKey, BusyKeys};
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
@@ -37,7 +33,7 @@ use crate::emit::Emit;
 use crate::task::Refused;
 use crate::task::entries::Layers;
 use crate::task::entry_format::{Key, Parts, Stored, Table, time_of};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 use busy::busy_until;
 
 /// A window that a row changes or creates.

@@ -22,7 +22,7 @@ use super::{Event, Pattern};
 use crate::definition::StreamStream;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::outcome::headers;
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 use crate::task::{DeadLetterSource, Refused};
 
 /// Whether the rows of an input give a result without a partner.
@@ -66,7 +66,7 @@ impl StreamStream {
 
 impl Pattern for StreamStream {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
-        call.core.note_delay(event);
+        call.core.note_delay(&event.row, event.time);
         let (input, time, now) = (event.row.input(), event.time, call.observe(event));
         let Some(value) = call.value(event) else { return Ok(()) };
         let (own, (behind_ms, ahead_ms)) = (Side { value, time }, self.reach_ms(input));

@@ -15,7 +15,7 @@ use plugin::Header;
 use plugin::operation::JoinKind;
 
 use super::call::Call;
-use super::delay::DELAY_ERROR_MS;
+use crate::task::delay::DELAY_ERROR_MS;
 use super::results::{Match, Side};
 use super::versions::Versions;
 use super::{Event, Pattern};
@@ -24,7 +24,7 @@ use crate::definition::StreamTable;
 use crate::task::DeadLetterSource;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::outcome::headers;
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 /// The length of a null header value.
 const NULL: u32 = u32::MAX;
@@ -118,7 +118,7 @@ impl StreamTable {
 
 impl Pattern for StreamTable {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
-        call.core.note_delay(event);
+        call.core.note_delay(&event.row, event.time);
         if event.row.input() == 1 {
             return self.on_table_row(event, call);
         }

@@ -18,7 +18,7 @@ use super::{Event, Pattern};
 use crate::definition;
 use crate::task::entry_format::{Key, Stored, Table};
 use crate::task::outcome::headers;
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 impl definition::Table {
     /// Fails with the reason to reject the row.

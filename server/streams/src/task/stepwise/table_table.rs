@@ -15,7 +15,7 @@ use super::{Event, Pattern};
 use crate::task::DeadLetterSource;
 use crate::task::entry_format::{Key, Stored};
 use crate::task::outcome::headers;
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 pub(super) struct TableTable {
     pub kind: JoinKind,

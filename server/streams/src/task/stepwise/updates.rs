@@ -18,7 +18,7 @@ use crate::emit::Emit;
 use crate::store::{ScanLimit, StoreError};
 use crate::task::entries::Entries;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 const TOMBSTONE: i64 = 0;
 const UPDATE: i64 = 1;

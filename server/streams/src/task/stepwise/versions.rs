@@ -13,7 +13,7 @@ use super::Event;
 use super::call::Call;
 use crate::task::entries::successor;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 #[derive(Clone, Copy)]
 pub(super) struct Versions {

@@ -13,7 +13,7 @@ use crate::store::{ScanLimit, StoreError};
 use crate::task::entries::{Entries, successor};
 use crate::task::entry_format::{Key, NUMBER_MAX, Parts, Stored, Table};
 use crate::task::operator::Core;
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 use crate::task::{Limits, QueryError};
 
 /// The limits of one scan.

@@ -1,7 +1,7 @@
 //! The results of a key with many rows per window (docs/decisions/0028).
 //!
 //! A row of a busy key only creates its own windows, without an accumulator. Each window is merged from the stored rows
-//! when its result is due or it is queried. It shares most rows with the one before, so a [tree](super::merge_tree) repeats few merges.
+//! when its result is due or it is queried. It shares most rows with the one before, so a [tree](crate::task::merge_tree) repeats few merges.
 //!
 //! ```text
 //! Busy | key   ──►   time: the greatest event time since the key became busy
@@ -15,16 +15,16 @@ use bytes::Bytes;
 use model::Timestamp;
 use plugin::state::StatePage;
 
-use super::busy_keys::BusyKey;
-use super::merge_tree::NODE_BYTES;
 use super::{Event, Kept, changed, layers_from};
 use crate::definition::Sliding;
 use crate::emit::Emit;
 use crate::store::ScanLimit;
+use crate::task::busy_keys::BusyKey;
+use crate::task::merge_tree::NODE_BYTES;
 use crate::task::entries::{Layers, PAGE_BYTES_MAX};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::stepwise::call::{Call, entry_bytes};
-use crate::task::work::Setback;
+use crate::task::setback::Setback;
 
 /// The slices of time per window size in which rows are counted.
 const SLICES: i64 = 8;

@@ -1,4 +1,4 @@
-//! What a task remembers about its [busy](super::busy) keys between calls.
+//! What a task remembers about the busy keys of its sliding windows between calls.
 //!
 //! All of it follows from the stored rows, so a key can be forgotten at any time. A call takes out the keys that it
 //! uses, and puts them back only if it succeeds.
@@ -10,13 +10,13 @@ use bytes::Bytes;
 use super::merge_tree::{MergeTree, NODE_BYTES};
 
 #[derive(Default)]
-pub(in crate::task) struct BusyKeys {
+pub(super) struct BusyKeys {
     keys: BTreeMap<Bytes, BusyKey>,
     size_bytes: usize,
 }
 
 #[derive(Default)]
-pub(in crate::task) struct BusyKey {
+pub(super) struct BusyKey {
     /// The rows of the window that was merged last.
     pub(super) tree: MergeTree,
     /// The time and offset of each row in `tree`.
@@ -29,18 +29,18 @@ pub(in crate::task) struct BusyKey {
 
 impl BusyKeys {
     /// The part of the task's cache that is in use. One key may exceed the budget, and does not count beyond it.
-    pub(in crate::task) fn size_bytes(&self, cache_bytes: usize) -> usize {
+    pub(super) fn size_bytes(&self, cache_bytes: usize) -> usize {
         self.size_bytes.min(budget_bytes(cache_bytes))
     }
 
-    pub(in crate::task) fn take(&mut self, key: &[u8]) -> Option<BusyKey> {
+    pub(super) fn take(&mut self, key: &[u8]) -> Option<BusyKey> {
         let busy = self.keys.remove(key)?;
         self.size_bytes -= busy.size_bytes(key);
         Some(busy)
     }
 
     /// Forgets the key if it does not fit. Keys take turns, so evicting the oldest would evict each just before its use.
-    pub(in crate::task) fn put_back(&mut self, key: Bytes, busy: BusyKey, cache_bytes: usize) {
+    pub(super) fn put_back(&mut self, key: Bytes, busy: BusyKey, cache_bytes: usize) {
         let size_bytes = self.size_bytes + busy.size_bytes(&key);
         if size_bytes <= budget_bytes(cache_bytes) || self.keys.is_empty() {
             self.size_bytes = size_bytes;

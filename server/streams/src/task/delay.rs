@@ -3,11 +3,11 @@
 //! Arrivals are rounded up to a second, so one row gives the delay only to within a second. Rows from different parts of a second
 //! narrow that down. A load of old records has no steady delay, because its event times run faster than its arrivals.
 
+use plugin::Row;
 use plugin::operation::TimeSource;
 
-use super::Event;
-use crate::task::operator::Core;
-use crate::task::outcome::DISORDER_MS_MAX;
+use super::operator::Core;
+use super::outcome::DISORDER_MS_MAX;
 
 const SPAN_MS: i64 = 3_000;
 const ROUNDING_MS: i64 = 1_000;
@@ -19,7 +19,7 @@ const TWO_CLOCKS_SPANS_MIN: u32 = 3;
 pub(super) const DELAY_ERROR_MS: i64 = 1_500;
 
 #[derive(Default)]
-pub(in crate::task) struct Delay {
+pub(super) struct Delay {
     /// The first arrival of the current span, and the delays of its rows.
     span: Option<(i64, Bounds)>,
     /// The delay that all recent spans allow.
@@ -45,17 +45,17 @@ struct Bounds {
 
 impl Core {
     /// Notes the delay of a join's row, and compares the clocks of both sides.
-    pub(super) fn note_delay(&mut self, event: &Event<'_>) {
-        let input = event.row.input();
-        let has_clock = event.has_time && self.options.time != TimeSource::Processing;
-        let Some(arrival) = self.arrival_at(input, event.row.offset()).filter(|_| has_clock) else {
+    pub(super) fn note_delay(&mut self, row: &Row<'_>, time: i64) {
+        let input = row.input();
+        let has_clock = self.has_event_time(row) && self.options.time != TimeSource::Processing;
+        let Some(arrival) = self.arrival_at(input, row.offset()).filter(|_| has_clock) else {
             return;
         };
         let own = &mut self.delays[input as usize];
-        own.note(event.time, arrival.millis());
+        own.note(time, arrival.millis());
         // A table does not move stream time, so nothing else measures its disorder.
-        own.latest_time = own.latest_time.max(event.time);
-        if let behind_ms @ ..DISORDER_MS_MAX = own.latest_time.abs_diff(event.time) {
+        own.latest_time = own.latest_time.max(time);
+        if let behind_ms @ ..DISORDER_MS_MAX = own.latest_time.abs_diff(time) {
             self.tally.behind_ms = self.tally.behind_ms.max(behind_ms);
         }
         let [left, right] = &self.delays;

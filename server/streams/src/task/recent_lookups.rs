@@ -8,7 +8,7 @@ const SLOTS: usize = 4096;
 
 /// A key's hash and time in each slot. It is allocated at the first lookup.
 #[derive(Default)]
-pub(in crate::task) struct RecentLookups(Vec<(u32, i64)>);
+pub(super) struct RecentLookups(Vec<(u32, i64)>);
 
 impl RecentLookups {
     pub(super) fn note(&mut self, key: &[u8], time: i64) {
