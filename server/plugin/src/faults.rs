@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::deployment::From;
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
-use crate::tally::{DAY_MS, RecordCounts};
+use crate::tally::{DAY_MS, MODULE, RecordCounts, SETTINGS};
 
 /// Results that wait for more input are a fault once they are overdue by this much.
 const OVERDUE_MS_MIN: i64 = 30 * 60_000;
@@ -262,7 +262,7 @@ impl ProcessorStatus {
         Some(incomplete("overdue_results", "holds back results", detail, remedy))
     }
 
-    /// Whether windows are open that began before the settings (0) or the module (1) changed.
+    /// Whether windows are open that began before the [`SETTINGS`] or the [`MODULE`] changed.
     fn has_windows_from_before(&self, change: usize) -> bool {
         let Some(window) = &self.operation().window else {
             return false;
@@ -276,7 +276,7 @@ impl ProcessorStatus {
 
     /// A new module often computes the same as the old one, so this is only a warning.
     fn mixed_modules(&self) -> Option<Fault> {
-        (self.has_windows_from_before(1) && self.mixed_state().is_none()).then(|| {
+        (self.has_windows_from_before(MODULE) && self.mixed_state().is_none()).then(|| {
             incomplete(
                 "mixed_state",
                 "continues windows that another module began",
@@ -288,7 +288,7 @@ impl ProcessorStatus {
     }
 
     fn mixed_state(&self) -> Option<Fault> {
-        self.has_windows_from_before(0).then(|| {
+        self.has_windows_from_before(SETTINGS).then(|| {
             incomplete(
                 "mixed_state",
                 "continues windows that began with other settings",

@@ -55,6 +55,10 @@ pub enum Mixture {
     Moved,
     /// The topic replaces the timestamps of a rekey's copies.
     AppendTime,
+    /// The processor keeps a value for each key, and has started over at the end of its input.
+    Latest,
+    /// The topic was deleted while the processor kept its state and its position.
+    Deleted,
 }
 
 /// The record in the deployments topic. A topic that is created again under the same name has no history.
@@ -160,12 +164,11 @@ impl Change<'_> {
         }
         if let Some(offsets) = &self.fresh_start {
             self.start_reading(next, offsets, histories);
-        } else if let Some(mixture) = self.mixture(current, next, histories) {
-            histories.entry(next.output.clone()).or_default().mixture = Some(mixture);
         }
-        if self.loses_times {
-            histories.entry(next.output.clone()).or_default().mixture = Some(Mixture::AppendTime);
-        }
+        let mixture = self.mixture(current, next, histories);
+        // Every output has a history, because the topic id beside it reveals a deletion.
+        let known = &mut histories.entry(next.output.clone()).or_default().mixture;
+        *known = mixture.or(*known);
         let inherited = next.inputs().find_map(|input| {
             let repeats = histories.get(input)?.repeats_for(self.name)?;
             Some(downstream(repeats, input, next))
@@ -180,21 +183,23 @@ impl Change<'_> {
         }
     }
 
-    /// For a processor that continues from its state. Without `current`, it was deleted and has kept that state.
+    /// Without `current`, the processor is new, or was deleted and has kept its state.
     fn mixture(&self, current: Option<&Deployment>, next: &Deployment, histories: &Histories) -> Option<Mixture> {
+        let has_earlier_run = histories.get(&next.output).is_some_and(|it| it.has_earlier_run);
+        if self.loses_times {
+            return Some(Mixture::AppendTime);
+        }
+        if self.fresh_start.is_some() {
+            return (next.from == From::Latest && has_earlier_run && keeps_values(next)).then_some(Mixture::Latest);
+        }
         let has_changed = |before: &Run| self.has_results && before.settings != Run::of(next).settings;
         let Some(current) = current else {
             return has_changed(histories.get(&next.output)?.last_run.as_ref()?).then_some(Mixture::Settings);
         };
         if current.output != next.output {
-            let operation = &next.operation;
-            let keeps_values = operation.table.is_some()
-                || matches!(operation.join, Some(JoinSpec::TableTable { .. }))
-                || matches!(operation.window, Some(WindowSpec::Global {}));
-            let has_earlier_run = histories.get(&next.output).is_some_and(|it| it.has_earlier_run);
             has_earlier_run
                 .then_some(Mixture::Runs)
-                .or((keeps_values && self.has_results).then_some(Mixture::Moved))
+                .or((keeps_values(next) && self.has_results).then_some(Mixture::Moved))
         } else if has_changed(&Run::of(current)) {
             Some(Mixture::Settings)
         } else {
@@ -250,6 +255,14 @@ impl Repeats {
     pub(crate) fn harms(&self, input: &TopicName, reader: &Deployment) -> bool {
         self.is_certain && (reader.operation.kind() != Kind::Table || self.origin != *input)
     }
+}
+
+/// Whether each result is the current value of its key.
+fn keeps_values(deployment: &Deployment) -> bool {
+    let operation = &deployment.operation;
+    operation.table.is_some()
+        || matches!(operation.join, Some(JoinSpec::TableTable { .. }))
+        || matches!(operation.window, Some(WindowSpec::Global {}))
 }
 
 /// The finding for the outputs of a processor that reads `input`.

@@ -10,7 +10,7 @@
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
-//! | module | module changed at + 1, or 0 | has closed all |
+//! | module | module changed at + 1, or 0 | has closed all | has found a partner |
 //! ```
 
 mod keys;
@@ -31,6 +31,10 @@ pub(crate) const RECORDS_MIN: u64 = 10;
 pub(crate) const HIGH_PERCENT: u64 = 5;
 /// Many joins expect most records to have no partner, and half of a stream of changes can be tombstones.
 pub(crate) const NEARLY_ALL_PERCENT: u64 = 90;
+
+/// The indexes of [`Tally::changed_at_ms`].
+pub(crate) const SETTINGS: usize = 0;
+pub(crate) const MODULE: usize = 1;
 
 /// Each record is in exactly one count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -89,6 +93,8 @@ pub struct Tally {
     pub unused_times: [Option<TimeField>; 2],
     /// The clock has closed everything that was open after the last record.
     pub has_closed_all: bool,
+    /// A key of a table-table join has been in both tables, or may have been.
+    pub has_found_partner: bool,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -214,6 +220,7 @@ impl Tally {
         Tally {
             counts,
             periods: [counts; 2],
+            has_found_partner: processed > 0,
             ..Tally::default()
         }
     }
@@ -230,8 +237,8 @@ impl Tally {
             self.deleted_at_ms,
             self.read_at_ms,
             self.joined_at_ms,
-            self.changed_at_ms[0],
-            self.changed_at_ms[1],
+            self.changed_at_ms[SETTINGS],
+            self.changed_at_ms[MODULE],
         ];
         let [deleted_at, read_at, joined_at, changed_at, upgraded_at] =
             times.map(|time| time.map_or(0, |it| it.unsigned_abs() + 1));
@@ -255,7 +262,7 @@ impl Tally {
         for it in [&self.counts, &self.periods[0], &self.periods[1]] {
             numbers.extend([it.partly_late, it.rejected_results]);
         }
-        numbers.extend([read_at, joined_at, self.settings[0], changed_at]);
+        numbers.extend([read_at, joined_at, self.settings[SETTINGS], changed_at]);
         numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.misordered));
         numbers.extend([&self.counts, &self.periods[0], &self.periods[1]].map(|it| it.late_in_a_row));
         for sample in &self.keys {
@@ -278,7 +285,7 @@ impl Tally {
             numbers.extend([distance_ms, path.len() as u64]);
             numbers.extend(path.bytes().map(u64::from));
         }
-        numbers.extend([self.settings[1], upgraded_at, self.has_closed_all.into()]);
+        numbers.extend([self.settings[MODULE], upgraded_at, self.has_closed_all.into(), self.has_found_partner.into()]);
         numbers
     }
 
@@ -323,7 +330,7 @@ impl Tally {
         }
         let time = |number: u64| number.checked_sub(1).map(u64::cast_signed);
         (tally.read_at_ms, tally.joined_at_ms) = (time(optional()), time(optional()));
-        (tally.settings[0], tally.changed_at_ms[0]) = (optional(), time(optional()));
+        (tally.settings[SETTINGS], tally.changed_at_ms[SETTINGS]) = (optional(), time(optional()));
         for it in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
             it.misordered = optional();
         }
@@ -349,8 +356,9 @@ impl Tally {
             let distance_ms = (distance_ms > 0).then_some(distance_ms);
             *field = (length > 0).then_some(TimeField { path, distance_ms });
         }
-        (tally.settings[1], tally.changed_at_ms[1]) = (numbers.next().unwrap_or(0), numbers.next().and_then(time));
+        (tally.settings[MODULE], tally.changed_at_ms[MODULE]) = (numbers.next().unwrap_or(0), numbers.next().and_then(time));
         tally.has_closed_all = numbers.next() == Some(1);
+        tally.has_found_partner = numbers.next() != Some(0);
         Some(tally)
     }
 
@@ -482,7 +490,7 @@ mod tests {
         let stored = Vec::from_iter(
             first
                 .chain([8, 9, 0, 0, 0])
-                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1]),
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1, 0]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(

@@ -9,7 +9,7 @@ use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
 use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::placement::Placement;
-use plugin::repeats::OutputHistory;
+use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
 use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::trial::TrialReport;
@@ -28,9 +28,9 @@ use crate::tasks::{TaskBoard, check_kept, input_id};
 
 pub struct Plugins {
     pub(crate) client: Client,
-    /// Writes the copies of redrives.
     /// The node itself.
     pub(crate) context: CallContext,
+    /// Writes the copies of redrives.
     pub(crate) producer: Producer,
     pub(crate) placement: Arc<dyn Placement>,
     pub(crate) host: Arc<dyn Host>,
@@ -167,7 +167,7 @@ impl Plugins {
         Some(self.status_of(self.processor(name)?))
     }
 
-    /// The stored histories by topic. `None` for a topic that has been deleted since.
+    /// The stored histories by topic. `None` for a topic that has been deleted since, unless it is still a processor's output.
     pub(crate) fn output_histories(&self) -> Vec<(TopicName, Option<OutputHistory>)> {
         let topics = self.deployments.topics_with_history().into_iter();
         topics
@@ -232,7 +232,14 @@ impl Plugins {
 
     fn output_history(&self, topic: &TopicName) -> Option<OutputHistory> {
         let (stored, layout) = (self.deployments.output_history(topic)?, self.placement.layout());
-        (layout.topic(topic.as_str())?.id == stored.topic_id).then_some(stored.history)
+        if layout.topic(topic.as_str()).is_some_and(|it| it.id == stored.topic_id) {
+            return Some(stored.history);
+        }
+        let is_output = self.processors().iter().any(|it| it.deployment.output == *topic);
+        is_output.then(|| OutputHistory {
+            mixture: Some(Mixture::Deleted),
+            ..OutputHistory::default()
+        })
     }
 
     /// Whether the topic is the one that the plugins were bound to.

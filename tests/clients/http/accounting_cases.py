@@ -236,9 +236,9 @@ def an_older_value_that_replaces_a_newer_one_has_a_sign_whose_remedy_works():
 def tables_without_a_common_key_are_a_warning():
     users = source()
     send(users, *[(f"u{number}", 1, 5) for number in range(30)])
-    for quote, expected in (("", []), ('"', ["unmatched_records"])):
+    for quote, keys, expected in (("", 25, []), ("", 1, []), ('"', 25, ["unmatched_records"]), ('"', 1, ["unmatched_records"])):
         towns = source()
-        send(towns, *[(f"{quote}u{number}{quote}", 1, 5) for number in range(25)])
+        send(towns, *[(f"{quote}u{number}{quote}", 1, 5) for number in range(keys)])
         with Processor(users, **join(towns, type="table-table")) as joined:
             assert list(warnings(joined)) == expected
 
@@ -251,6 +251,21 @@ def an_output_that_lacks_earlier_keys_or_replaces_the_event_times_is_a_warning()
         assert warnings(table) == {} and "LogAppendTime" in warnings(copy)["mixed_output"]["detail"]
         redeploy(table, output=source())
         assert "lacks the keys" in warnings(table)["mixed_output"]["detail"]
+
+
+@case
+def a_deleted_output_and_a_total_that_starts_over_at_the_end_are_a_warning_until_a_full_replay():
+    events = source()
+    send(events, ("a", 1, 5))
+    with Processor(events, **counting(upload("window-aggregates"), TOTAL)) as totals:
+        assert warnings(totals) == {}
+        call("DELETE", f"/api/v1/topics/{totals.output}", ok=204)
+        call("POST", "/api/v1/topics", {"name": totals.output, "partitions": 1}, ok=201)
+        # A change to another processor removes the histories of deleted topics.
+        with Processor(events, table={}):
+            assert "was deleted" in warnings(totals)["mixed_output"]["detail"]
+        assert warnings(replay(totals, output=source())) == {}
+        assert "started over" in warnings(replay(totals, **{"from": "latest"}))["mixed_output"]["detail"]
 
 
 @case
@@ -268,6 +283,10 @@ def a_wrong_unit_and_ids_that_a_module_would_round_have_a_sign():
     events = source()
     send(events, *[("a", {"at": 1_700_000_000, "sim": 89490200001234567890 + number, "delay": 1}, 5) for number in range(5)])
     with Processor(events, time="field:at:us", **counting(upload("window-aggregates"), MINUTES)) as minutes:
+        assert list(warnings(minutes)) == ["unclear_time_unit"]
+    days = source()
+    send(days, ("a", {"at": 20_815, "delay": 1}, 5))
+    with Processor(days, **counting(upload_example("delay-statistics"), MINUTES, config={"time_field": "at"})) as minutes:
         assert list(warnings(minutes)) == ["unclear_time_unit"]
     for name, config in (("window-aggregates", {"aggregate": "count", "rekey_field": "sim"}), ("delay-statistics", {"key_field": "sim"})):
         with Processor(events, **counting(upload_example(name), TOTAL, config=config)) as totals:

@@ -135,6 +135,19 @@ def groups_show_members_assignments_and_lags():
 
 
 @case
+def a_partition_without_a_committed_offset_counts_for_the_lag():
+    name = topic(2)
+    produce(name, range(3))
+    produce(name, range(6), partition=1)
+    with Instance(name, auto_commit_enable=False) as instance:
+        instance.await_partitions(2)
+        path = f"{cluster_path()}/consumer-groups/{instance.group}"
+        instance.post("offsets", 200, offsets=[{"topic": name, "partition": 0, "offset": 2}])
+        expect(get(f"{path}/lags/{name}/partitions/1"), current_offset=0, lag=6)
+    expect(get(f"{path}/lag-summary"), total_lag=6, max_lag_partition_id=1)
+
+
+@case
 def a_record_has_its_own_formats_headers_and_time():
     name, time = topic(2, **KEEPS), "2024-05-06T07:08:09.123Z"
     record = {"partition_id": 1, "timestamp": time, "headers": [{"name": "via", "value": "c2Vh"}]}

@@ -43,23 +43,16 @@ impl ProcessorStatus {
         ))
     }
 
-    /// The first side of each key finds no partner, so the counts of a table-table join say nothing. The samples do, if they cover
-    /// enough keys of both sides.
+    /// The first side of each key finds no partner, so the counts of a table-table join say nothing.
     pub(super) fn disjoint_tables(&self) -> Option<Fault> {
-        let lacks_partners = |side: usize| {
-            let found = self.tasks.iter().flat_map(|task| {
-                let samples = &task.tally.keys;
-                samples[side]
-                    .keys()
-                    .iter()
-                    .filter_map(move |key| samples[1 - side].has_had(*key))
-            });
-            found.clone().count() >= COMPARED_KEYS_MIN && !found.clone().any(|it| it)
-        };
+        let tallies = || self.tasks.iter().map(|task| &task.tally);
+        let [left, right]: [usize; 2] = [0, 1].map(|side| tallies().map(|it| it.keys[side].keys().len()).sum());
         let is_disjoint = matches!(self.operation().join, Some(JoinSpec::TableTable { .. }))
-            && [0, 1].into_iter().all(lacks_partners);
+            && left.min(right) > 0
+            && left.max(right) >= COMPARED_KEYS_MIN
+            && !tallies().any(|it| it.has_found_partner);
         is_disjoint.then(|| {
-            let detail = "No sampled key of one table is in the other.".to_owned();
+            let detail = "Both tables have records, but no key has been in both.".to_owned();
             let remedy = "Check that both topics write their keys alike, for example without quotes.";
             incomplete("unmatched_records", "may find no partners", detail, remedy)
         })

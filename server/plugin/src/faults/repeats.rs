@@ -83,6 +83,10 @@ impl ProcessorStatus {
             Mixture::AppendTime => format!(
                 "{output} has message.timestamp.type=LogAppendTime, so the copies lose their event times. A new topic needs CreateTime."
             ),
+            Mixture::Latest => {
+                format!("It has started over at the end of its input, and {output} still has values of the earlier run.")
+            }
+            Mixture::Deleted => format!("{output} was deleted, and lacks the results from before."),
             Mixture::Runs => {
                 format!("It now writes to {output}, which has the results of an earlier run and not those of this one.")
             }

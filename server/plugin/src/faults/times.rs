@@ -10,8 +10,8 @@ use crate::tally::DAY_MS;
 
 /// Seconds that are read as milliseconds are below this.
 const FIRST_YEAR_MS: i64 = 365 * DAY_MS;
-/// From the seconds of today that are read as microseconds, to those that are read as milliseconds.
-const MISREAD_MS: Range<i64> = 1_000_000..FIRST_YEAR_MS;
+/// Today's date is in this range if its days or seconds since 1970 are read as milliseconds, or its seconds as microseconds.
+const MISREAD_MS: Range<i64> = 10_000..FIRST_YEAR_MS;
 /// The Unix seconds of the years 2001 to 2096.
 const RECENT_SECONDS: Range<i64> = 1_000_000_000..4_000_000_000;
 /// Times of this century that are written as year, month, day, hour and minute.

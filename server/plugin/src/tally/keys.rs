@@ -101,16 +101,6 @@ impl KeySample {
         &self.keys
     }
 
-    /// Whether the partition has had this key. `None` if its rank is beyond the sample.
-    #[must_use]
-    pub fn has_had(&self, key: SampledKey) -> Option<bool> {
-        let is_covered = self
-            .keys
-            .get(SAMPLED_KEYS_MAX - 1)
-            .is_none_or(|last| key.rank <= last.rank);
-        is_covered.then(|| self.keys.contains(&key))
-    }
-
     /// Whether the partition has a key that the partitioner would have put elsewhere.
     #[must_use]
     pub fn has_outlier(&self, partitioner: Partitioner, task_partition: TaskPartition) -> bool {

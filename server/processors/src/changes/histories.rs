@@ -49,9 +49,7 @@ impl Writer<'_> {
             has_results = output.is_none_or(|it| it.ends.iter().any(|end| *end > 0));
         }
         let loses_times = match next.filter(|it| it.operation.rekey.is_some()) {
-            Some(next) => topics::has_append_time(&self.plugins.client, self.context, &next.output)
-                .await
-                .unwrap_or(false),
+            Some(next) => topics::has_append_time(&self.plugins.client, self.context, &next.output).await?,
             None => false,
         };
         Change {

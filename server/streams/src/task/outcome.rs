@@ -35,6 +35,7 @@ pub(super) struct Outcome {
     /// See [`plugin::tally::Tally::behind_ms`].
     behind_ms: u64,
     pub had_harmful_disorder: bool,
+    pub has_found_partner: bool,
     unused_time: Option<TimeField>,
     pub results: Vec<ResultRow>,
     /// Set by [`Outcome::check_results`].
@@ -389,6 +390,7 @@ impl Core {
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
         self.tally.had_harmful_disorder |= outcome.had_harmful_disorder;
+        self.tally.has_found_partner |= outcome.has_found_partner;
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;

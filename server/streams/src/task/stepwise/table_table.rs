@@ -39,6 +39,7 @@ impl Pattern for TableTable {
             value,
             time: event.time,
         });
+        call.outcome.has_found_partner |= own.is_some() && other.is_some();
         let has_result = |has_own: bool| match (has_own, other.is_some()) {
             (true, has_other) => has_other || is_preserved(self.kind, input),
             (false, has_other) => has_other && is_preserved(self.kind, 1 - input),

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::scope::{Answer, List, Resource, Scope, not_found};
 use crate::problem::Problem;
 
-/// A partition with a committed offset.
 struct Lag<'a> {
     partition: TopicPartition,
+    /// The log start offset if the group has committed none.
     committed: i64,
     end: i64,
     /// The ids of the member that reads it. Clients expect empty strings if there is none.
@@ -139,25 +139,24 @@ async fn measure<'a>(
     group: &'a GroupDescription,
     only: Option<TopicPartition>,
 ) -> Result<Vec<Lag<'a>>, Problem> {
-    let only = only.map(|partition| [partition].into());
-    let offsets = scope
-        .client()
-        .group_offsets(&scope.context, &group.id, only.as_ref(), false)
-        .await?;
-    let specs = offsets
-        .keys()
-        .map(|partition| (partition.clone(), OffsetSpec::Latest))
-        .gather();
-    let mut ends = scope
-        .client()
-        .list_available_offsets(&scope.context, &specs, Isolation::default())
-        .await;
+    let (client, context) = (scope.client(), &scope.context);
+    let offsets = client.group_offsets(context, &group.id, None, false).await?;
+    let mut partitions = client.group_partitions(context, group, &offsets).await?;
+    partitions.retain(|it| !offsets.is_empty() && only.as_ref().is_none_or(|only| it == only));
+    let uncommitted = partitions.iter().filter(|it| !offsets.contains_key(*it));
+    let starts = uncommitted.map(|it| (it.clone(), OffsetSpec::Earliest)).gather();
+    let ends = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
+    let mut starts = client.list_available_offsets(context, &starts, Isolation::default()).await;
+    let mut ends = client.list_available_offsets(context, &ends, Isolation::default()).await;
     let mut lags = Vec::new();
-    for (partition, committed) in offsets {
-        let end = match ends.remove(&partition) {
-            Some(Ok(Some(end))) => end.offset.get(),
-            Some(Err(error)) if error.code() != ErrorCode::UnknownTopicOrPartition => return Err(error.into()),
-            _ => continue,
+    for partition in partitions {
+        let [start, end] = [&mut starts, &mut ends].map(|found| match found.remove(&partition) {
+            Some(Err(error)) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error),
+            found => Ok(found.and_then(|it| Some(it.ok()??.offset.get()))),
+        });
+        let committed = offsets.get(&partition).map(|it| it.offset.get()).or(start?);
+        let Some((committed, end)) = committed.zip(end?) else {
+            continue;
         };
         let member = group
             .members
@@ -165,7 +164,7 @@ async fn measure<'a>(
             .find(|member| member.assignment.contains(&partition));
         lags.push(Lag {
             partition,
-            committed: committed.offset.get(),
+            committed,
             end,
             consumer_id: member.map_or("", |member| &member.id),
             client_id: member.map_or("", |member| &member.client_id),
