@@ -273,16 +273,13 @@ fn timed_out() -> Problem {
 }
 
 fn too_large(limit: usize) -> Problem {
-    Problem::new(
-        StatusCode::PAYLOAD_TOO_LARGE,
-        "body_too_large",
-        format!("the body is larger than the limit of {limit} bytes"),
-    )
+    let detail = format!("the body is larger than the limit of {limit} bytes");
+    Problem::of_status(StatusCode::PAYLOAD_TOO_LARGE, detail)
 }
 
 fn overloaded() -> Problem {
     let detail = "too many request bodies are in flight; retry later";
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail).retryable()
+    Problem::unavailable("overloaded", detail)
 }
 
 /// Deserializes a list of at most `MAX` items, so that a small body cannot cause a large allocation.

@@ -16,6 +16,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use client::CallContext;
 
+use crate::bodies::unsupported;
 use crate::cors;
 use crate::gateway::{Gateway, Shared};
 use crate::metrics::NO_ROUTE;
@@ -223,9 +224,7 @@ pub(crate) fn require_content_type(request: &Request) -> Result<(), Problem> {
     if !is_change || has_own_content_type(request.headers()) {
         return Ok(());
     }
-    Err(Problem::new(
-        StatusCode::UNSUPPORTED_MEDIA_TYPE,
-        "unsupported_media_type",
+    Err(unsupported(
         "missing or unsupported content type; set a header such as `content-type: application/json`",
     ))
 }

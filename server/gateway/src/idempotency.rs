@@ -121,7 +121,7 @@ impl KeyedRequest {
     ) -> Result<Response, Problem> {
         // A client that gives up cancels its handler. That client is the one that repeats the request.
         let ended = tokio::spawn(async move { self.run(write).await }).await;
-        ended.map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?
+        ended?
     }
 
     async fn run(&self, write: impl Future<Output = Result<Answer, Problem>>) -> Result<Response, Problem> {
@@ -130,11 +130,7 @@ impl KeyedRequest {
             match self.look_up(topic_id).await? {
                 Some(first) if first.fingerprint != self.fingerprint => {
                     let detail = "this Idempotency-Key was used for a different request to this topic";
-                    return Err(Problem::new(
-                        StatusCode::UNPROCESSABLE_ENTITY,
-                        "idempotency_key_reused",
-                        detail,
-                    ));
+                    return Err(Problem::unprocessable("idempotency_key_reused", detail));
                 }
                 Some(first) if first.stage == Stage::Answered => return self.replay(first.offset).await,
                 Some(first) if first.stage == Stage::Unknown || first.age_millis(now()) > CLAIM_MILLIS_MAX => {
@@ -142,7 +138,7 @@ impl KeyedRequest {
                 }
                 _ if Instant::now() > deadline => {
                     let detail = "the first request with this Idempotency-Key has not ended; repeat this request";
-                    return Err(Problem::new(StatusCode::CONFLICT, "request_in_progress", detail).retryable());
+                    return Err(Problem::conflict("request_in_progress", detail).retryable());
                 }
                 Some(_) => sleep(POLL_INTERVAL).await,
                 None => {
@@ -325,11 +321,11 @@ fn hash(parts: &[&[u8]]) -> Hash {
 }
 
 fn unavailable(detail: &str) -> Problem {
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "idempotency_unavailable", detail).retryable()
+    Problem::unavailable("idempotency_unavailable", detail)
 }
 
 fn outcome_unknown() -> Problem {
     let detail = "the first request with this Idempotency-Key was interrupted, and its records may have been written; \
                   check the topic, or use a new key and accept duplicates";
-    Problem::new(StatusCode::CONFLICT, "outcome_unknown", detail)
+    Problem::conflict("outcome_unknown", detail)
 }

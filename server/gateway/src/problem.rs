@@ -129,6 +129,23 @@ impl Problem {
         }))
     }
 
+    pub(crate) fn not_found(code: &'static str, detail: impl Into<String>) -> Self {
+        Problem::new(StatusCode::NOT_FOUND, code, detail)
+    }
+
+    pub(crate) fn conflict(code: &'static str, detail: impl Into<String>) -> Self {
+        Problem::new(StatusCode::CONFLICT, code, detail)
+    }
+
+    pub(crate) fn unprocessable(code: &'static str, detail: impl Into<String>) -> Self {
+        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, detail)
+    }
+
+    /// A temporary failure, which the client may retry.
+    pub(crate) fn unavailable(code: &'static str, detail: impl Into<String>) -> Self {
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, detail).retryable()
+    }
+
     /// An invalid parameter or field.
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::BAD_REQUEST, "invalid_request", detail)
@@ -137,7 +154,7 @@ impl Problem {
     /// An invalid field in the request body.
     pub(crate) fn field(name: &str, reason: impl AsRef<str>) -> Self {
         let detail = format!("`{name}`: {}", reason.as_ref());
-        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_field", detail).of_field(name)
+        Problem::unprocessable("invalid_field", detail).of_field(name)
     }
 
     pub(crate) fn of_field(mut self, name: &str) -> Self {
@@ -246,9 +263,7 @@ impl From<monitor::Error> for Problem {
     fn from(error: monitor::Error) -> Self {
         match &error {
             monitor::Error::Client(error) => Problem::from(&**error),
-            monitor::Error::Unavailable(_) => {
-                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stats_unavailable", error.to_string()).retryable()
-            }
+            monitor::Error::Unavailable(_) => Problem::unavailable("stats_unavailable", error.to_string()),
         }
     }
 }
@@ -400,15 +415,13 @@ impl From<ModuleError> for Problem {
 impl From<DeploymentError> for Problem {
     fn from(error: DeploymentError) -> Self {
         match error {
-            DeploymentError::UnknownModule(_) => {
-                Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_module", error.to_string())
-            }
+            DeploymentError::UnknownModule(_) => Problem::unprocessable("unknown_module", error.to_string()),
             DeploymentError::Module(error) => error.into(),
             DeploymentError::Field { field, reason } => Problem::field(field, reason),
             DeploymentError::OrphansState(reason) => {
                 let detail =
                     format!("{reason}; delete the processor and its state first, or deploy it under another name");
-                Problem::new(StatusCode::CONFLICT, "orphans_state", detail)
+                Problem::conflict("orphans_state", detail)
             }
         }
     }
@@ -469,7 +482,13 @@ impl From<plugin::operation::FieldError> for Problem {
 
 impl From<PluginUnavailable> for Problem {
     fn from(error: PluginUnavailable) -> Self {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "plugin_unavailable", error.to_string()).retryable()
+        Problem::unavailable("plugin_unavailable", error.to_string())
+    }
+}
+
+impl From<tokio::task::JoinError> for Problem {
+    fn from(error: tokio::task::JoinError) -> Self {
+        Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
     }
 }
 

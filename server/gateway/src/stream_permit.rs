@@ -1,6 +1,5 @@
 //! Limits the number of open streams: event streams, exports and streaming writes.
 
-use axum::http::StatusCode;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::gateway::Gateway;
@@ -16,7 +15,7 @@ impl StreamPermit {
     pub(crate) fn new(gateway: Gateway) -> Result<Self, Problem> {
         let permit = gateway.streams.clone().try_acquire_owned().map_err(|_| {
             let detail = "too many streams are open; retry later";
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded", detail).retryable()
+            Problem::unavailable("overloaded", detail)
         })?;
         gateway.metrics.stream_opened();
         Ok(StreamPermit {

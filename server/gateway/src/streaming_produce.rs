@@ -128,7 +128,7 @@ impl<C: Codec> Stream<C> {
         loop {
             let texts = tokio::select! {
                 biased;
-                () = stopped(&mut stop) => return Err(unavailable("not_ready", "the node is stopping")),
+                () = stopped(&mut stop) => return Err(Problem::unavailable("not_ready", "the node is stopping")),
                 texts = self.next_texts() => texts?,
             };
             if texts.is_empty() {
@@ -157,7 +157,7 @@ impl<C: Codec> Stream<C> {
             if must_retry {
                 let detail =
                     "a partition is unavailable; the stream ends so that no later record overtakes a failed one";
-                return Err(unavailable("stream_interrupted", detail));
+                return Err(Problem::unavailable("stream_interrupted", detail));
             }
         }
     }
@@ -175,8 +175,4 @@ impl<C: Codec> Stream<C> {
             self.input.read_more().await?;
         }
     }
-}
-
-fn unavailable(code: &'static str, detail: &str) -> Problem {
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, detail).retryable()
 }

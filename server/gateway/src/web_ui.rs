@@ -40,7 +40,7 @@ pub(crate) fn answer(files: &[File], path: &str, headers: &HeaderMap) -> Result<
     let find = |name: &str| files.iter().find(|file| file.name == name);
     let Some(page) = find(PAGE) else {
         let detail = "this program was built without the UI; run `make web-ui` and rebuild it";
-        return Err(Problem::new(StatusCode::NOT_FOUND, "ui_not_built", detail));
+        return Err(Problem::not_found("ui_not_built", detail));
     };
     let file = match find(path) {
         Some(file) => file,

@@ -54,9 +54,7 @@ impl ContentEncoding {
             };
             Ok((decoded?, memory))
         });
-        decoding
-            .await
-            .map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?
+        decoding.await?
     }
 }
 

@@ -7,7 +7,6 @@ use std::ops::Range;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use client::admin::OffsetSpec;
 use client::log_bounds::{bounds, offsets, partitions_of};
 use client::{CallContext, Client};
@@ -316,11 +315,7 @@ fn check_planned(
     } else {
         return Ok(planned.new);
     };
-    Err(Problem::new(
-        StatusCode::CONFLICT,
-        "stale_plan",
-        format!("{reason}; repeat the dry run"),
-    ))
+    Err(Problem::conflict("stale_plan", format!("{reason}; repeat the dry run")))
 }
 
 impl OffsetChange {
@@ -374,5 +369,5 @@ async fn apply(client: &Client, context: &CallContext, id: &GroupId, changes: &C
 
 fn has_members(id: &GroupId) -> Problem {
     let detail = format!("group {id} has members; stop its consumers first");
-    Problem::new(StatusCode::CONFLICT, "non_empty_group", detail)
+    Problem::conflict("non_empty_group", detail)
 }

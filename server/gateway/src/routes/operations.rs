@@ -2,8 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderName, StatusCode};
 use serde::Serialize;
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
@@ -79,7 +79,6 @@ pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health
 pub(crate) async fn metrics(
     State(gateway): State<Gateway>,
 ) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
-    let page = spawn_blocking(move || Metrics::page(&gateway)).await;
-    let page = page.map_err(|error| Problem::of_status(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let page = spawn_blocking(move || Metrics::page(&gateway)).await?;
     Ok(([(CONTENT_TYPE, PROMETHEUS_TEXT)], page))
 }

@@ -1,7 +1,6 @@
 //! Extractors for the path, query and caller. They report errors as problem documents.
 
 use axum::extract::{FromRequestParts, MatchedPath, Path, Query};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
 use client::CallContext;
 use model::{BrokerId, GroupId, TopicName};
@@ -96,7 +95,7 @@ pub(super) fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(),
         None if is_own_topic(topic) => format!("topic {topic} is internal and cannot be changed through this API"),
         None => return Ok(()),
     };
-    Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail))
+    Err(Problem::conflict("internal_topic", detail))
 }
 
 /// The processor that the path names.
@@ -108,10 +107,8 @@ impl FromRequestParts<Gateway> for NamedProcessor {
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let Named(name) = Named::from_request_parts(parts, gateway).await?;
         let name = ProcessorName::new(name);
-        name.map(NamedProcessor).map_err(|error| {
-            let status = StatusCode::UNPROCESSABLE_ENTITY;
-            Problem::new(status, "invalid_processor_name", error.to_string())
-        })
+        name.map(NamedProcessor)
+            .map_err(|error| Problem::unprocessable("invalid_processor_name", error.to_string()))
     }
 }
 
@@ -123,12 +120,10 @@ impl FromRequestParts<Gateway> for NamedModule {
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let Named(digest) = Named::from_request_parts(parts, gateway).await?;
+        let digest = digest.parse::<Digest>();
         digest
-            .parse()
             .map(NamedModule)
-            .map_err(|error: plugin::host::DigestError| {
-                Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_digest", error.to_string())
-            })
+            .map_err(|error| Problem::unprocessable("invalid_digest", error.to_string()))
     }
 }
 
@@ -182,11 +177,5 @@ pub(super) fn checked_limit(wanted: Option<usize>, default: usize, max: usize) -
 }
 
 pub(crate) fn topic_name(name: &str) -> Result<TopicName, Problem> {
-    TopicName::new(name).map_err(|error| {
-        Problem::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
-            "invalid_topic_exception",
-            error.to_string(),
-        )
-    })
+    TopicName::new(name).map_err(|error| Problem::unprocessable("invalid_topic_exception", error.to_string()))
 }

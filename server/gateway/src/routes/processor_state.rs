@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::{OriginalUri, State};
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, Request, StatusCode};
+use axum::http::{HeaderMap, Request};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -155,7 +155,7 @@ pub(crate) async fn read(
         .find(|task| i64::from(task.partition.get()) == partition);
     let first = first.ok_or_else(|| {
         let detail = format!("processor {name} has no task for partition {partition}");
-        Problem::new(StatusCode::NOT_FOUND, "unknown_partition", detail)
+        Problem::not_found("unknown_partition", detail)
     })?;
     let target = uri.path_and_query().map_or("/", |target| target.as_str());
     let is_forwarded = headers.contains_key(FORWARDED_TO);
@@ -205,7 +205,7 @@ async fn ask(
 ) -> Result<Answer, Problem> {
     if let TaskPhase::Stopped { reason } = &task.phase {
         let detail = format!("the task has stopped: {reason}");
-        return Err(Problem::new(StatusCode::CONFLICT, "task_failed", detail));
+        return Err(Problem::conflict("task_failed", detail));
     }
     if let Some(target) = target.filter(|_| gateway.client.local_id().is_some_and(|own| own != task.broker)) {
         return forward(gateway, task.broker, &target).await;
@@ -241,7 +241,7 @@ impl StateParameters {
                     stores.join(", ")
                 ),
             };
-            return Err(Problem::new(StatusCode::NOT_FOUND, "unknown_store", detail));
+            return Err(Problem::not_found("unknown_store", detail));
         };
         let keys = match (
             self.bytes("key", &self.key)?,
@@ -307,5 +307,5 @@ async fn forward(gateway: &Gateway, broker: BrokerId, target: &str) -> Result<An
 }
 
 fn unavailable(detail: String) -> Problem {
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "task_unavailable", detail).retryable()
+    Problem::unavailable("task_unavailable", detail)
 }

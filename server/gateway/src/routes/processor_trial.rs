@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use client::{CallContext, FetchLimits, Isolation, Start};
 use model::{Arrivals, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::From;
@@ -202,7 +201,7 @@ async fn samples(
                     "`{field}`: topic {topic} or its partition {} does not exist",
                     partition.partition
                 );
-                Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic", detail).of_field(field)
+                Problem::unprocessable("unknown_topic", detail).of_field(field)
             }
             _ => error.into(),
         })?;

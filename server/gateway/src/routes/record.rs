@@ -95,7 +95,7 @@ async fn find(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Res
     );
     let missing = |reason: &str| {
         let detail = format!("{partition} has no record at offset {offset}: {reason}");
-        Problem::new(StatusCode::NOT_FOUND, "record_not_found", detail)
+        Problem::not_found("record_not_found", detail)
     };
     if let Some(end) = ends.get(&index).filter(|end| offset >= **end) {
         return Err(missing(&format!("the next offset to be written is {end}")));

@@ -291,7 +291,7 @@ pub(crate) async fn delete(
 ) -> Result<StatusCode, Problem> {
     if is_own_topic(&name) {
         let detail = format!("cannot delete internal topic {name}; delete modules and processors individually");
-        return Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail));
+        return Err(Problem::conflict("internal_topic", detail));
     }
     gateway.client.delete_topic(&context, &name).await?;
     Ok(StatusCode::NO_CONTENT)

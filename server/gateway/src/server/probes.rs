@@ -104,7 +104,7 @@ pub(crate) fn check_ready(readiness: &Readiness) -> Result<(), Problem> {
 }
 
 fn not_ready(detail: String) -> Problem {
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retryable()
+    Problem::unavailable("not_ready", detail)
 }
 
 fn document(problem: Problem) -> Response {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{FromRequestParts, Path};
+use axum::http::HeaderMap;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use client::{CallContext, Client, Isolation, Partition, Producer, Start, Topic};
 use model::{PartitionIndex, TopicName, TopicPartition};
@@ -117,11 +117,7 @@ impl Call {
 }
 
 pub(super) fn unknown_partition(topic: &TopicName, index: impl std::fmt::Display) -> Problem {
-    Problem::new(
-        StatusCode::NOT_FOUND,
-        "unknown_partition",
-        format!("topic {topic} has no partition {index}"),
-    )
+    Problem::not_found("unknown_partition", format!("topic {topic} has no partition {index}"))
 }
 
 /// Whether the name is reserved for the cluster's own data. Metadata marks only Kafka's topics as internal.

@@ -1,6 +1,5 @@
 //! What producing shares between v2 and v3: headers, topic creation and the topic's plugins.
 
-use axum::http::StatusCode;
 use bytes::Bytes;
 use client::ProduceRecord;
 use client::admin::ConfigResource;
@@ -91,18 +90,14 @@ pub(super) fn compact_key(key: Option<Bytes>, format: Format) -> Option<Bytes> {
 }
 
 pub(super) fn no_schema_registry() -> Problem {
-    Problem::new(
-        StatusCode::UNPROCESSABLE_ENTITY,
-        "no_schema_registry",
-        NO_SCHEMA_REGISTRY,
-    )
+    Problem::unprocessable("no_schema_registry", NO_SCHEMA_REGISTRY)
 }
 
 /// Refuses a topic that holds the node's own data.
 pub(super) fn changeable(topic: TopicName) -> Result<TopicName, Problem> {
     if is_internal(&topic) {
         let detail = format!("topic {topic} is internal and cannot be changed through this API");
-        return Err(Problem::new(StatusCode::CONFLICT, "internal_topic", detail));
+        return Err(Problem::conflict("internal_topic", detail));
     }
     Ok(topic)
 }

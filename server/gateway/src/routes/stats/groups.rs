@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use model::{BrokerId, Gather};
 use monitor::stats::Stats;
 use monitor::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
@@ -230,14 +229,10 @@ pub(crate) async fn describe(
     let stats = gateway.monitor.stats_of_group(id.as_str(), wanted.fresh).await?;
     let Some(group) = stats.groups.by_name.get(id.as_str()) else {
         return Err(if stats.groups.is_complete {
-            Problem::new(
-                StatusCode::NOT_FOUND,
-                "group_id_not_found",
-                format!("group {id} does not exist"),
-            )
+            Problem::not_found("group_id_not_found", format!("group {id} does not exist"))
         } else {
             let detail = format!("group {id} was not found, but not all coordinators answered");
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "coordinator_not_available", detail).retryable()
+            Problem::unavailable("coordinator_not_available", detail)
         });
     };
     let axis = stats.axis(COARSE, wanted.range.unwrap_or_default(), HistoryRange::ThreeHours);

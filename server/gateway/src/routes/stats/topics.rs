@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use monitor::stats::meter::DAY_MS;
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 use monitor::stats::topics::Topic;
@@ -217,8 +216,7 @@ pub(crate) async fn describe(
             }));
         }
     }
-    Err(Problem::new(
-        StatusCode::NOT_FOUND,
+    Err(Problem::not_found(
         "unknown_topic_or_partition",
         format!("topic {name} was deleted"),
     ))

@@ -121,7 +121,7 @@ pub(super) async fn stream(scope: Scope, request: Request) -> Result<Response, P
 }
 
 pub(super) async fn batch(scope: Scope, headers: HeaderMap, body: RecordsBody) -> Result<Response, Problem> {
-    let invalid = |detail: &str| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid_batch", detail);
+    let invalid = |detail: &str| Problem::unprocessable("invalid_batch", detail);
     let entries = body
         .parse::<Batch<'_>>()
         .map_err(|problem| invalid(problem.detail()))?
@@ -253,13 +253,7 @@ impl Codec for Records {
 
     /// An error that ends the stream stands in the place of the first record that was not written.
     fn finish(&mut self, error: Option<Problem>, out: &mut Vec<u8>) {
-        let empty = || {
-            Problem::new(
-                StatusCode::UNPROCESSABLE_ENTITY,
-                "invalid_field",
-                "the request contains no record",
-            )
-        };
+        let empty = || Problem::unprocessable("invalid_field", "the request contains no record");
         if let Some(problem) = error.or(self.is_empty.then(empty)) {
             write_line(&Version::V3.document(&problem), out);
         }

@@ -5,7 +5,6 @@ use std::ops::Deref;
 
 use axum::Json;
 use axum::extract::FromRequestParts;
-use axum::http::StatusCode;
 use axum::http::request::Parts;
 use client::Node;
 use model::{TopicName, TopicPartition};
@@ -171,5 +170,5 @@ impl Resource {
 }
 
 pub(super) fn not_found(detail: String) -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
+    Problem::not_found("not_found", detail)
 }
