@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName};
 use axum::response::{IntoResponse, Response};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
@@ -220,8 +220,8 @@ pub(crate) async fn consume(
                 "`limit` and `wait` cannot be used with an event stream",
             ));
         }
-        let from = match last_event_id(&headers) {
-            Some(id) => last_event(id.to_str().ok())?,
+        let from = match last_event(&headers, Cursor::parse)? {
+            Some(cursor) => From::Cursor(cursor),
             None => wanted.from()?,
         };
         let selected = reader.select(partition, &from).await?;
@@ -281,15 +281,11 @@ fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
 }
 
 /// Some clients always send `Last-Event-ID`, and leave it empty on their first connection.
-pub(super) fn last_event_id(headers: &HeaderMap) -> Option<&HeaderValue> {
-    headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty())
-}
-
-fn last_event(id: Option<&str>) -> Result<From, Problem> {
-    let cursor = id.and_then(Cursor::parse);
-    cursor
-        .map(From::Cursor)
-        .ok_or_else(|| Problem::invalid("`Last-Event-ID` is not a valid event id for this stream"))
+pub(super) fn last_event<T>(headers: &HeaderMap, parse: fn(&str) -> Option<T>) -> Result<Option<T>, Problem> {
+    let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
+    let invalid = || Problem::invalid("`Last-Event-ID` is not a valid event id for this stream");
+    id.map(|id| id.to_str().ok().and_then(parse).ok_or_else(invalid))
+        .transpose()
 }
 
 impl ConsumeParameters {

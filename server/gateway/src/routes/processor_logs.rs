@@ -9,28 +9,24 @@
 //! Sequence numbers belong to the node that answers, and reset when it restarts. A position past the newest entry is assumed to predate a restart, so
 //! reading starts from the oldest entry.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use futures_util::stream::unfold;
+use futures_util::stream::try_unfold;
 use plugin::ProcessorName;
 use plugin::logs::KEPT_ENTRIES_MAX;
 use serde::Deserialize;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use utoipa::IntoParams;
 
-use super::consume::{last_event_id, wants_stream};
+use super::consume::{last_event, wants_stream};
 use super::forwarding::misdirected;
 use super::parameters::{NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
-use super::stream::{event_headers, write_event};
+use super::stream::{respond, write_event};
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::Gateway;
 use crate::merged_logs::LogEntries;
@@ -97,97 +93,42 @@ pub(crate) async fn logs(
         if wanted.limit.is_some() {
             return Err(Problem::invalid("`limit` cannot be used with an event stream"));
         }
-        let next = match last_event_id(&headers) {
-            Some(id) => last_event(id.to_str().ok())?,
-            None => wanted.from.unwrap_or(0),
+        let resumed = last_event(&headers, |id| id.parse::<u64>().ok())?;
+        let stream = Stream {
+            open: StreamPermit::new(gateway)?,
+            name,
+            next: resumed.or(wanted.from).unwrap_or(0),
+            next_ping: Instant::now(),
         };
-        return open(gateway, name, next);
+        return Ok(respond(try_unfold(stream, Stream::next_piece)));
     }
     let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
-    let page = gateway
-        .merged_logs
-        .read(
-            &gateway.consumers.peers,
-            gateway.client.local_id(),
-            &name,
-            &logs,
-            wanted.from,
-            limit,
-        )
-        .await?;
-    Ok(Json(page).into_response())
+    Ok(Json(read(&gateway, &name, wanted.from, limit).await?).into_response())
 }
 
-fn last_event(id: Option<&str>) -> Result<u64, Problem> {
-    id.and_then(|id| id.parse().ok())
-        .ok_or_else(|| Problem::invalid("`Last-Event-ID` is not a valid event id for this stream"))
-}
-
-fn open(gateway: Gateway, name: ProcessorName, next: u64) -> Result<Response, Problem> {
-    let stream = Stream {
-        _open: StreamPermit::new(gateway.clone())?,
-        stop: gateway.stop.clone(),
-        gateway,
-        name,
-        next,
-        next_ping: Instant::now(),
-        is_over: false,
-    };
-    let pieces = unfold(stream, async |mut stream| {
-        let piece = stream.next_piece().await?;
-        Some((Ok::<_, Infallible>(piece), stream))
-    });
-    Ok(event_headers(Body::from_stream(pieces).into_response()))
+async fn read(gateway: &Gateway, name: &ProcessorName, from: Option<u64>, limit: usize) -> Result<LogEntries, Problem> {
+    let own = gateway.plugins.logs(name).ok_or_else(|| unknown(name))?;
+    let (peers, own_id) = (&gateway.consumers.peers, gateway.client.local_id());
+    gateway.merged_logs.read(peers, own_id, name, &own, from, limit).await
 }
 
 struct Stream {
-    _open: StreamPermit,
-    stop: watch::Receiver<bool>,
-    gateway: Gateway,
+    open: StreamPermit,
     name: ProcessorName,
     next: u64,
     next_ping: Instant,
-    is_over: bool,
 }
 
 impl Stream {
     /// Returns one or more complete events, or `None` at the end of the stream.
-    async fn next_piece(&mut self) -> Option<Bytes> {
-        if self.is_over {
-            return None;
-        }
+    async fn next_piece(mut self) -> Result<Option<(String, Self)>, Problem> {
+        let mut stop = self.open.gateway.stop.clone();
         let mut text = String::new();
         loop {
-            let read = async {
-                let logs = self
-                    .gateway
-                    .plugins
-                    .logs(&self.name)
-                    .ok_or_else(|| unknown(&self.name))?;
-                self.gateway
-                    .merged_logs
-                    .read(
-                        &self.gateway.consumers.peers,
-                        self.gateway.client.local_id(),
-                        &self.name,
-                        &logs,
-                        Some(self.next),
-                        KEPT_ENTRIES_MAX,
-                    )
-                    .await
-            };
             let page = tokio::select! {
                 biased;
-                () = stopped(&mut self.stop) => return None,
-                page = read => page,
-            };
-            let page = match page {
-                Ok(page) => page,
-                Err(problem) => {
-                    self.is_over = true;
-                    write_event(&mut text, None, "error", &problem.text());
-                    break;
-                }
+                () = stopped(&mut stop) => return Ok(None),
+                page = read(&self.open.gateway, &self.name, Some(self.next), KEPT_ENTRIES_MAX) => page?,
             };
             self.next = page.next;
             let interval = page.broker.map_or(CLUSTER_POLL_INTERVAL, |_| POLL_INTERVAL);
@@ -204,11 +145,11 @@ impl Stream {
             }
             tokio::select! {
                 biased;
-                () = stopped(&mut self.stop) => return None,
+                () = stopped(&mut stop) => return Ok(None),
                 () = sleep(interval) => {}
             }
         }
         self.next_ping = Instant::now() + PING_AFTER;
-        Some(Bytes::from(text))
+        Ok(Some((text, self)))
     }
 }

@@ -16,12 +16,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use axum::http::HeaderName;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use client::{CallContext, Chunk, Tail};
-use futures_util::stream::unfold;
+use futures_util::stream::{StreamExt, try_unfold};
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, TopicId, TopicName};
 use serde::Serialize;
@@ -73,22 +72,25 @@ pub(super) async fn open(
         waiting: None,
         next_ping: Instant::now(),
         errors_due: None,
-        is_over: false,
     };
-    let pieces = unfold(stream, async |mut stream| {
-        let piece = stream.next_piece().await?;
-        Some((Ok::<_, Infallible>(piece), stream))
-    });
-    Ok(event_headers(Body::from_stream(pieces).into_response()))
+    Ok(respond(try_unfold(stream, Stream::next_piece)))
 }
 
-/// Marks the response as an event stream and turns off proxy buffering.
-pub(super) fn event_headers(mut response: Response) -> Response {
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    response
+/// Sends the pieces as an event stream, without proxy buffering. A problem becomes an `error` event.
+pub(super) fn respond(pieces: impl futures_util::Stream<Item = Result<String, Problem>> + Send + 'static) -> Response {
+    let headers = [
+        (CONTENT_TYPE, "text/event-stream"),
+        (CACHE_CONTROL, "no-cache, no-transform"),
+        (X_ACCEL_BUFFERING, "no"),
+    ];
+    let texts = pieces.map(|piece| Ok::<_, Infallible>(piece.unwrap_or_else(error_event)));
+    (headers, Body::from_stream(texts)).into_response()
+}
+
+fn error_event(problem: Problem) -> String {
+    let mut text = String::new();
+    write_event(&mut text, None, "error", &problem.text());
+    text
 }
 
 struct Stream {
@@ -110,7 +112,6 @@ struct Stream {
     next_ping: Instant,
     /// When a ping must report new filter errors, even if records flow.
     errors_due: Option<Instant>,
-    is_over: bool,
 }
 
 #[derive(Serialize)]
@@ -126,34 +127,30 @@ struct Ping<'a> {
 
 impl Stream {
     /// Returns one or more complete events, or `None` at the end of the stream.
-    async fn next_piece(&mut self) -> Option<Bytes> {
+    async fn next_piece(mut self) -> Result<Option<(String, Self)>, Problem> {
         loop {
             if let Some(piece) = self.write_waiting().await {
                 self.next_ping = Instant::now() + PING_AFTER;
-                return Some(piece);
-            }
-            if self.is_over {
-                return None;
+                return Ok(Some((piece, self)));
             }
             let ping_due = self.errors_due.map_or(self.next_ping, |due| due.min(self.next_ping));
             // A filter can keep the tail busy, so the timeout below would never fire.
             if self.matcher.is_some() && Instant::now() >= ping_due {
-                return Some(self.ping());
+                return Ok(Some((self.ping(), self)));
             }
             let chunk = tokio::select! {
                 biased;
-                () = stopped(&mut self.stop) => return None,
+                () = stopped(&mut self.stop) => return Ok(None),
                 chunk = timeout_at(ping_due, self.tail.next()) => chunk,
             };
             match chunk {
                 // This also happens when the stream opens, so the client gets a cursor immediately.
-                Err(_) => return Some(self.ping()),
-                Ok(Some(Ok(chunk))) => match self.matching(chunk).await {
-                    Ok(chunk) => self.take(chunk),
-                    Err(problem) => return Some(self.error(&problem)),
-                },
-                Ok(Some(Err(error))) => return Some(self.error(&error.into())),
-                Ok(None) => return None,
+                Err(_) => return Ok(Some((self.ping(), self))),
+                Ok(Some(chunk)) => {
+                    let chunk = self.matching(chunk?).await?;
+                    self.take(chunk);
+                }
+                Ok(None) => return Ok(None),
             }
         }
     }
@@ -196,7 +193,7 @@ impl Stream {
         }
     }
 
-    async fn write_waiting(&mut self) -> Option<Bytes> {
+    async fn write_waiting(&mut self) -> Option<String> {
         let (index, mut records, after) = self.waiting.take()?;
         let mut piece = Vec::new();
         let mut bytes = 0;
@@ -217,14 +214,14 @@ impl Stream {
         if !records.as_slice().is_empty() {
             self.waiting = Some((index, records, after));
         }
-        Some(Bytes::from(text))
+        Some(text)
     }
 
     fn event_id(&self) -> String {
         self.cursor.text(self.open.gateway.monitor.all_read_full_cursors())
     }
 
-    fn ping(&mut self) -> Bytes {
+    fn ping(&mut self) -> String {
         self.errors_due = None;
         self.next_ping = Instant::now() + PING_AFTER;
         let ends = self.ends.iter().map(|(index, end)| (index.get(), end.get()));
@@ -237,14 +234,7 @@ impl Stream {
         let data = serde_json::to_string(&ping).expect("a ping is plain data");
         let mut text = String::new();
         write_event(&mut text, Some(&self.event_id()), "ping", &data);
-        Bytes::from(text)
-    }
-
-    fn error(&mut self, problem: &Problem) -> Bytes {
-        self.is_over = true;
-        let mut text = String::new();
-        write_event(&mut text, None, "error", &problem.text());
-        Bytes::from(text)
+        text
     }
 }
 
