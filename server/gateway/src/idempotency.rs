@@ -53,6 +53,34 @@ impl IdempotencyKeys {
             known: Mutex::default(),
         })
     }
+
+    /// Runs `write` if this is the first request with its key. Otherwise returns the first one's response.
+    /// `content` is everything that determines the records.
+    pub(crate) async fn once(
+        self: &Arc<Self>,
+        context: &CallContext,
+        topic: &TopicName,
+        key: &str,
+        content: &[&[u8]],
+        write: impl Future<Output = Result<Answer, Problem>> + Send + 'static,
+    ) -> Result<Response, Problem> {
+        // A cached id could be that of a deleted topic, whose responses must not be replayed.
+        let topic_id = self.client.describe_topic(context, topic).await?.id;
+        // Each principal has its own keys. Anonymous ones keep the hash that earlier releases stored.
+        let principal = Some(&context.principal)
+            .filter(|it| !it.is_anonymous())
+            .map(ToString::to_string);
+        let mut parts = vec![&topic_id.as_bytes()[..], key.as_bytes()];
+        parts.extend(principal.as_deref().map(str::as_bytes));
+        let request = KeyedRequest {
+            keys: self.clone(),
+            context: CallContext::node(),
+            key: hash(&parts),
+            fingerprint: hash(content),
+        };
+        // A client that gives up cancels its handler. That client is the one that repeats the request.
+        tokio::spawn(async move { request.run(write).await }).await?
+    }
 }
 
 #[derive(Default)]
@@ -65,7 +93,7 @@ struct Known {
 }
 
 /// A request with a key.
-pub(crate) struct KeyedRequest {
+struct KeyedRequest {
     keys: Arc<IdempotencyKeys>,
     /// The node itself: callers have no rights on the topic of the keys.
     context: CallContext,
@@ -90,40 +118,6 @@ pub(crate) fn key_of(headers: &HeaderMap) -> Result<Option<String>, Problem> {
 }
 
 impl KeyedRequest {
-    /// `content` is everything that determines the records.
-    pub(crate) async fn new(
-        keys: &Arc<IdempotencyKeys>,
-        context: CallContext,
-        topic: &TopicName,
-        key: &str,
-        content: &[&[u8]],
-    ) -> Result<Self, Problem> {
-        // A cached id could be that of a deleted topic, whose responses must not be replayed.
-        let topic_id = keys.client.describe_topic(&context, topic).await?.id;
-        // Each principal has its own keys. Anonymous ones keep the hash that earlier releases stored.
-        let principal = Some(&context.principal)
-            .filter(|it| !it.is_anonymous())
-            .map(ToString::to_string);
-        let mut parts = vec![&topic_id.as_bytes()[..], key.as_bytes()];
-        parts.extend(principal.as_deref().map(str::as_bytes));
-        Ok(KeyedRequest {
-            keys: keys.clone(),
-            context: CallContext::node(),
-            key: hash(&parts),
-            fingerprint: hash(content),
-        })
-    }
-
-    /// Runs `write` if this is the first request with its key. Otherwise returns the first one's response.
-    pub(crate) async fn once(
-        self,
-        write: impl Future<Output = Result<Answer, Problem>> + Send + 'static,
-    ) -> Result<Response, Problem> {
-        // A client that gives up cancels its handler. That client is the one that repeats the request.
-        let ended = tokio::spawn(async move { self.run(write).await }).await;
-        ended?
-    }
-
     async fn run(&self, write: impl Future<Output = Result<Answer, Problem>>) -> Result<Response, Problem> {
         let (topic_id, deadline) = (self.ensure_topic().await?, Instant::now() + RESPONSE_WAIT_MAX);
         loop {
@@ -172,11 +166,7 @@ impl KeyedRequest {
         let fetched = self.fetch(Start::Offset(offset), 1).await?;
         let record = fetched.records.first().filter(|it| it.offset == offset);
         let answer = record.and_then(|it| Answer::decode(table::payload(it)?));
-        let mut response = answer.ok_or_else(outcome_unknown)?.into_response();
-        response
-            .headers_mut()
-            .insert("idempotent-replayed", HeaderValue::from_static("true"));
-        Ok(response)
+        Ok(([("idempotent-replayed", "true")], answer.ok_or_else(outcome_unknown)?).into_response())
     }
 
     /// Reads the topic to its end and returns the entry of the key.

@@ -20,7 +20,7 @@ use super::positions;
 use crate::bodies::{JSON, NDJSON, OCTET_STREAM, RawBytes, RecordsBody, at_most, essence, unsupported};
 use crate::format::Format;
 use crate::gateway::Gateway;
-use crate::idempotency::{self, Answer, KeyedRequest};
+use crate::idempotency::{self, Answer};
 use crate::problem::{Document, Problem};
 use crate::streaming_produce::{self, Drafted};
 use lines::Lines;
@@ -148,22 +148,16 @@ pub(crate) async fn produce(
     let Some(key) = key else {
         return Ok(write(to, drafts, body).await?.into_response());
     };
-    let kind = [kind as u8];
-    let mut content = vec![&kind, target.query().unwrap_or_default().as_bytes(), &body.bytes];
+    let (context, topic) = (to.context.clone(), to.topic.clone());
+    let (kind, bytes) = ([kind as u8], body.bytes.clone());
+    let mut content = vec![&kind, target.query().unwrap_or_default().as_bytes(), &bytes];
     content.extend(
         headers
             .iter()
             .flat_map(|it| [&it.key[..], it.value.as_deref().unwrap_or_default()]),
     );
-    let keyed = Box::pin(KeyedRequest::new(
-        &gateway.idempotency_keys,
-        to.context.clone(),
-        &to.topic,
-        &key,
-        &content,
-    ))
-    .await?;
-    keyed.once(Box::pin(write(to, drafts, body))).await
+    let writing = Box::pin(write(to, drafts, body));
+    Box::pin(gateway.idempotency_keys.once(&context, &topic, &key, &content, writing)).await
 }
 
 impl ProduceParameters {

@@ -10,7 +10,7 @@ use client::{CallContext, Client, Isolation, Partition, Producer, Start, Topic};
 use model::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::gateway::Gateway;
-use crate::idempotency::{self, Answer, KeyedRequest};
+use crate::idempotency::{self, Answer};
 use crate::problem::Problem;
 use crate::routes::parameters::{Caller, topic_name};
 
@@ -95,15 +95,8 @@ impl Call {
         let Some(key) = idempotency::key_of(headers)? else {
             return Ok(write.await?.into_response());
         };
-        let topic = self.topic_name()?;
-        let keyed = KeyedRequest::new(
-            &self.gateway.idempotency_keys,
-            self.context.clone(),
-            &topic,
-            &key,
-            content,
-        );
-        Box::pin(keyed).await?.once(Box::pin(write)).await
+        let (keys, topic) = (&self.gateway.idempotency_keys, self.topic_name()?);
+        Box::pin(keys.once(&self.context, &topic, &key, content, Box::pin(write))).await
     }
 
     /// The log start offset and the end offset.
