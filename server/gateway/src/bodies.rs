@@ -17,7 +17,7 @@ use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use self::encoding::{ContentEncoding, utf8_text};
 pub(crate) use self::streamed::StreamedBody;
@@ -37,7 +37,8 @@ const SHED_INTERVAL: Duration = Duration::from_millis(250);
 /// Bytes as they are stored.
 #[derive(utoipa::ToSchema)]
 #[schema(value_type = String, format = Binary)]
-pub(crate) struct RawBytes(pub(crate) Bytes);
+#[allow(dead_code, reason = "it only describes a body in the OpenAPI document")]
+pub(crate) struct RawBytes(Bytes);
 
 /// A body with records, limited only by the configured body size.
 pub(crate) type RecordsBody = JsonBody<{ usize::MAX }>;
@@ -76,18 +77,7 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
             )
         })
     }
-}
 
-impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
-        require_json(&request)?;
-        Self::read(request, gateway).await
-    }
-}
-
-impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
     /// Reads a body of any content type as UTF-8 text.
     pub(crate) async fn read(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         let mut body = Self::raw(request, gateway).await?;
@@ -100,14 +90,23 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
         let limit = gateway.limits.body_bytes_max.min(BYTES_MAX);
         check_announced(&request, limit)?;
         let encoding = ContentEncoding::of(request.headers())?;
-        let until = Instant::now() + gateway.limits.body_wait_max;
-        let gathered = timeout_at(until, gather(request.into_body(), gateway, limit)).await;
+        let gathering = gather(request.into_body(), BytesMut::new(), limit, BodyMemory::shared(gateway));
+        let gathered = timeout(gateway.limits.body_wait_max, gathering).await;
         let (bytes, memory) = gathered.map_err(|_| timed_out())??;
         let (bytes, memory) = match encoding {
             Some(encoding) => Box::pin(encoding.decode(bytes, limit, BodyMemory::shared(gateway))).await?,
             None => (bytes, memory),
         };
         Ok(JsonBody { bytes, _memory: memory })
+    }
+}
+
+impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+        require_type(&request, JSON)?;
+        Self::read(request, gateway).await
     }
 }
 
@@ -121,10 +120,7 @@ impl FromRequest<Gateway> for ModuleBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
-        if essence(&request).is_none_or(|said| !said.eq_ignore_ascii_case(WASM)) {
-            return Err(unsupported("the content type must be application/wasm"));
-        }
-        let announced = announced_bytes(&request);
+        require_type(&request, WASM)?;
         check_announced(&request, MODULE_BYTES_MAX)?;
         let encoding = ContentEncoding::of(request.headers())?;
         let place = gateway.uploads.clone().acquire_owned();
@@ -132,9 +128,12 @@ impl FromRequest<Gateway> for ModuleBody {
             .await
             .map_err(|_| overloaded())?;
         let memory = BodyMemory::reserved(place.expect("the semaphore is never closed"));
-        let gathered = gather_module(request.into_body(), announced);
-        let bytes = timeout(gateway.limits.upload_wait_max, gathered).await;
-        let bytes = bytes.map_err(|_| timed_out())??;
+        // Growing the buffer would double the peak, so it is allocated up front. Unwritten pages use no memory.
+        let room = announced_bytes(&request).and_then(|length| usize::try_from(length).ok());
+        let buffer = BytesMut::with_capacity(room.unwrap_or(MODULE_BYTES_MAX));
+        let gathering = gather(request.into_body(), buffer, MODULE_BYTES_MAX, memory);
+        let gathered = timeout(gateway.limits.upload_wait_max, gathering).await;
+        let (bytes, memory) = gathered.map_err(|_| timed_out())??;
         let (bytes, memory) = match encoding {
             Some(encoding) => encoding.decode(bytes, MODULE_BYTES_MAX, memory).await?,
             None => (bytes, memory),
@@ -143,24 +142,9 @@ impl FromRequest<Gateway> for ModuleBody {
     }
 }
 
-/// Allocates the buffer up front, because growing it would double the peak. Unwritten pages use no memory.
-async fn gather_module(mut body: Body, announced: Option<u64>) -> Result<Bytes, Problem> {
-    let room = announced.and_then(|length| usize::try_from(length).ok());
-    let mut bytes = BytesMut::with_capacity(room.unwrap_or(MODULE_BYTES_MAX));
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Problem::invalid(format!("cannot read the request body: {error}")))?;
-        let Ok(piece) = frame.into_data() else { continue };
-        if bytes.len() + piece.len() > MODULE_BYTES_MAX {
-            return Err(too_large(MODULE_BYTES_MAX));
-        }
-        bytes.extend_from_slice(&piece);
-    }
-    Ok(bytes.freeze())
-}
-
-pub(crate) fn require_json(request: &Request) -> Result<(), Problem> {
-    if essence(request).is_none_or(|said| !said.eq_ignore_ascii_case(JSON)) {
-        return Err(unsupported("the content type must be application/json"));
+pub(crate) fn require_type(request: &Request, wanted: &str) -> Result<(), Problem> {
+    if essence(request).is_none_or(|said| !said.eq_ignore_ascii_case(wanted)) {
+        return Err(unsupported(format!("the content type must be {wanted}")));
     }
     Ok(())
 }
@@ -185,10 +169,13 @@ fn check_announced(request: &Request, limit: usize) -> Result<(), Problem> {
     }
 }
 
-/// Reads the body and charges each chunk to the body memory limit.
-async fn gather(mut body: Body, gateway: &Gateway, limit: usize) -> Result<(Bytes, BodyMemory), Problem> {
-    let mut bytes = BytesMut::new();
-    let mut memory = BodyMemory::shared(gateway);
+/// Reads the body into `bytes`, and charges `memory` as that grows.
+async fn gather(
+    mut body: Body,
+    mut bytes: BytesMut,
+    limit: usize,
+    mut memory: BodyMemory,
+) -> Result<(Bytes, BodyMemory), Problem> {
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Problem::invalid(format!("cannot read the request body: {error}")))?;
         let Ok(piece) = frame.into_data() else { continue };

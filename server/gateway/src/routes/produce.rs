@@ -128,12 +128,7 @@ pub(crate) async fn produce(
         BodyKind::Raw => {
             headers = record_headers(request.headers());
             let body = RecordsBody::raw(request, &gateway).await?;
-            (
-                wanted
-                    .read_raw(&to, RawBytes(body.bytes.clone()), headers.clone())
-                    .await?,
-                body,
-            )
+            (wanted.read_raw(&to, body.bytes.clone(), headers.clone()).await?, body)
         }
         BodyKind::Lines if key.is_some() => {
             return Err(Problem::invalid("`Idempotency-Key` cannot be used with NDJSON"));
@@ -193,7 +188,7 @@ impl ProduceParameters {
     async fn read_raw(
         &self,
         to: &Destination,
-        RawBytes(value): RawBytes,
+        value: Bytes,
         headers: Vec<RecordHeader>,
     ) -> Result<Vec<Drafted>, Problem> {
         let key_format = self.key_format.unwrap_or(Format::Text);

@@ -108,7 +108,7 @@ struct Report<'a> {
 }
 
 pub(super) async fn stream(scope: Scope, request: Request) -> Result<Response, Problem> {
-    bodies::require_json(&request)?;
+    bodies::require_type(&request, JSON)?;
     if request.headers().contains_key(idempotency::HEADER) {
         return Err(Problem::invalid(
             "`Idempotency-Key` cannot be used with a stream of records; send them to `records:batch`",
