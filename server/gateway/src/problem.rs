@@ -3,9 +3,10 @@
 //! A handler returns its problem as a response without a body. [`crate::guard::finish`] writes the document because it
 //! has the request id. It also converts framework errors, such as an unknown route or method.
 
+use axum::Extension;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use model::ErrorCode;
 use plugin::ModuleError;
@@ -18,7 +19,7 @@ use crate::{consumers, read};
 
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 /// Seconds that a client should wait before retrying.
-const RETRY_AFTER_SECONDS: HeaderValue = HeaderValue::from_static("1");
+const RETRY_AFTER_SECONDS: &str = "1";
 
 /// A request error.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -240,22 +241,18 @@ impl Problem {
     /// The whole document as a response; `request_id` must be set.
     pub(crate) fn document(&self) -> Response {
         let status = self.status();
-        let mut response = (status, self.text()).into_response();
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
-        if status == StatusCode::SERVICE_UNAVAILABLE {
-            headers.insert(RETRY_AFTER, RETRY_AFTER_SECONDS);
-        }
-        response
+        (status, [(CONTENT_TYPE, PROBLEM_JSON)], retry_after(status), self.text()).into_response()
     }
+}
+
+/// The `Retry-After` header, if a response with this status has one.
+pub(crate) fn retry_after(status: StatusCode) -> Option<[(HeaderName, &'static str); 1]> {
+    (status == StatusCode::SERVICE_UNAVAILABLE).then_some([(RETRY_AFTER, RETRY_AFTER_SECONDS)])
 }
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let status = self.status();
-        let mut response = status.into_response();
-        response.extensions_mut().insert(self);
-        response
+        (self.status(), Extension(self)).into_response()
     }
 }
 

@@ -1,13 +1,13 @@
 //! Renders problems as the `{error_code, message}` documents of the REST Proxy APIs.
 
 use axum::Json;
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use model::ErrorCode;
 use serde::Serialize;
 
-use crate::problem::{Code, Problem, RecordProblem};
+use crate::problem::{Code, Problem, RecordProblem, retry_after};
 
 pub(crate) const V2_JSON: &str = "application/vnd.kafka.v2+json";
 
@@ -41,18 +41,8 @@ impl Version {
     pub(crate) fn response(self, problem: &Problem) -> Response {
         let document = self.document(problem);
         let status = StatusCode::from_u16(document.error_code / 100).unwrap_or(problem.status());
-        let mut response = (status, Json(document)).into_response();
-        if self == Version::V2 {
-            response
-                .headers_mut()
-                .insert(CONTENT_TYPE, HeaderValue::from_static(V2_JSON));
-        }
-        if status == StatusCode::SERVICE_UNAVAILABLE {
-            response
-                .headers_mut()
-                .insert(RETRY_AFTER, HeaderValue::from_static("1"));
-        }
-        response
+        let content_type = (self == Version::V2).then_some([(CONTENT_TYPE, V2_JSON)]);
+        (status, content_type, retry_after(status), Json(document)).into_response()
     }
 
     pub(crate) fn document(self, problem: &Problem) -> ErrorDocument {

@@ -6,15 +6,14 @@
 use axum::http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY,
 };
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 
 use crate::problem::Problem;
 
 /// Allows only same-origin resources. Forbids inline code and framing.
-const CONTENT_SECURITY: HeaderValue = HeaderValue::from_static(
-    "default-src 'self'; object-src 'none'; base-uri 'self'; form-action 'none'; frame-ancestors 'none'",
-);
+const CONTENT_SECURITY: &str =
+    "default-src 'self'; object-src 'none'; base-uri 'self'; form-action 'none'; frame-ancestors 'none'";
 const PAGE: &str = "index.html";
 /// The element of the built page that all its URLs are relative to.
 const BASE: &str = r#"<base href="/ui/">"#;
@@ -77,34 +76,27 @@ fn serve(file: &File, path: &str, headers: &HeaderMap) -> Response {
         .filter_map(|tags| tags.to_str().ok())
         .flat_map(|tags| tags.split(','))
         .any(|known| known.trim().trim_start_matches("W/") == tag);
-    let mut response = if is_known {
-        StatusCode::NOT_MODIFIED.into_response()
-    } else if file.name == PAGE {
-        page_at(file, path).into_response()
-    } else {
-        compressed.unwrap_or(file.plain).into_response()
-    };
-    let out = response.headers_mut();
-    if is_known {
-        out.remove(CONTENT_TYPE);
-    } else {
-        out.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(file.name)));
-        if compressed.is_some() {
-            out.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-        }
-    }
     let keep = if file.name.starts_with(HASHED) {
         "public, max-age=31536000, immutable"
     } else {
         "no-cache"
     };
-    out.insert(CACHE_CONTROL, HeaderValue::from_static(keep));
-    out.insert(CONTENT_SECURITY_POLICY, CONTENT_SECURITY);
-    out.insert(VARY, HeaderValue::from_static("accept-encoding"));
-    if let Ok(tag) = HeaderValue::from_str(&tag) {
-        out.insert(ETAG, tag);
+    let common = [
+        (CACHE_CONTROL, keep),
+        (CONTENT_SECURITY_POLICY, CONTENT_SECURITY),
+        (VARY, "accept-encoding"),
+        (ETAG, tag.as_str()),
+    ];
+    if is_known {
+        return (StatusCode::NOT_MODIFIED, common).into_response();
     }
-    response
+    let body = if file.name == PAGE {
+        page_at(file, path).into_response()
+    } else {
+        compressed.unwrap_or(file.plain).into_response()
+    };
+    let encoding = compressed.map(|_| [(CONTENT_ENCODING, "gzip")]);
+    ([(CONTENT_TYPE, content_type(file.name))], encoding, common, body).into_response()
 }
 
 /// Whether the request accepts `gzip` with a nonzero weight (RFC 9110, 12.5.3).
