@@ -23,73 +23,57 @@ const CLOCK_SKEW_MS: i64 = 60_000;
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProcessorSpec<'a> {
     /// The SHA-256 of a module. Required for a transform and with `window`, and optional with `join`.
-    #[serde(borrow, default)]
+    #[serde(borrow)]
     #[schema(value_type = Option<String>)]
     module: Option<&'a RawValue>,
     /// The input topic.
-    #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     input: Option<&'a RawValue>,
     /// Start position of a new processor: `earliest`, `latest`, `offset:N` or `time:T`. T is milliseconds since 1970
     /// or an RFC 3339 time.
-    #[serde(borrow, default)]
     #[schema(value_type = String, required, pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<&'a RawValue>,
     /// The output topic. If missing, it is created with as many partitions as the input topic.
-    #[serde(borrow, default)]
     #[schema(value_type = String, required)]
     output: Option<&'a RawValue>,
     /// More topics that the module can write to, as outputs 1, 2 and so on. Missing ones are created.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<Vec<String>>, max_items = 63)]
     extra_outputs: Option<&'a RawValue>,
     /// The topic for records that are too late to have any effect. Without it, they are counted and dropped.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     late_topic: Option<&'a RawValue>,
-    #[serde(borrow, default)]
     #[schema(value_type = Option<ProcessorWindow>, nullable = false)]
     window: Option<&'a RawValue>,
-    #[serde(borrow, default)]
     #[schema(value_type = Option<ProcessorJoin>)]
     join: Option<&'a RawValue>,
-    #[serde(borrow, default)]
     #[schema(value_type = Option<ProcessorTable>)]
     table: Option<&'a RawValue>,
-    #[serde(borrow, default)]
     #[schema(value_type = Option<ProcessorRekey>)]
     rekey: Option<&'a RawValue>,
     /// The origin of the event time: `record` (the default), `field:NAME` of a JSON value, `append` or `processing`.
     /// `append` needs `message.timestamp.type=LogAppendTime` on the inputs.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>, pattern = "^(record|append|processing|field:.+)$")]
     time: Option<&'a RawValue>,
     /// After this long without a record, a task's stream time advances with the clock, so that its last windows close.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 1, maximum = 86_400_000)]
     idle_after_ms: Option<&'a RawValue>,
     /// `update` emits a result after each record. `final` emits one result when the window closes. `interval`
     /// emits at most one update for each key and window per `emit_interval_ms`. Required with `window`.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<Emit>, nullable = false)]
     emit: Option<&'a RawValue>,
     /// The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 1, maximum = 86_400_000)]
     emit_interval_ms: Option<&'a RawValue>,
     /// The longest time until a task commits its state and position. After a crash, results since the last commit are
     /// written again. If omitted, a new processor gets 500 and an existing one keeps its value.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 0, maximum = 3_600_000)]
     commit_interval_ms: Option<&'a RawValue>,
     /// A task commits earlier if this many bytes of its state have changed. If omitted, a new processor gets 8 MiB and an
     /// existing one keeps its value.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 1024, maximum = 16_777_216)]
     commit_bytes: Option<&'a RawValue>,
     /// The memory of each task for its state. What does not fit moves to disk. If omitted, a new
     /// processor gets 64 MiB and an existing one keeps its value.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<u64>, minimum = 65_536, maximum = 4_294_967_296_u64)]
     cache_bytes: Option<&'a RawValue>,
     /// How far a record's event time may be ahead of its arrival; null for no limit. A record beyond the limit
@@ -99,11 +83,9 @@ pub(crate) struct ProcessorSpec<'a> {
     #[schema(value_type = Option<i64>, minimum = 0)]
     max_future_ms: Option<&'a RawValue>,
     /// What is intended, and therefore neither refused nor a fault. If omitted, an existing processor keeps its list.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<Vec<ProcessorAllowance>>)]
     allow: Option<&'a RawValue>,
     /// Values for the module's parameters, by name.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
 }

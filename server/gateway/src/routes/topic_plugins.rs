@@ -24,23 +24,19 @@ use crate::problem::{Document, Problem};
 #[serde(deny_unknown_fields)]
 pub(crate) struct BindTopicPlugins<'a> {
     /// The serde for keys that are written or read as JSON.
-    #[serde(borrow, default)]
+    #[serde(borrow)]
     #[schema(value_type = Option<String>)]
     key_serde: Option<&'a RawValue>,
     /// The serde for values that are written or read as JSON.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     value_serde: Option<&'a RawValue>,
     /// The partitioner for records without an explicit partition.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     partitioner: Option<&'a RawValue>,
     /// The validator for the records of all producers, including Kafka clients and processors.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     validator: Option<&'a RawValue>,
     /// Configuration shared by all of the topic's plugins.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
 }

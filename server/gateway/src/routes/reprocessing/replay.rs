@@ -19,12 +19,11 @@ use crate::routes::processors::Processor;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Replay<'a> {
     /// The start position in every partition: `earliest`, `latest`, `offset:N` or `time:T`, as in a deployment.
-    #[serde(borrow, default)]
+    #[serde(borrow)]
     #[schema(value_type = String, required, pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<&'a RawValue>,
     /// The output topic from now on. It is created if it is missing. Defaults to the current one. If another processor
     /// reads that, you must name it.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>)]
     output: Option<&'a RawValue>,
 }

@@ -20,15 +20,13 @@ use crate::routes::processors::{Processor, expect_nothing, status_of};
 #[serde(deny_unknown_fields)]
 pub(crate) struct ShadowSpec<'a> {
     /// The SHA-256 of an uploaded module.
-    #[serde(borrow, default)]
+    #[serde(borrow)]
     #[schema(value_type = Option<String>)]
     module: Option<&'a RawValue>,
     /// The module's whole configuration.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
     /// The start position: `earliest`, `latest`, `offset:N` or `time:T`, as in a deployment.
-    #[serde(borrow, default)]
     #[schema(value_type = Option<String>, pattern = "^(earliest|latest|offset:[0-9]+|time:.+)$")]
     from: Option<&'a RawValue>,
 }
