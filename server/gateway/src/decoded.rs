@@ -97,26 +97,14 @@ async fn decode(coders: &Coders, bound: &Bound, stored: Vec<Option<Bytes>>) -> V
     if items.is_empty() {
         return stored.iter().map(|_| Rendered::default()).collect();
     }
-    match coders.decode(bound, items).await {
-        Ok(decoded) => {
-            let mut decoded = decoded.into_iter();
-            let mut show = |stored: Bytes| match decoded.next() {
-                Some(answer) => show(&stored, answer),
-                None => Rendered::bytes(&stored, "the serde returned no result".to_owned()),
-            };
-            let shown = stored
-                .into_iter()
-                .map(|stored| stored.map(&mut show).unwrap_or_default());
-            shown.collect()
-        }
-        Err(error) => {
-            let show = |stored: Bytes| Rendered::bytes(&stored, error.to_string());
-            stored
-                .into_iter()
-                .map(|stored| stored.map_or_else(Rendered::default, show))
-                .collect()
-        }
-    }
+    let mut answers = coders.decode(bound, items).await.map(Vec::into_iter);
+    let mut show_next = |stored: Bytes| match answers.as_mut().map(Iterator::next) {
+        Ok(Some(answer)) => show(&stored, answer),
+        Ok(None) => Rendered::bytes(&stored, "the serde returned no result".to_owned()),
+        Err(error) => Rendered::bytes(&stored, error.to_string()),
+    };
+    let shown = stored.into_iter().map(|it| it.map(&mut show_next).unwrap_or_default());
+    shown.collect()
 }
 
 fn show(stored: &Bytes, decoded: Result<Datum, ItemError>) -> Rendered {

@@ -33,6 +33,12 @@ pub(crate) fn parsed<T, E: std::fmt::Display>(name: &str, read: Result<T, E>) ->
     read.map_err(|error| Problem::field(name, error.to_string()))
 }
 
+/// The value of the field `limit`.
+pub(crate) fn limit(wanted: Option<usize>, default: usize, max: usize) -> Result<usize, Problem> {
+    let limit = Some(wanted.unwrap_or(default)).filter(|limit| (1..=max).contains(limit));
+    limit.ok_or_else(|| Problem::field("limit", format!("must be between 1 and {max}")))
+}
+
 /// Parses a plugin's configuration: a string map with limits on entries and size.
 pub(crate) fn config(written: Option<&RawValue>) -> Result<BTreeMap<String, String>, Problem> {
     let config: BTreeMap<String, String> = optional("config", written)?.unwrap_or_default();

@@ -267,7 +267,7 @@ impl<'a> Reader<'a> {
 
     /// Resolves `from` to offsets in the online partitions.
     pub(crate) async fn resolve(&self, selected: &Selected, from: &From) -> Result<Cursor, Error> {
-        let (all, wanted, topic) = (selected.all, &selected.online, Some(TopicMark::of(selected.topic_id)));
+        let wanted = &selected.online;
         if matches!(from, From::Offset(_)) && wanted.len() > 1 {
             let detail = format!(
                 "`from=offset:N` requires `partition` because topic {} has {} partitions",
@@ -276,31 +276,23 @@ impl<'a> Reader<'a> {
             );
             return Err(Error::Invalid(detail));
         }
-        let (positions, epochs) = match from {
+        let mut start = Cursor {
+            all: selected.all,
+            positions: Positions::new(),
+            epochs: Epochs::new(),
+            topic: Some(TopicMark::of(selected.topic_id)),
+        };
+        (start.positions, start.epochs) = match from {
             From::Earliest => self.locate(wanted, OffsetSpec::Earliest).await?,
             From::Latest => self.locate(wanted, OffsetSpec::Latest).await?,
             From::Time(time) => self.locate(wanted, OffsetSpec::Time(*time)).await?,
             From::Offset(offset) => {
-                let positions = wanted.iter().map(|index| (*index, *offset)).gather();
-                self.within_logs(
-                    selected,
-                    &Cursor {
-                        all,
-                        positions,
-                        epochs: Epochs::new(),
-                        topic,
-                    },
-                )
-                .await?
+                start.positions = wanted.iter().map(|index| (*index, *offset)).gather();
+                self.within_logs(selected, &start).await?
             }
             From::Cursor(cursor) => self.within_logs(selected, cursor).await?,
         };
-        Ok(Cursor {
-            all,
-            positions,
-            epochs,
-            topic,
-        })
+        Ok(start)
     }
 
     /// A partition with no record at or after a time starts at its end.

@@ -17,7 +17,7 @@ use crate::gateway::Gateway;
 use crate::problem::Problem;
 
 /// A configuration key and its effective value.
-#[derive(Serialize, ToSchema)]
+#[derive(Default, Serialize, ToSchema)]
 pub(crate) struct Config {
     name: String,
     /// Null if the value is unset or sensitive.
@@ -148,12 +148,7 @@ pub(super) fn shown(entry: ConfigEntry) -> Config {
         kind: kind_name(entry.kind),
         read_only: entry.read_only,
         sensitive: entry.sensitive,
-        documentation: None,
-        default: None,
-        allowed_values: None,
-        minimum: None,
-        maximum: None,
-        in_effect: None,
+        ..Config::default()
     }
 }
 

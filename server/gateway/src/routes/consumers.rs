@@ -20,7 +20,7 @@ use crate::consumers::{
     ConsumerId, Delivery, PAGE_BYTES_MAX, PAGE_RECORDS_MAX, ReadLimits, Reset, Settings, Source, TOPICS_MAX,
     idle_timeout,
 };
-use crate::fields::parsed;
+use crate::fields::{self, parsed};
 use crate::format::{Format, ReadFormat};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
@@ -287,16 +287,8 @@ impl ConsumerPoll {
     }
 
     fn limits(&self) -> Result<ReadLimits, Problem> {
-        let (records_max, wait) = (
-            self.limit.unwrap_or(LIMIT_DEFAULT),
-            self.wait.unwrap_or(WAIT_MS_DEFAULT),
-        );
-        if !(1..=PAGE_RECORDS_MAX).contains(&records_max) {
-            return Err(Problem::field(
-                "limit",
-                format!("must be between 1 and {PAGE_RECORDS_MAX}"),
-            ));
-        }
+        let records_max = fields::limit(self.limit, LIMIT_DEFAULT, PAGE_RECORDS_MAX)?;
+        let wait = self.wait.unwrap_or(WAIT_MS_DEFAULT);
         if wait > WAIT_MS_MAX {
             return Err(Problem::field(
                 "wait",

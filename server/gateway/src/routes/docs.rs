@@ -1,11 +1,9 @@
 //! Serves the OpenAPI document and the API reference page. The page loads no external resources.
 
-use axum::extract::State;
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::http::{HeaderName, StatusCode};
 
 use super::parameters::Named;
-use crate::gateway::Gateway;
 use crate::openapi::DOCUMENT;
 use crate::problem::{Document, Problem};
 
@@ -22,7 +20,7 @@ type Headers<const COUNT: usize> = [(HeaderName, &'static str); COUNT];
     operation_id = "openapi",
     responses((status = 200, description = "The OpenAPI document", body = serde_json::Value))
 )]
-pub(crate) async fn document(State(_): State<Gateway>) -> (Headers<2>, &'static str) {
+pub(crate) async fn document() -> (Headers<2>, &'static str) {
     let headers = [(CONTENT_TYPE, "application/json"), (CACHE_CONTROL, "no-cache")];
     (headers, DOCUMENT)
 }

@@ -239,10 +239,7 @@ fn read_plan(rows: Vec<PlannedOffset>) -> Result<BTreeMap<TopicPartition, Planne
         let Some(partition) = PartitionIndex::from_wire(row.partition).filter(|_| row.new >= 0) else {
             return Err(Problem::field("plan", "partitions and offsets must not be negative"));
         };
-        let name = TopicPartition {
-            topic: topic_name(&row.topic)?,
-            partition,
-        };
+        let name = topic_name(&row.topic)?.partition(partition);
         if plan.insert(name.clone(), row).is_some() {
             return Err(Problem::field("plan", format!("{name} occurs twice")));
         }

@@ -328,15 +328,14 @@ pub(super) fn join(written: &RawValue) -> Result<JoinSpec, Problem> {
 
 pub(super) fn table(written: &RawValue) -> Result<TableSpec, Problem> {
     let mut members = Members::of("table", &["history_ms", "count_by"], written)?;
-    let table = TableSpec {
+    Ok(TableSpec {
         history_ms: members.optional("history_ms")?,
         count_by: members.optional("count_by")?,
-    };
-    members.finish(table)
+    })
 }
 
 pub(super) fn rekey(written: &RawValue) -> Result<RekeySpec, Problem> {
     let mut members = Members::of("rekey", &["field"], written)?;
     let field = members.required("field")?;
-    members.finish(RekeySpec { field })
+    Ok(RekeySpec { field })
 }

@@ -19,6 +19,7 @@ use utoipa::ToSchema;
 use super::parameters::{Caller, NamedProcessor};
 use super::processors::unknown;
 use crate::bodies::SmallBody;
+use crate::fields;
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 
@@ -208,12 +209,8 @@ pub(crate) async fn redrive(
     body: SmallBody,
 ) -> Result<Json<Redriven>, Problem> {
     let wanted: RedriveRequest = body.parse()?;
-    let limit = wanted.limit.unwrap_or(LETTERS_MAX);
-    if !(1..=LETTERS_MAX).contains(&limit) {
-        return Err(Problem::field("limit", format!("must be between 1 and {LETTERS_MAX}")));
-    }
     let options = RedriveOptions {
-        limit,
+        limit: fields::limit(wanted.limit, LETTERS_MAX, LETTERS_MAX)?,
         skips_right_side: wanted.skip_right_side,
         is_dry_run: wanted.dry_run,
     };

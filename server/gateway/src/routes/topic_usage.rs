@@ -5,6 +5,7 @@ use axum::extract::State;
 use model::TopicName;
 use plugin::TopicPlugins;
 use plugin::running::Deployed;
+use processors::coders::Role;
 use security::Operation::Describe;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -55,14 +56,15 @@ enum TopicRole {
 /// A plugin that is bound to the topic.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TopicPluginUse {
-    #[schema(inline)]
-    role: PluginRole,
+    #[schema(inline, value_type = PluginRole)]
+    role: &'static str,
     /// The SHA-256 of its module.
     module: String,
 }
 
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
+#[derive(ToSchema)]
+#[schema(rename_all = "snake_case")]
+#[allow(dead_code, reason = "it only describes `Role` in the OpenAPI document")]
 enum PluginRole {
     KeySerde,
     ValueSerde,
@@ -129,19 +131,9 @@ fn processor(Deployed { name, deployment, .. }: &Deployed, topic: &TopicName) ->
 }
 
 fn plugins(bound: &TopicPlugins) -> Vec<TopicPluginUse> {
-    let roles = [
-        (PluginRole::KeySerde, bound.key_serde),
-        (PluginRole::ValueSerde, bound.value_serde),
-        (PluginRole::Partitioner, bound.partitioner),
-        (PluginRole::Validator, bound.validator),
-    ];
-    roles
-        .into_iter()
-        .filter_map(|(role, module)| {
-            Some(TopicPluginUse {
-                role,
-                module: module?.to_string(),
-            })
-        })
-        .collect()
+    let uses = Role::all_of(bound).into_iter().map(|(role, module)| TopicPluginUse {
+        role: role.name(),
+        module: module.to_string(),
+    });
+    uses.collect()
 }

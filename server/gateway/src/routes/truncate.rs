@@ -2,8 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use client::{CallContext, Client};
-use model::{Offset, PartitionIndex, TopicName};
+use model::{Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -80,22 +79,12 @@ pub(crate) async fn truncate(
     }
     let mut partitions = Vec::new();
     for (partition, before) in checked {
-        let start = truncate_one(&gateway.client, &context, &topic, partition, before).await?;
+        let name = topic.partition(partition);
+        let start = gateway.client.delete_records(&context, &name, before).await?;
         partitions.push(TruncatedPartition {
             partition: partition.get(),
             start: start.get(),
         });
     }
     Ok(Json(Truncated { partitions }))
-}
-
-async fn truncate_one(
-    client: &Client,
-    context: &CallContext,
-    topic: &TopicName,
-    partition: PartitionIndex,
-    before: Option<Offset>,
-) -> Result<Offset, client::Error> {
-    let partition = topic.partition(partition);
-    client.delete_records(context, &partition, before).await
 }

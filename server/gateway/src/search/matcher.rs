@@ -79,22 +79,9 @@ impl Matcher {
             let verdicts = self.verdicts(partition, &records, [&[], &[]], matches_max);
             return Ok((records, verdicts));
         }
-        let keys = decoded(
-            &self.searches.coders,
-            topic,
-            Part::Key,
-            self.conditions.key_format,
-            &records,
-        )
-        .await;
-        let values = decoded(
-            &self.searches.coders,
-            topic,
-            Part::Value,
-            self.conditions.value_format,
-            &records,
-        )
-        .await;
+        let (coders, wanted) = (&self.searches.coders, &self.conditions);
+        let keys = decoded(coders, topic, Part::Key, wanted.key_format, &records).await;
+        let values = decoded(coders, topic, Part::Value, wanted.value_format, &records).await;
         let (matcher, thread) = (self.clone(), self.searches.threads.clone().acquire_owned().await);
         let judging = tokio::task::spawn_blocking(move || {
             let verdicts = matcher.verdicts(partition, &records, [&keys, &values], matches_max);

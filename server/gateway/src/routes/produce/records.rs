@@ -203,24 +203,12 @@ impl Header {
     }
 
     pub(crate) fn show(header: &RecordHeader) -> Self {
-        let name = String::from_utf8_lossy(&header.key).into_owned();
         let text = header.value.as_deref().map(std::str::from_utf8);
-        match text {
-            None => Header {
-                name,
-                value: None,
-                value_base64: None,
-            },
-            Some(Ok(text)) => Header {
-                name,
-                value: Some(text.to_owned()),
-                value_base64: None,
-            },
-            Some(Err(_)) => Header {
-                name,
-                value: None,
-                value_base64: Format::Text.show(header.value.as_deref()).base64,
-            },
+        let binary = header.value.as_deref().filter(|_| matches!(text, Some(Err(_))));
+        Header {
+            name: String::from_utf8_lossy(&header.key).into_owned(),
+            value: text.and_then(Result::ok).map(str::to_owned),
+            value_base64: Format::Text.show(binary).base64,
         }
     }
 }

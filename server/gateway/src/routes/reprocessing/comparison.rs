@@ -16,6 +16,7 @@ use processors::dead_letters::Scan;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use crate::fields;
 use crate::gateway::Gateway;
 use crate::matching::{OutputRecord, Pair, pair};
 use crate::problem::Problem;
@@ -173,10 +174,7 @@ fn positions(gateway: &Gateway, name: &ProcessorName) -> Vec<Option<i64>> {
 
 impl<'a> Reader<'a> {
     fn new(gateway: &'a Gateway, context: &'a CallContext, wanted: &ComparisonParameters) -> Result<Self, Problem> {
-        let limit = wanted.limit.unwrap_or(RESULTS_MAX);
-        if !(1..=RESULTS_MAX).contains(&limit) {
-            return Err(Problem::field("limit", format!("must be between 1 and {RESULTS_MAX}")));
-        }
+        let limit = fields::limit(wanted.limit, RESULTS_MAX, RESULTS_MAX)?;
         for (field, time) in [("since", wanted.since), ("until", wanted.until)] {
             if time.is_some_and(i64::is_negative) {
                 return Err(Problem::field(field, "must not be negative"));

@@ -76,13 +76,7 @@ impl Call {
             .and_then(PartitionIndex::from_wire)
             .and_then(|index| topic.partition(index));
         let found = found.cloned().ok_or_else(|| unknown_partition(&topic.name, index))?;
-        Ok((
-            TopicPartition {
-                topic: topic.name,
-                partition: found.index,
-            },
-            found,
-        ))
+        Ok((topic.name.partition(found.index), found))
     }
 
     /// Runs `write`, unless an earlier request with this `Idempotency-Key` has. `content` determines the records.
