@@ -66,7 +66,7 @@ pub(crate) enum Verb {
     },
     /// Show the state, lag and record counts of a processor's tasks.
     ///
-    /// The state `rejecting` means that all recent records were rejected. FUTURE RECORDS counts records whose event time
+    /// The state `rejecting` means that all recent records were rejected. FUTURE ROWS counts records whose event time
     /// exceeded the --max-future limit.
     Status {
         /// Processor name.

@@ -71,7 +71,7 @@ pub(super) fn processors(rows: &[Value]) -> Table {
         "WINDOW",
         "EMIT",
         "MODULE",
-        "FUTURE RECORDS",
+        "FUTURE ROWS",
         "KIND",
         "LAST REJECTION",
     ]);
@@ -229,7 +229,7 @@ pub(super) fn tasks(status: &Value) -> Table {
         "NO KEY",
         "REJECTED",
         "TRAPS",
-        "FUTURE RECORDS",
+        "FUTURE ROWS",
         "REASON",
     ];
     let names = [
