@@ -73,8 +73,7 @@ async fn info(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
             .map(|node| json!({"id": node.id.get(), "host": node.host, "port": node.port, "rack": node.rack}))
             .collect();
         let controller = found.controller.map(|id| id.get());
-        print_json(&json!({"cluster_id": found.id, "controller": controller, "brokers": brokers}))?;
-        return Ok(());
+        return print_json(&json!({"cluster_id": found.id, "controller": controller, "brokers": brokers}));
     }
     print_line(&format!("cluster {}\n", found.id))?;
     let mut table = Table::new(&["BROKER", "ADDRESS", "RACK", "CONTROLLER"]);
@@ -86,6 +85,5 @@ async fn info(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
             if found.controller == Some(node.id) { "yes" } else { "-" }.to_owned(),
         ]);
     }
-    table.print()?;
-    Ok(())
+    table.print()
 }

@@ -160,11 +160,9 @@ pub(crate) async fn alter(
 
 fn show(entries: &[ConfigEntry], output: OutputArgs) -> anyhow::Result<()> {
     if output.is_json() {
-        print_json(&entries.iter().map(entry_json).collect())?;
-        return Ok(());
+        return print_json(&entries.iter().map(entry_json).collect());
     }
-    entry_table(entries).print()?;
-    Ok(())
+    entry_table(entries).print()
 }
 
 pub(crate) fn entry_table(entries: &[ConfigEntry]) -> Table {

@@ -108,8 +108,7 @@ async fn list(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
                 "coordinator": group.coordinator.get(),
             }))
         });
-        print_json(&rows.collect())?;
-        return Ok(());
+        return print_json(&rows.collect());
     }
     let mut table = Table::new(&["GROUP", "STATE", "TYPE", "COORDINATOR", "LAG"]);
     for group in &groups {
@@ -121,8 +120,7 @@ async fn list(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
             lag(group).to_string(),
         ]);
     }
-    table.print()?;
-    Ok(())
+    table.print()
 }
 
 /// Leaves out the groups that cannot be read, such as one that was deleted meanwhile.
@@ -166,8 +164,7 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         ));
     }
     if output.is_json() {
-        print_json(&total.add_to(group_json(&group, &progress)))?;
-        return Ok(());
+        return print_json(&total.add_to(group_json(&group, &progress)));
     }
     let coordinator = cell(group.coordinator);
     print_line(&format!(
@@ -192,8 +189,7 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         TotalLag::Range { .. } => ", because some partitions have records but no committed offset",
         _ => "",
     };
-    print_line(&format!("\ntotal lag {total}{reason}"))?;
-    Ok(())
+    print_line(&format!("\ntotal lag {total}{reason}"))
 }
 
 fn group_json(group: &GroupDescription, progress: &[Progress]) -> Value {
@@ -331,8 +327,7 @@ fn show_move(
                 "to": to.get(),
             })
         });
-        print_json(&rows.collect())?;
-        return Ok(());
+        return print_json(&rows.collect());
     }
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]);
     for (partition, to) in targets {
@@ -343,6 +338,5 @@ fn show_move(
             to.to_string(),
         ]);
     }
-    table.print()?;
-    Ok(())
+    table.print()
 }

@@ -35,7 +35,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: HealthArgs) -> anyhow::Resu
         status == StatusCode::OK,
         "the node is not ready: {READY_PATH} returned {status}"
     );
-    Ok(print_line("ready")?)
+    print_line("ready")
 }
 
 /// Also accepts the full URL of the readiness endpoint.

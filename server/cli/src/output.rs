@@ -25,10 +25,10 @@ impl Table {
         self.rows.push(cells);
     }
 
-    pub fn print(&self) -> io::Result<()> {
+    pub fn print(&self) -> anyhow::Result<()> {
         let mut out = io::stdout().lock();
         out.write_all(self.render().as_bytes())?;
-        out.flush()
+        Ok(out.flush()?)
     }
 
     fn render(&self) -> String {
@@ -58,19 +58,16 @@ pub(crate) fn cell(value: Option<impl ToString>) -> String {
 }
 
 /// Prints a JSON value on one line.
-pub fn print_json(value: &Value) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    serde_json::to_writer(&mut out, value)?;
-    out.write_all(b"\n")?;
-    out.flush()
+pub fn print_json(value: &Value) -> anyhow::Result<()> {
+    print_line(&value.to_string())
 }
 
 /// Prints a line to standard output.
-pub fn print_line(line: &str) -> io::Result<()> {
+pub fn print_line(line: &str) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(line.as_bytes())?;
     out.write_all(b"\n")?;
-    out.flush()
+    Ok(out.flush()?)
 }
 
 /// Prints a message to standard error.

@@ -213,8 +213,7 @@ async fn list(session: &Session, internal: bool, output: OutputArgs) -> anyhow::
                 "replicas": replicas(topic),
             })
         });
-        print_json(&rows.collect())?;
-        return Ok(());
+        return print_json(&rows.collect());
     }
     let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS"]);
     for topic in &topics {
@@ -224,8 +223,7 @@ async fn list(session: &Session, internal: bool, output: OutputArgs) -> anyhow::
             replicas(topic).to_string(),
         ]);
     }
-    table.print()?;
-    Ok(())
+    table.print()
 }
 
 async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
@@ -310,14 +308,13 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
                 row
             })
             .collect();
-        print_json(&json!({
+        return print_json(&json!({
             "name": name.as_str(),
             "id": topic.id.to_string(),
             "internal": topic.internal,
             "partitions": partitions,
             "configs": configs.iter().map(entry_json).collect::<Vec<_>>(),
-        }))?;
-        return Ok(());
+        }));
     }
     print_line(&format!("topic {name}, id {}\n", topic.id))?;
     partition_table(&topic, &starts, &ends).print()?;

@@ -179,7 +179,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: WasmArgs) -> anyhow::Result
         Verb::Upload { module, output } => {
             let uploaded = deploy::upload(&api, &module).await?;
             if output.is_json() {
-                return Ok(print_json(&uploaded)?);
+                return print_json(&uploaded);
             }
             print_line(show::text(&uploaded, "sha256"))?;
             tell(&show::module_line(&uploaded));
@@ -191,7 +191,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: WasmArgs) -> anyhow::Result
         Verb::Status { name, output } => {
             let status = api.get(&format!("{}/status", name.path())).await?;
             if output.is_json() {
-                return Ok(print_json(&status)?);
+                return print_json(&status);
             }
             print_line(&format!(
                 "{}, version {}, {}\n",
@@ -228,20 +228,20 @@ async fn list(api: &HttpClient, modules: bool, output: OutputArgs) -> anyhow::Re
     let found = api.get(path).await?;
     let rows = found[name].as_array().map_or(&[][..], Vec::as_slice);
     if output.is_json() {
-        return Ok(print_json(&rows.into())?);
+        return print_json(&rows.into());
     }
     let table = if modules {
         show::modules(rows)
     } else {
         show::processors(rows)
     };
-    Ok(table.print()?)
+    table.print()
 }
 
 async fn describe(api: &HttpClient, what: &Named, output: OutputArgs) -> anyhow::Result<()> {
     let found = api.get(&what.path()).await?;
     if output.is_json() {
-        return Ok(print_json(&found)?);
+        return print_json(&found);
     }
     match what {
         Named::Module(_) => show::module(&found),

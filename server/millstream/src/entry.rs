@@ -48,7 +48,7 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Topic(TopicVerb::Consume(args)) => return consume::run(&cluster.connect().await?, args).await,
             Verb::Cluster(ClusterVerb::Recover(args)) => return commands::recover::run(args).await,
             Verb::Completions { shell } => return cli::completions::run(shell, Cli::command()),
-            Verb::Man => return Ok(output::print_line(&cli::man::page(Cli::command()))?),
+            Verb::Man => return output::print_line(&cli::man::page(Cli::command())),
             Verb::Topic(TopicVerb::Manage(verb)) => Command::Topic(verb),
             Verb::Cluster(ClusterVerb::Manage(verb)) => Command::Cluster(verb),
             Verb::Group(verb) => Command::Group(verb),

@@ -15,7 +15,7 @@ const PARTITIONS_SHOWN_MAX: usize = 8;
 pub(super) async fn describe(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let status = ClusterStatus::new(&client.cluster_state(context).await?, output.is_json());
     if output.is_json() {
-        return Ok(print_json(&json!(status))?);
+        return print_json(&json!(status));
     }
     print_line(&format!("cluster {}\n", status.cluster_id))?;
     node_table(&status.nodes).print()?;
@@ -79,7 +79,7 @@ fn tell_notes(state: &ClusterState) {
     }
 }
 
-fn print_fault(fault: &ClusterFault) -> std::io::Result<()> {
+fn print_fault(fault: &ClusterFault) -> anyhow::Result<()> {
     print_line(&format!("{}: {} [{}]", fault.severity, fault.detail, fault.code))?;
     if let Some(shown) = fault.partitions.chunks(PARTITIONS_SHOWN_MAX).next() {
         let more = match fault.partition_count - shown.len() {
@@ -130,7 +130,7 @@ fn least_free(broker: &BrokerStatus) -> Option<u64> {
     broker.directories.iter().filter_map(|it| it.usable_bytes).min()
 }
 
-pub(super) fn print_quorum(quorum: &QuorumStatus) -> std::io::Result<()> {
+pub(super) fn print_quorum(quorum: &QuorumStatus) -> anyhow::Result<()> {
     print_line(&format!(
         "active controller {}, epoch {}\n",
         quorum.leader, quorum.epoch

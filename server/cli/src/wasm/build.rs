@@ -60,8 +60,7 @@ pub(super) fn run(args: &BuildArgs) -> anyhow::Result<()> {
     let file = args.output.as_ref().unwrap_or(&built.default_file);
     std::fs::write(file, &built.component).with_context(|| format!("writing {}", file.display()))?;
     tell(&format!("{} KiB", built.component.len().div_ceil(1024)));
-    print_line(&file.display().to_string())?;
-    Ok(())
+    print_line(&file.display().to_string())
 }
 
 #[cfg(test)]

@@ -112,9 +112,9 @@ async fn change(
     let (_, processor) = api.send(method, &path, Payload::Json(body)).await?;
     tell(&format!("{} {done}", text(&processor, "name")));
     if args.output.is_json() {
-        return Ok(print_json(&processor)?);
+        return print_json(&processor);
     }
-    Ok(processors(std::slice::from_ref(&processor)).print()?)
+    processors(std::slice::from_ref(&processor)).print()
 }
 
 async fn shadow(api: &HttpClient, args: ShadowArgs) -> anyhow::Result<()> {
@@ -141,7 +141,7 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
     let path = format!("{}/shadow/comparison?{}", args.processor.name.path(), query.join("&"));
     let found = api.get(&path).await?;
     if args.processor.output.is_json() {
-        return Ok(print_json(&found)?);
+        return print_json(&found);
     }
     let counts = ["same", "changed", "missing", "extra"].map(|kind| format!("{} {kind}", found[kind]));
     print_line(&counts.join(", "))?;

@@ -144,7 +144,7 @@ pub(super) fn module(module: &Value) -> anyhow::Result<()> {
             cell(parameter, "doc"),
         ]);
     }
-    Ok(table.print()?)
+    table.print()
 }
 
 pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
@@ -212,7 +212,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
             table.row([format!("config {name}"), cell(&processor["config"], name)]);
         }
     }
-    Ok(table.print()?)
+    table.print()
 }
 
 pub(super) fn tasks(status: &Value) -> Table {

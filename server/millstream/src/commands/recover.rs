@@ -86,8 +86,8 @@ pub(crate) async fn run(args: RecoverArgs) -> anyhow::Result<()> {
     args.confirm.confirm(&format!("making node {id} the only voter"))?;
     let endpoints = voter_endpoints(&Listeners::default().advertised(&settings)?.controller);
     survivor.recover(Voter::new(key, endpoints), draw()?, clock.now())?;
-    Ok(print_line(&format!(
+    print_line(&format!(
         "Node {id} is the only voter. Start it and run `millstream cluster health`. Then start empty nodes in place of the \
          lost ones, and run `millstream cluster voters add ID` for each."
-    ))?)
+    ))
 }

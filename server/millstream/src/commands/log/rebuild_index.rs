@@ -40,7 +40,7 @@ pub(super) fn run(args: &RebuildIndexArgs) -> anyhow::Result<()> {
         tally.bytes_unreadable += one.bytes_unreadable;
     }
     if let Some(error) = printer.failed {
-        return Err(error.into());
+        return Err(error);
     }
     if args.output.is_json() {
         print_json(&json!({
@@ -67,7 +67,7 @@ pub(super) fn run(args: &RebuildIndexArgs) -> anyhow::Result<()> {
 struct Printer {
     output: OutputArgs,
     /// A failure to print. Rebuilding continues regardless.
-    failed: Option<std::io::Error>,
+    failed: Option<anyhow::Error>,
 }
 
 impl Watcher for Printer {

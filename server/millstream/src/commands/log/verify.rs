@@ -97,7 +97,7 @@ struct Printer {
     /// By severity.
     counts: [u64; 3],
     /// A failure to print.
-    failed: Option<std::io::Error>,
+    failed: Option<anyhow::Error>,
 }
 
 struct Progress {
