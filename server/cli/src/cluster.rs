@@ -11,7 +11,7 @@ use model::BrokerId;
 use serde_json::json;
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
-use crate::output::{Table, print_json, print_line, tell};
+use crate::output::{Table, cell, print_json, print_line, tell};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
@@ -76,14 +76,12 @@ async fn info(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
         return print_json(&json!({"cluster_id": found.id, "controller": controller, "brokers": brokers}));
     }
     print_line(&format!("cluster {}\n", found.id))?;
-    let mut table = Table::new(&["BROKER", "ADDRESS", "RACK", "CONTROLLER"]);
-    for node in &found.brokers {
-        table.row([
-            node.id.to_string(),
-            node.address(),
-            node.rack.clone().unwrap_or_else(|| "-".to_owned()),
-            if found.controller == Some(node.id) { "yes" } else { "-" }.to_owned(),
-        ]);
-    }
-    table.print()
+    Table::of(&found.brokers)
+        .column("BROKER", |node| node.id)
+        .column("ADDRESS", |node| node.address())
+        .column("RACK", |node| cell(node.rack.as_ref()))
+        .column("CONTROLLER", |node| {
+            cell((found.controller == Some(node.id)).then_some("yes"))
+        })
+        .print()
 }

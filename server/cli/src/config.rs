@@ -162,20 +162,19 @@ fn show(entries: &[ConfigEntry], output: OutputArgs) -> anyhow::Result<()> {
     if output.is_json() {
         return print_json(&entries.iter().map(entry_json).collect());
     }
-    entry_table(entries).print()
+    print_entries(entries)
 }
 
-pub(crate) fn entry_table(entries: &[ConfigEntry]) -> Table {
-    let mut table = Table::new(&["KEY", "VALUE", "SOURCE"]);
-    for entry in entries {
-        let value = match &entry.value {
-            Some(value) => value.clone(),
-            None if entry.sensitive => "(hidden)".to_owned(),
-            None => "-".to_owned(),
-        };
-        table.row([entry.name.clone(), value, entry.source.name().to_owned()]);
-    }
-    table
+pub(crate) fn print_entries(entries: &[ConfigEntry]) -> anyhow::Result<()> {
+    Table::of(entries)
+        .column("KEY", |entry| &entry.name)
+        .column("VALUE", |entry| match &entry.value {
+            Some(value) => value.as_str(),
+            None if entry.sensitive => "(hidden)",
+            None => "-",
+        })
+        .column("SOURCE", |entry| entry.source.name())
+        .print()
 }
 
 pub(crate) fn entry_json(entry: &ConfigEntry) -> serde_json::Value {

@@ -15,7 +15,7 @@ use self::lag::{GroupProgress, Progress, TotalLag, add_log_offsets};
 use crate::config::{group_id, topic_name};
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, joined, print_json, print_line, tell};
 
 const SEEK_EXAMPLES: &str = "\
 Examples:
@@ -82,8 +82,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::Describe { group, output } => describe(&cluster.connect().await?, &group, output).await,
         Verb::Seek(args) => seek(&cluster.connect().await?, args).await,
         Verb::Delete { groups, confirm } => {
-            let names: Vec<&str> = groups.iter().map(GroupId::as_str).collect();
-            confirm.confirm(&format!("deleting {}", names.join(", ")))?;
+            confirm.confirm(&format!("deleting {}", joined(&groups, ", ")))?;
             let Session { client, context } = cluster.connect().await?;
             for group in &groups {
                 client.delete_group(&context, group).await?;
@@ -110,17 +109,13 @@ async fn list(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
         });
         return print_json(&rows.collect());
     }
-    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "COORDINATOR", "LAG"]);
-    for group in &groups {
-        table.row([
-            group.id.to_string(),
-            dash(&group.state),
-            dash(&group.kind),
-            group.coordinator.to_string(),
-            lag(group).to_string(),
-        ]);
-    }
-    table.print()
+    Table::of(&groups)
+        .column("GROUP", |group| &group.id)
+        .column("STATE", |group| dash(&group.state))
+        .column("TYPE", |group| dash(&group.kind))
+        .column("COORDINATOR", |group| group.coordinator)
+        .column("LAG", lag)
+        .print()
 }
 
 /// Leaves out the groups that cannot be read, such as one that was deleted meanwhile.
@@ -141,12 +136,8 @@ async fn total_lags(session: &Session, groups: &[GroupListing]) -> BTreeMap<Grou
     totals.collect()
 }
 
-fn dash(text: &str) -> String {
-    if text.is_empty() {
-        "-".to_owned()
-    } else {
-        text.to_owned()
-    }
+fn dash(text: &str) -> &str {
+    if text.is_empty() { "-" } else { text }
 }
 
 async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow::Result<()> {
@@ -173,18 +164,14 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         dash(&group.assignor),
         counted(group.members.len(), "member")
     ))?;
-    let mut table = Table::new(&["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"]);
-    for row in &progress {
-        table.row([
-            row.partition.topic.to_string(),
-            row.partition.partition.to_string(),
-            cell(row.committed),
-            cell(row.end),
-            cell(row.lag()),
-            cell(row.member.as_ref()),
-        ]);
-    }
-    table.print()?;
+    Table::of(&progress)
+        .column("TOPIC", |row| &row.partition.topic)
+        .column("PARTITION", |row| row.partition.partition)
+        .column("OFFSET", |row| cell(row.committed))
+        .column("END", |row| cell(row.end))
+        .column("LAG", |row| cell(row.lag()))
+        .column("MEMBER", |row| cell(row.member.as_ref()))
+        .print()?;
     let reason = match total {
         TotalLag::Range { .. } => ", because some partitions have records but no committed offset",
         _ => "",
@@ -317,7 +304,7 @@ fn show_move(
     targets: &BTreeMap<TopicPartition, Offset>,
     output: OutputArgs,
 ) -> anyhow::Result<()> {
-    let from = |partition| before.get(partition).map(|committed| committed.offset.get());
+    let from = |partition: &TopicPartition| before.get(partition).map(|committed| committed.offset.get());
     if output.is_json() {
         let rows = targets.iter().map(|(partition, to)| {
             json!({
@@ -329,14 +316,11 @@ fn show_move(
         });
         return print_json(&rows.collect());
     }
-    let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]);
-    for (partition, to) in targets {
-        table.row([
-            partition.topic.to_string(),
-            partition.partition.to_string(),
-            cell(from(partition)),
-            to.to_string(),
-        ]);
-    }
-    table.print()
+    let rows = Vec::from_iter(targets);
+    Table::of(&rows)
+        .column("TOPIC", |(partition, _)| &partition.topic)
+        .column("PARTITION", |(partition, _)| partition.partition)
+        .column("FROM", |&(partition, _)| cell(from(partition)))
+        .column("TO", |(_, to)| to)
+        .print()
 }

@@ -252,6 +252,11 @@ async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
     Ok(body.to_bytes())
 }
 
+/// The items of an array in a response. Any other value has none.
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[][..], Vec::as_slice)
+}
+
 /// Parses a base URL: plain HTTP, a host, and optionally the path prefix of a reverse proxy.
 pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
     let url: Uri = text.parse().map_err(|error| format!("invalid URL: {error}"))?;

@@ -4,25 +4,26 @@ use std::io::{self, IsTerminal, Write};
 
 use serde_json::Value;
 
-/// A table whose columns are as wide as their widest cell.
+/// A table with one line for each row. Its columns are as wide as their widest cell.
 #[derive(Debug)]
-pub struct Table {
-    headings: Vec<&'static str>,
-    rows: Vec<Vec<String>>,
+pub struct Table<'a, T> {
+    rows: &'a [T],
+    /// Each column begins with its heading.
+    columns: Vec<Vec<String>>,
 }
 
-impl Table {
-    pub fn new(headings: &[&'static str]) -> Self {
-        Table {
-            headings: headings.to_vec(),
-            rows: Vec::new(),
-        }
+impl<'a, T> Table<'a, T> {
+    pub fn of(rows: &'a [T]) -> Self {
+        let columns = Vec::new();
+        Table { rows, columns }
     }
 
-    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let cells: Vec<String> = cells.into_iter().collect();
-        debug_assert_eq!(cells.len(), self.headings.len(), "a cell for each heading");
-        self.rows.push(cells);
+    #[must_use]
+    pub fn column<C: ToString>(mut self, heading: &str, value: impl Fn(&'a T) -> C) -> Self {
+        let mut cells = vec![heading.to_owned()];
+        cells.extend(self.rows.iter().map(|row| value(row).to_string()));
+        self.columns.push(cells);
+        self
     }
 
     pub fn print(&self) -> anyhow::Result<()> {
@@ -32,29 +33,27 @@ impl Table {
     }
 
     fn render(&self) -> String {
-        let width = |column: usize| {
-            let cells = self.rows.iter().map(|row| row[column].chars().count());
-            cells.chain([self.headings[column].chars().count()]).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..self.headings.len()).map(width).collect();
-        let headings: Vec<String> = self.headings.iter().map(|heading| (*heading).to_owned()).collect();
-        let mut text = String::new();
-        for row in std::iter::once(&headings).chain(&self.rows) {
-            let mut line = String::new();
-            for (cell, width) in row.iter().zip(&widths) {
+        let mut lines = vec![String::new(); 1 + self.rows.len()];
+        for column in &self.columns {
+            let width = column.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
+            for (line, cell) in lines.iter_mut().zip(column) {
                 line.push_str(cell);
                 line.extend(std::iter::repeat_n(' ', width - cell.chars().count() + 2));
             }
-            text.push_str(line.trim_end());
-            text.push('\n');
         }
-        text
+        joined(lines.iter().map(|line| line.trim_end()), "\n") + "\n"
     }
 }
 
 /// The value, or a dash if there is none.
 pub(crate) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// The items as text, with a separator between them.
+pub fn joined(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    items.join(separator)
 }
 
 /// Prints a JSON value on one line.
@@ -120,9 +119,10 @@ mod tests {
 
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {
-        let mut table = Table::new(&["TOPIC", "PARTITIONS"]);
-        table.row(["a".into(), "1".into()]);
-        table.row(["grüße-und-mehr".into(), "12".into()]);
+        let rows = [("a", 1), ("grüße-und-mehr", 12)];
+        let table = Table::of(&rows[..])
+            .column("TOPIC", |row| row.0)
+            .column("PARTITIONS", |row| row.1);
         assert_eq!(
             table.render(),
             "TOPIC           PARTITIONS\na               1\ngrüße-und-mehr  12\n"

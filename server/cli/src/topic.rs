@@ -13,11 +13,11 @@ use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
 use self::compaction::Compaction;
-use crate::config::{alter, entry_json, entry_table, is_set, key_value, topic_name};
+use crate::config::{alter, entry_json, is_set, key_value, print_entries, topic_name};
 use crate::http::HttpArgs;
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, joined, print_json, print_line, tell};
 
 const TRIM_EXAMPLES: &str = "\
 Examples:
@@ -215,15 +215,11 @@ async fn list(session: &Session, internal: bool, output: OutputArgs) -> anyhow::
         });
         return print_json(&rows.collect());
     }
-    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS"]);
-    for topic in &topics {
-        table.row([
-            topic.name.to_string(),
-            topic.partitions.len().to_string(),
-            replicas(topic).to_string(),
-        ]);
-    }
-    table.print()
+    Table::of(&topics)
+        .column("TOPIC", |topic| &topic.name)
+        .column("PARTITIONS", |topic| topic.partitions.len())
+        .column("REPLICAS", replicas)
+        .print()
 }
 
 async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
@@ -317,10 +313,10 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
         }));
     }
     print_line(&format!("topic {name}, id {}\n", topic.id))?;
-    partition_table(&topic, &starts, &ends).print()?;
+    print_partitions(&topic, &starts, &ends)?;
     if !configs.is_empty() {
         print_line("")?;
-        entry_table(&configs).print()?;
+        print_entries(&configs)?;
     }
     compaction.map_or(Ok(()), |compaction| compaction.print())
 }
@@ -364,27 +360,16 @@ async fn offsets(session: &Session, topic: &Topic, spec: OffsetSpec) -> Offsets 
     found.collect()
 }
 
-fn partition_table(topic: &Topic, starts: &Offsets, ends: &Offsets) -> Table {
-    let mut table = Table::new(&["PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "START", "END"]);
-    let list = |brokers: &[model::BrokerId]| {
-        ids(brokers)
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(",")
-    };
-    for partition in &topic.partitions {
-        table.row([
-            partition.index.to_string(),
-            partition.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
-            cell(partition.leader_epoch),
-            list(&partition.replicas),
-            list(&partition.in_sync_replicas),
-            cell(starts.get(&partition.index)),
-            cell(ends.get(&partition.index)),
-        ]);
-    }
-    table
+fn print_partitions(topic: &Topic, starts: &Offsets, ends: &Offsets) -> anyhow::Result<()> {
+    Table::of(&topic.partitions[..])
+        .column("PARTITION", |it| it.index)
+        .column("LEADER", |it| it.leader.map_or("none".to_owned(), |id| id.to_string()))
+        .column("EPOCH", |it| cell(it.leader_epoch))
+        .column("REPLICAS", |it| joined(ids(&it.replicas), ","))
+        .column("IN SYNC", |it| joined(ids(&it.in_sync_replicas), ","))
+        .column("START", |it| cell(starts.get(&it.index)))
+        .column("END", |it| cell(ends.get(&it.index)))
+        .print()
 }
 
 fn ids(brokers: &[model::BrokerId]) -> Vec<i32> {
@@ -392,8 +377,7 @@ fn ids(brokers: &[model::BrokerId]) -> Vec<i32> {
 }
 
 async fn delete(cluster: &ClusterArgs, topics: &[TopicName], confirm: ConfirmArgs) -> anyhow::Result<()> {
-    let names: Vec<&str> = topics.iter().map(TopicName::as_str).collect();
-    confirm.confirm(&format!("deleting {}", names.join(", ")))?;
+    confirm.confirm(&format!("deleting {}", joined(topics, ", ")))?;
     let Session { client, context } = cluster.connect().await?;
     for name in topics {
         client.delete_topic(&context, name).await?;
@@ -420,25 +404,26 @@ async fn trim(
             .await?;
         targets.push((partition, offset));
     }
-    let shown: Vec<String> = targets
+    let shown = targets
         .iter()
-        .map(|(partition, offset)| format!("{partition} below {offset}"))
-        .collect();
-    confirm.confirm(&format!("deleting the records of {}", shown.join(", ")))?;
-    let mut table = Table::new(&["PARTITION", "START"]);
-    let mut rows = Vec::new();
+        .map(|(partition, offset)| format!("{partition} below {offset}"));
+    confirm.confirm(&format!("deleting the records of {}", joined(shown, ", ")))?;
+    let mut starts = Vec::new();
     for (partition, offset) in targets {
         let start = client.delete_records(context, &partition, Some(offset)).await;
         let start = start.with_context(|| format!("deleting the records of {partition} below {offset}"))?;
-        table.row([partition.partition.to_string(), start.to_string()]);
-        rows.push(json!({"partition": partition.partition.get(), "start_offset": start.get()}));
+        starts.push((partition.partition.get(), start.get()));
     }
     if output.is_json() {
-        print_json(&rows.into())?;
-    } else {
-        table.print()?;
+        let rows = starts
+            .iter()
+            .map(|(partition, start)| json!({"partition": partition, "start_offset": start}));
+        return print_json(&rows.collect());
     }
-    Ok(())
+    Table::of(&starts)
+        .column("PARTITION", |(partition, _)| partition)
+        .column("START", |(_, start)| start)
+        .print()
 }
 
 /// Returns the partitions in `only`, or all partitions if it is empty.

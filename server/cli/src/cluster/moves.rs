@@ -10,7 +10,7 @@ use serde_json::json;
 use super::arguments::{FilterArgs, node_id, partition};
 use crate::config::topic_name;
 use crate::options::{OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, print_json, tell};
+use crate::output::{Table, counted, ignore_closed_pipe, joined, print_json, tell};
 
 const MOVE_EXAMPLES: &str = "\
 Examples:
@@ -209,15 +209,10 @@ fn print(moves: &[Move], output: OutputArgs) -> anyhow::Result<()> {
     if moves.is_empty() {
         return Ok(());
     }
-    let list = |ids: &[BrokerId]| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-    let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]);
-    for Move { partition, from, to } in moves {
-        table.row([
-            partition.topic.to_string(),
-            partition.partition.to_string(),
-            list(from),
-            list(to),
-        ]);
-    }
+    let table = Table::of(moves)
+        .column("TOPIC", |it| &it.partition.topic)
+        .column("PARTITION", |it| it.partition.partition)
+        .column("FROM", |it| joined(&it.from, ","))
+        .column("TO", |it| joined(&it.to, ","));
     ignore_closed_pipe(table.print())
 }

@@ -18,7 +18,7 @@ pub(super) async fn describe(Session { client, context }: &Session, output: Outp
         return print_json(&json!(status));
     }
     print_line(&format!("cluster {}\n", status.cluster_id))?;
-    node_table(&status.nodes).print()?;
+    print_nodes(&status.nodes)?;
     print_line("")?;
     match &status.quorum {
         Some(quorum) => print_quorum(quorum)?,
@@ -91,38 +91,28 @@ fn print_fault(fault: &ClusterFault) -> anyhow::Result<()> {
     print_line(&format!("  {}\n", fault.remedy))
 }
 
-fn node_table(nodes: &[NodeStatus]) -> Table {
-    let mut table = Table::new(&[
-        "NODE",
-        "ROLES",
-        "STATE",
-        "ADDRESS",
-        "RACK",
-        "LEADERS",
-        "PREFERRED",
-        "IN SYNC",
-        "LAG",
-        "SIZE",
-        "FREE",
-    ]);
-    for node in nodes {
-        let broker = node.broker.as_ref();
-        let is_cordoned = broker.is_some_and(|it| it.cordoned == Some(true));
-        table.row([
-            node.id.to_string(),
-            node.roles.join(","),
-            format!("{}{}", node.state, if is_cordoned { ",cordoned" } else { "" }),
-            cell(node.address.as_ref()),
-            cell(node.rack.as_ref()),
-            cell(broker.map(|it| it.leaders)),
-            cell(broker.map(|it| it.preferred_leaders)),
-            cell(broker.map(|it| format!("{}/{}", it.replicas - it.out_of_sync_replicas, it.replicas))),
-            cell(broker.and_then(|it| it.lag)),
-            cell(broker.and_then(|it| it.size_bytes).map(size)),
-            cell(broker.and_then(least_free).map(size)),
-        ]);
-    }
-    table
+fn print_nodes(nodes: &[NodeStatus]) -> anyhow::Result<()> {
+    let state = |node: &NodeStatus| match &node.broker {
+        Some(broker) if broker.cordoned == Some(true) => format!("{},cordoned", node.state),
+        _ => node.state.to_owned(),
+    };
+    let in_sync = |it: &BrokerStatus| format!("{}/{}", it.replicas - it.out_of_sync_replicas, it.replicas);
+    let rows = Vec::from_iter(nodes.iter().map(|node| (node, node.broker.as_ref())));
+    Table::of(&rows)
+        .column("NODE", |(node, _)| node.id)
+        .column("ROLES", |(node, _)| node.roles.join(","))
+        .column("STATE", |&(node, _)| state(node))
+        .column("ADDRESS", |(node, _)| cell(node.address.as_ref()))
+        .column("RACK", |(node, _)| cell(node.rack.as_ref()))
+        .column("LEADERS", |(_, broker)| cell(broker.map(|it| it.leaders)))
+        .column("PREFERRED", |(_, broker)| cell(broker.map(|it| it.preferred_leaders)))
+        .column("IN SYNC", |(_, broker)| cell(broker.map(in_sync)))
+        .column("LAG", |(_, broker)| cell(broker.and_then(|it| it.lag)))
+        .column("SIZE", |(_, broker)| {
+            cell(broker.and_then(|it| it.size_bytes).map(size))
+        })
+        .column("FREE", |(_, broker)| cell(broker.and_then(least_free).map(size)))
+        .print()
 }
 
 /// The free space of the fullest directory. A sum would count a shared file system twice.
@@ -135,22 +125,20 @@ pub(super) fn print_quorum(quorum: &QuorumStatus) -> anyhow::Result<()> {
         "active controller {}, epoch {}\n",
         quorum.leader, quorum.epoch
     ))?;
-    let mut table = Table::new(&["NODE", "QUORUM", "ADDRESS", "DIRECTORY", "LAG", "LAST FETCH"]);
     let voters = quorum
         .voters
         .iter()
         .map(|it| (it, if it.id == quorum.leader { "leader" } else { "voter" }));
-    for (member, role) in voters.chain(quorum.observers.iter().map(|it| (it, "observer"))) {
-        table.row([
-            member.id.to_string(),
-            role.to_owned(),
-            cell(member.address.as_ref()),
-            member.directory_id.clone(),
-            cell(member.lag),
-            cell(member.since_fetch_ms.map(|millis| format!("{} s ago", millis / 1000))),
-        ]);
-    }
-    table.print()
+    let rows = Vec::from_iter(voters.chain(quorum.observers.iter().map(|it| (it, "observer"))));
+    let ago = |millis: u64| format!("{} s ago", millis / 1000);
+    Table::of(&rows)
+        .column("NODE", |(member, _)| member.id)
+        .column("QUORUM", |(_, role)| role)
+        .column("ADDRESS", |(member, _)| cell(member.address.as_ref()))
+        .column("DIRECTORY", |(member, _)| &member.directory_id)
+        .column("LAG", |(member, _)| cell(member.lag))
+        .column("LAST FETCH", |(member, _)| cell(member.since_fetch_ms.map(ago)))
+        .print()
 }
 
 fn size(bytes: u64) -> String {

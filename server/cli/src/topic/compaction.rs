@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::duration::shown;
 use crate::http::HttpClient;
-use crate::output::{Table, print_line, tell};
+use crate::output::{Table, cell, print_line, tell};
 
 /// The compaction status of each compacted partition.
 pub(super) struct Compaction(BTreeMap<i64, Value>);
@@ -32,7 +32,7 @@ impl Compaction {
             return Ok(());
         }
         print_line("")?;
-        self.table().print()?;
+        self.print_table()?;
         for (partition, compaction) in &self.0 {
             if let Some(reason) = compaction["reason"].as_str() {
                 print_line(&format!("partition {partition}: {reason}"))?;
@@ -41,36 +41,26 @@ impl Compaction {
         Ok(())
     }
 
-    fn table(&self) -> Table {
-        let headings = &[
-            "PARTITION",
-            "COMPACTION",
-            "FIRST DIRTY",
-            "CLEAN BYTES",
-            "DIRTY BYTES",
-            "DIRTY RATIO",
-            "HELD BACK BYTES",
-            "LAST ROUND",
-        ];
-        let mut table = Table::new(headings);
-        for (partition, compaction) in &self.0 {
-            let number = |name| match &compaction["backlog"][name] {
-                Value::Null => "-".to_owned(),
-                number => number.to_string(),
-            };
+    fn print_table(&self) -> anyhow::Result<()> {
+        let number = |compaction: &Value, name: &str| match &compaction["backlog"][name] {
+            Value::Null => "-".to_owned(),
+            number => number.to_string(),
+        };
+        let ratio = |compaction: &Value| {
             let ratio = compaction["backlog"]["dirty_ratio"].as_f64();
-            table.row([
-                partition.to_string(),
-                compaction["state"].as_str().unwrap_or("-").to_owned(),
-                number("first_dirty"),
-                number("clean_bytes"),
-                number("dirty_bytes"),
-                ratio.map_or_else(|| "-".to_owned(), |ratio| format!("{ratio:.2}")),
-                number("held_back_bytes"),
-                round(&compaction["last_round"]),
-            ]);
-        }
-        table
+            cell(ratio.map(|ratio| format!("{ratio:.2}")))
+        };
+        let rows = Vec::from_iter(&self.0);
+        Table::of(&rows)
+            .column("PARTITION", |(partition, _)| partition)
+            .column("COMPACTION", |&(_, it)| cell(it["state"].as_str()))
+            .column("FIRST DIRTY", |&(_, it)| number(it, "first_dirty"))
+            .column("CLEAN BYTES", |&(_, it)| number(it, "clean_bytes"))
+            .column("DIRTY BYTES", |&(_, it)| number(it, "dirty_bytes"))
+            .column("DIRTY RATIO", |&(_, it)| ratio(it))
+            .column("HELD BACK BYTES", |&(_, it)| number(it, "held_back_bytes"))
+            .column("LAST ROUND", |&(_, it)| round(&it["last_round"]))
+            .print()
     }
 }
 

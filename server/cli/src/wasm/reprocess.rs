@@ -3,17 +3,16 @@
 use clap::{Args, Subcommand};
 use hyper::Method;
 use model::TopicName;
-use model::rfc3339::utc;
 use plugin::deployment::From;
 use serde_json::{Value, json};
 
 use super::Processor;
 use super::deploy::{begin, find_or_upload};
-use super::show::{cell, processors, text};
+use super::show::{cell, processors, text, time};
 use crate::config::{key_value, topic_name};
-use crate::http::{HttpClient, Payload};
+use crate::http::{HttpClient, Payload, items};
 use crate::options::{ConfirmArgs, OutputArgs};
-use crate::output::{Table, print_json, print_line, tell};
+use crate::output::{Table, joined, print_json, print_line, tell};
 use crate::time::time_argument;
 
 #[derive(Subcommand, Debug)]
@@ -146,40 +145,8 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
     let counts = ["same", "changed", "missing", "extra"].map(|kind| format!("{} {kind}", found[kind]));
     print_line(&counts.join(", "))?;
     if let Some(examples) = found["examples"].as_array().filter(|it| !it.is_empty()) {
-        let mut table = Table::new(&[
-            "KIND",
-            "KEY",
-            "WINDOW START",
-            "TIMESTAMP",
-            "PROCESSOR",
-            "SHADOW",
-            "CHANGED HEADERS",
-        ]);
-        let time = |of: &Value, name: &str| of[name].as_i64().map_or_else(|| cell(of, name), utc);
-        let value = |result: &Value| match result.get("value") {
-            Some(Value::Null) => "tombstone".to_owned(),
-            _ => cell(result, "value"),
-        };
-        for example in examples {
-            let (old, new) = (&example["processor"], &example["shadow"]);
-            let either = if old.is_null() { new } else { old };
-            let headers = example["changed_headers"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(Value::as_str);
-            table.row([
-                cell(example, "kind"),
-                cell(either, "key"),
-                time(example, "window_start"),
-                time(either, "timestamp"),
-                value(old),
-                value(new),
-                headers.collect::<Vec<_>>().join(", ").replace(char::is_control, " "),
-            ]);
-        }
         print_line("")?;
-        table.print()?;
+        print_examples(examples)?;
     }
     for gap in found["incomplete_because"].as_array().into_iter().flatten() {
         let reason = match gap.as_str().unwrap_or_default() {
@@ -193,4 +160,30 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
         tell(&format!("the comparison is incomplete: {reason}"));
     }
     Ok(())
+}
+
+fn print_examples(examples: &[Value]) -> anyhow::Result<()> {
+    let value = |result: &Value| match result.get("value") {
+        Some(Value::Null) => "tombstone".to_owned(),
+        _ => cell(result, "value"),
+    };
+    Table::of(examples)
+        .column("KIND", |example| cell(example, "kind"))
+        .column("KEY", |example| cell(either_result(example), "key"))
+        .column("WINDOW START", |example| time(example, "window_start"))
+        .column("TIMESTAMP", |example| time(either_result(example), "timestamp"))
+        .column("PROCESSOR", |example| value(&example["processor"]))
+        .column("SHADOW", |example| value(&example["shadow"]))
+        .column("CHANGED HEADERS", |example| {
+            let headers = items(&example["changed_headers"]).iter().filter_map(Value::as_str);
+            joined(headers, ", ").replace(char::is_control, " ")
+        })
+        .print()
+}
+
+fn either_result(example: &Value) -> &Value {
+    match &example["processor"] {
+        Value::Null => &example["shadow"],
+        result => result,
+    }
 }

@@ -4,7 +4,8 @@ use model::rfc3339::utc;
 use serde_json::Value;
 
 use crate::duration::shown;
-use crate::output::{Table, print_line};
+use crate::http::items;
+use crate::output::{Table, joined, print_line};
 use crate::size::shown_size;
 
 /// Number of digits in an abbreviated digest.
@@ -23,6 +24,11 @@ pub(super) fn cell(value: &Value, name: &str) -> String {
         Value::String(text) => text.replace(char::is_control, " "),
         other => other.to_string(),
     }
+}
+
+/// A field with milliseconds since 1970 as a table cell.
+pub(super) fn time(value: &Value, name: &str) -> String {
+    value[name].as_i64().map_or_else(|| cell(value, name), utc)
 }
 
 fn short_digest(value: &Value, name: &str) -> String {
@@ -61,36 +67,19 @@ fn summary(spec: &Value) -> String {
     line
 }
 
-pub(super) fn processors(rows: &[Value]) -> Table {
-    let mut table = Table::new(&[
-        "NAME",
-        "STATE",
-        "VERSION",
-        "INPUT",
-        "OUTPUT",
-        "WINDOW",
-        "EMIT",
-        "MODULE",
-        "FUTURE ROWS",
-        "KIND",
-        "LAST REJECTION",
-    ]);
-    for row in rows {
-        table.row([
-            cell(row, "name"),
-            cell(row, "state"),
-            cell(row, "version"),
-            cell(row, "input"),
-            cell(row, "output"),
-            summary(&windowed(row)["window"]),
-            cell(windowed(row), "emit"),
-            short_digest(row, "module"),
-            cell(row, "future_rows"),
-            cell(row, "kind"),
-            cell(row, "last_rejection"),
-        ]);
-    }
-    table
+pub(super) fn processors(rows: &[Value]) -> Table<'_, Value> {
+    Table::of(rows)
+        .column("NAME", |row| cell(row, "name"))
+        .column("STATE", |row| cell(row, "state"))
+        .column("VERSION", |row| cell(row, "version"))
+        .column("INPUT", |row| cell(row, "input"))
+        .column("OUTPUT", |row| cell(row, "output"))
+        .column("WINDOW", |row| summary(&windowed(row)["window"]))
+        .column("EMIT", |row| cell(windowed(row), "emit"))
+        .column("MODULE", |row| short_digest(row, "module"))
+        .column("FUTURE ROWS", |row| cell(row, "future_rows"))
+        .column("KIND", |row| cell(row, "kind"))
+        .column("LAST REJECTION", |row| cell(row, "last_rejection"))
 }
 
 /// The processor if it has windows, or null.
@@ -101,18 +90,13 @@ fn windowed(processor: &Value) -> &Value {
     }
 }
 
-pub(super) fn modules(rows: &[Value]) -> Table {
-    let mut table = Table::new(&["SHA256", "NAME", "VERSION", "KIND", "SIZE"]);
-    for row in rows {
-        table.row([
-            cell(row, "sha256"),
-            cell(row, "name"),
-            cell(row, "version"),
-            cell(row, "world"),
-            cell(row, "size"),
-        ]);
-    }
-    table
+pub(super) fn modules(rows: &[Value]) -> Table<'_, Value> {
+    Table::of(rows)
+        .column("SHA256", |row| cell(row, "sha256"))
+        .column("NAME", |row| cell(row, "name"))
+        .column("VERSION", |row| cell(row, "version"))
+        .column("KIND", |row| cell(row, "world"))
+        .column("SIZE", |row| cell(row, "size"))
 }
 
 pub(super) fn module_line(module: &Value) -> String {
@@ -135,16 +119,12 @@ pub(super) fn module(module: &Value) -> anyhow::Result<()> {
         return Ok(());
     }
     print_line("")?;
-    let mut table = Table::new(&["SETTING", "REQUIRED", "DEFAULT", "DESCRIPTION"]);
-    for parameter in parameters {
-        table.row([
-            cell(parameter, "name"),
-            if parameter["required"] == true { "yes" } else { "no" }.to_owned(),
-            cell(parameter, "default"),
-            cell(parameter, "doc"),
-        ]);
-    }
-    table.print()
+    Table::of(parameters)
+        .column("SETTING", |it| cell(it, "name"))
+        .column("REQUIRED", |it| if it["required"] == true { "yes" } else { "no" })
+        .column("DEFAULT", |it| cell(it, "default"))
+        .column("DESCRIPTION", |it| cell(it, "doc"))
+        .print()
 }
 
 pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
@@ -154,16 +134,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
         processor["version"],
         text(processor, "state")
     ))?;
-    let mut table = Table::new(&["FIELD", "VALUE"]);
-    let list = |name: &str| {
-        processor[name]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .collect::<Vec<_>>()
-            .join(", ")
-    };
+    let list = |name: &str| joined(items(&processor[name]).iter().filter_map(Value::as_str), ", ");
     let rows = [
         ("kind", cell(processor, "kind")),
         ("module", cell(processor, "module")),
@@ -204,58 +175,35 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
     let rows = rows
         .into_iter()
         .filter(|(_, value)| !matches!(value.as_str(), "" | "-"));
-    for (what, value) in rows.chain(settings.into_iter().flatten()) {
-        table.row([what.to_owned(), value]);
-    }
+    let rows = rows.chain(settings.into_iter().flatten());
+    let mut rows = Vec::from_iter(rows.map(|(what, value)| (what.to_owned(), value)));
     if let Some(config) = processor["config"].as_object() {
         for name in config.keys() {
-            table.row([format!("config {name}"), cell(&processor["config"], name)]);
+            rows.push((format!("config {name}"), cell(&processor["config"], name)));
         }
     }
-    table.print()
+    Table::of(&rows)
+        .column("FIELD", |(what, _)| what)
+        .column("VALUE", |(_, value)| value)
+        .print()
 }
 
-pub(super) fn tasks(status: &Value) -> Table {
-    let headings = [
-        "PARTITION",
-        "BROKER",
-        "STATE",
-        "POSITION",
-        "END",
-        "LAG",
-        "STREAM TIME",
-        "PROCESSED",
-        "LATE",
-        "NO KEY",
-        "REJECTED",
-        "TRAPS",
-        "FUTURE ROWS",
-        "REASON",
-    ];
-    let names = [
-        "partition",
-        "broker",
-        "state",
-        "position",
-        "end_offset",
-        "lag",
-        "stream_time",
-        "processed",
-        "late",
-        "null_keys",
-        "rejected",
-        "traps",
-        "future_rows",
-        "reason",
-    ];
-    let mut table = Table::new(&headings);
-    for task in status["tasks"].as_array().map_or(&[][..], Vec::as_slice) {
-        table.row(names.iter().map(|name| match task[*name].as_i64() {
-            Some(millis) if *name == "stream_time" => utc(millis),
-            _ => cell(task, name),
-        }));
-    }
-    table
+pub(super) fn tasks(status: &Value) -> Table<'_, Value> {
+    Table::of(items(&status["tasks"]))
+        .column("PARTITION", |task| cell(task, "partition"))
+        .column("BROKER", |task| cell(task, "broker"))
+        .column("STATE", |task| cell(task, "state"))
+        .column("POSITION", |task| cell(task, "position"))
+        .column("END", |task| cell(task, "end_offset"))
+        .column("LAG", |task| cell(task, "lag"))
+        .column("STREAM TIME", |task| time(task, "stream_time"))
+        .column("PROCESSED", |task| cell(task, "processed"))
+        .column("LATE", |task| cell(task, "late"))
+        .column("NO KEY", |task| cell(task, "null_keys"))
+        .column("REJECTED", |task| cell(task, "rejected"))
+        .column("TRAPS", |task| cell(task, "traps"))
+        .column("FUTURE ROWS", |task| cell(task, "future_rows"))
+        .column("REASON", |task| cell(task, "reason"))
 }
 
 /// The lines below the table of tasks. A node of an earlier release reports only the rejections.
