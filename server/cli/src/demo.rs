@@ -101,13 +101,7 @@ async fn deploy(api: &HttpClient, data: &DataSet) -> anyhow::Result<()> {
     if api.exists(&path).await? {
         return Ok(());
     }
-    let (_, module) = api
-        .send(
-            Method::POST,
-            "/api/v1/modules",
-            Payload::Module(Bytes::from_static(DELAY_STATISTICS)),
-        )
-        .await?;
+    let module = api.upload(Bytes::from_static(DELAY_STATISTICS)).await?;
     let deployment = json!({
         "module": module["sha256"],
         "input": data.topic,

@@ -4,7 +4,7 @@ use anyhow::bail;
 use plugin::host::Digest;
 use serde_json::Value;
 
-use crate::http::HttpClient;
+use crate::http::{HttpClient, items};
 
 const PREFIX_DIGITS_MIN: usize = 4;
 const DIGEST_DIGITS: usize = 64;
@@ -21,7 +21,7 @@ pub(crate) async fn find(api: &HttpClient, prefix: &str) -> anyhow::Result<Optio
 
 fn only_match(list: &Value, prefix: &str) -> anyhow::Result<Option<Digest>> {
     let prefix = prefix.to_ascii_lowercase();
-    let modules = list["modules"].as_array().into_iter().flatten();
+    let modules = items(&list["modules"]).iter();
     let found: Vec<&str> = modules
         .filter_map(|module| module["sha256"].as_str())
         .filter(|digest| digest.starts_with(&prefix))

@@ -138,6 +138,12 @@ impl HttpClient {
         Ok(self.send(Method::GET, path, Payload::Nothing).await?.1)
     }
 
+    /// Uploads a module and returns its description.
+    pub(crate) async fn upload(&self, module: Bytes) -> anyhow::Result<Value> {
+        let payload = Payload::Module(module);
+        Ok(self.send(Method::POST, "/api/v1/modules", payload).await?.1)
+    }
+
     pub(crate) async fn exists(&self, path: &str) -> anyhow::Result<bool> {
         match self.get(path).await {
             Ok(_) => Ok(true),
@@ -174,22 +180,19 @@ impl HttpClient {
             let response = self.exchange(method, path, payload, "application/json").await?;
             Ok((response.status(), collect(response).await?))
         };
-        let late = || HttpError::Timeout {
-            url: self.url.to_string(),
-            limit,
-        };
-        tokio::time::timeout(limit, whole).await.map_err(|_| late())?
+        self.within(limit, whole).await
     }
 
     /// Opens an event stream. The timeout applies only until the response headers arrive.
     pub(crate) async fn open(&self, path: &str) -> anyhow::Result<Incoming> {
         let begin = self.exchange(Method::GET, path, Payload::Nothing, "text/event-stream");
-        let late = || HttpError::Timeout {
-            url: self.url.to_string(),
-            limit: self.timeout,
-        };
-        let response = tokio::time::timeout(self.timeout, begin).await.map_err(|_| late())??;
-        Ok(response.into_body())
+        Ok(self.within(self.timeout, begin).await?.into_body())
+    }
+
+    async fn within<T>(&self, limit: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+        let url = self.url.to_string();
+        let outcome = tokio::time::timeout(limit, work).await;
+        outcome.map_err(|_| HttpError::Timeout { url, limit })?
     }
 
     /// Sends one request on a new connection. A status of 400 or above is an error.
@@ -209,27 +212,19 @@ impl HttpClient {
             cause,
         })?;
         let target = format!("{}{path}", self.url.path().trim_end_matches('/'));
-        let mut request = Request::builder()
+        let (content_type, body) = match payload {
+            // The API requires a content type even without a body, to block cross-site requests.
+            Payload::Nothing => ("application/json", Bytes::new()),
+            Payload::Json(value) => ("application/json", Bytes::from(value.to_string())),
+            Payload::Module(bytes) => ("application/wasm", bytes),
+        };
+        let request = Request::builder()
             .method(method)
             .uri(target)
             .header(HOST, authority.as_str())
             .header(USER_AGENT, concat!("millstream/", env!("CARGO_PKG_VERSION")))
-            .header(ACCEPT, accept);
-        let body = match payload {
-            Payload::Nothing => {
-                // The API requires a content type even without a body, to block cross-site requests.
-                request = request.header(CONTENT_TYPE, "application/json");
-                Bytes::new()
-            }
-            Payload::Json(value) => {
-                request = request.header(CONTENT_TYPE, "application/json");
-                Bytes::from(value.to_string())
-            }
-            Payload::Module(bytes) => {
-                request = request.header(CONTENT_TYPE, "application/wasm");
-                bytes
-            }
-        };
+            .header(ACCEPT, accept)
+            .header(CONTENT_TYPE, content_type);
         let request = request.body(body).context("building the request")?;
         let response = connection.send(request).await.context("waiting for the response")?;
         let status = response.status();
@@ -281,7 +276,7 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
         (Some(detail), None) => format!("{detail} ({})", status.as_u16()),
         (None, _) => format!("{title} ({})", status.as_u16()),
     };
-    let errors = problem["errors"].as_array().map_or(&[][..], Vec::as_slice);
+    let errors = items(&problem["errors"]);
     for error in errors.iter().take(ERRORS_SHOWN_MAX) {
         let detail = error["detail"].as_str().or(error.as_str());
         let location = ["field", "pointer", "index"]

@@ -22,7 +22,7 @@ use plugin::host::Digest;
 use serde_json::json;
 
 use crate::digest;
-use crate::http::{HttpArgs, HttpClient, Payload};
+use crate::http::{HttpArgs, HttpClient, Payload, items};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{print_json, print_line, tell};
 
@@ -220,13 +220,9 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: WasmArgs) -> anyhow::Result
 }
 
 async fn list(api: &HttpClient, modules: bool, output: OutputArgs) -> anyhow::Result<()> {
-    let (path, name) = if modules {
-        ("/api/v1/modules", "modules")
-    } else {
-        ("/api/v1/processors", "processors")
-    };
-    let found = api.get(path).await?;
-    let rows = found[name].as_array().map_or(&[][..], Vec::as_slice);
+    let name = if modules { "modules" } else { "processors" };
+    let found = api.get(&format!("/api/v1/{name}")).await?;
+    let rows = items(&found[name]);
     if output.is_json() {
         return print_json(&rows.into());
     }

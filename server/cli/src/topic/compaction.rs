@@ -6,7 +6,7 @@ use model::TopicName;
 use serde_json::Value;
 
 use crate::duration::shown;
-use crate::http::HttpClient;
+use crate::http::{HttpClient, items};
 use crate::output::{Table, cell, print_line, tell};
 
 /// The compaction status of each compacted partition.
@@ -15,7 +15,7 @@ pub(super) struct Compaction(BTreeMap<i64, Value>);
 impl Compaction {
     pub(super) async fn ask(api: &HttpClient, topic: &TopicName) -> anyhow::Result<Self> {
         let topic = api.get(&format!("/api/v1/topics/{topic}")).await?;
-        let partitions = topic["partitions"].as_array().map_or(&[][..], Vec::as_slice);
+        let partitions = items(&topic["partitions"]);
         let compacted = partitions
             .iter()
             .filter_map(|partition| Some((partition["partition"].as_i64()?, partition.get("compaction")?.clone())));

@@ -12,7 +12,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::config::topic_name;
-use crate::http::{HttpArgs, HttpClient, Payload};
+use crate::http::{HttpArgs, HttpClient, Payload, items};
 use crate::options::{ClusterArgs, OutputArgs};
 use crate::output::{counted, print_line, tell};
 use crate::time::time_argument;
@@ -158,7 +158,7 @@ impl Summary {
         if self.first_filter_error.is_none() {
             self.first_filter_error = progress["first_filter_error"].as_str().map(str::to_owned);
         }
-        let offline = offline.as_array().into_iter().flatten();
+        let offline = items(offline).iter();
         self.offline = offline.map(|index| format!("{topic}-{index}")).collect();
     }
 }

@@ -270,10 +270,7 @@ pub(super) async fn upload(api: &HttpClient, file: &Path) -> anyhow::Result<Valu
         Some(example) if !file.is_file() => Bytes::from_static(example),
         _ => read_module(file)?,
     };
-    let (_, uploaded) = api
-        .send(Method::POST, "/api/v1/modules", Payload::Module(bytes))
-        .await?;
-    Ok(uploaded)
+    api.upload(bytes).await
 }
 
 fn read_module(file: &Path) -> anyhow::Result<Bytes> {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::Processor;
 use super::show::text;
-use crate::http::{HttpClient, HttpError};
+use crate::http::{HttpClient, HttpError, items};
 use crate::options::OutputArgs;
 use crate::output::{print_line, tell};
 use crate::stop::Stop;
@@ -60,7 +60,7 @@ pub(super) async fn run(api: &HttpClient, args: LogsArgs) -> anyhow::Result<()> 
             "{count} entries were dropped because the module exceeded the log rate limit"
         ));
     }
-    for entry in found["entries"].as_array().map_or(&[][..], Vec::as_slice) {
+    for entry in items(&found["entries"]) {
         print_line(&render(entry, json))?;
     }
     Ok(())
@@ -73,12 +73,7 @@ async fn tell_of_other_brokers(api: &HttpClient, name: &Processor) -> anyhow::Re
         return Ok(());
     };
     let status = api.get(&format!("{}/status", name.path())).await?;
-    if status["tasks"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|task| task["broker"] != broker)
-    {
+    if items(&status["tasks"]).iter().any(|task| task["broker"] != broker) {
         tell(&format!(
             "this is the log of broker {broker} only; `wasm status` shows where the other tasks run"
         ));
@@ -125,7 +120,7 @@ fn line(entry: &Value) -> String {
         line.push_str(&format!(" {partition}"));
     }
     line.push_str(&format!(" {}", text(entry, "message")));
-    for field in entry["fields"].as_array().map_or(&[][..], Vec::as_slice) {
+    for field in items(&entry["fields"]) {
         line.push_str(&format!(" {}={}", text(field, "name"), text(field, "value")));
     }
     line.replace('\n', "\\n").replace('\r', "\\r")

@@ -148,7 +148,7 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
         print_line("")?;
         print_examples(examples)?;
     }
-    for gap in found["incomplete_because"].as_array().into_iter().flatten() {
+    for gap in items(&found["incomplete_because"]) {
         let reason = match gap.as_str().unwrap_or_default() {
             "processor_behind" => "the processor has not reached the end of its input",
             "shadow_behind" => "the shadow has not reached the end of its input",

@@ -114,7 +114,7 @@ pub(super) fn module(module: &Value) -> anyhow::Result<()> {
     if let Some(doc) = module["doc"].as_str().filter(|doc| !doc.is_empty()) {
         print_line(doc)?;
     }
-    let parameters = module["parameters"].as_array().map_or(&[][..], Vec::as_slice);
+    let parameters = items(&module["parameters"]);
     if parameters.is_empty() {
         return Ok(());
     }
@@ -226,8 +226,8 @@ pub(super) fn notes(status: &Value) -> Vec<String> {
         lines.push(format!("\nrecords: {}", counts.join(", ")));
     }
     lines.extend(rejections(status));
-    for task in status["tasks"].as_array().into_iter().flatten() {
-        if let [left, right @ ..] = task["repeated_from"].as_array().map_or(&[][..], Vec::as_slice) {
+    for task in items(&status["tasks"]) {
+        if let [left, right @ ..] = items(&task["repeated_from"]) {
             let right = right
                 .first()
                 .map(|it| format!(" ({it} on the right side)"))
@@ -239,7 +239,7 @@ pub(super) fn notes(status: &Value) -> Vec<String> {
         }
     }
     for (list, label) in [("faults", ""), ("warnings", " (warning)")] {
-        for fault in status[list].as_array().into_iter().flatten() {
+        for fault in items(&status[list]) {
             let [code, title, detail, remedy] = ["code", "title", "detail", "remedy"].map(|name| cell(fault, name));
             lines.push(format!("\n{code}{label}: {title}. {detail}\n  {remedy}"));
         }
@@ -249,7 +249,7 @@ pub(super) fn notes(status: &Value) -> Vec<String> {
 
 /// One line for each task that has rejected a row.
 fn rejections(status: &Value) -> Vec<String> {
-    let tasks = status["tasks"].as_array().into_iter().flatten();
+    let tasks = items(&status["tasks"]).iter();
     tasks
         .filter(|task| task["last_rejection"].is_string())
         .map(|task| {
