@@ -77,25 +77,28 @@ pub enum Verb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete a topic's oldest records.
-    #[command(after_help = TRIM_EXAMPLES)]
-    Trim {
-        /// Topic name.
-        #[arg(value_parser = topic_name)]
-        topic: TopicName,
-        /// Delete records before this position: end, an offset, -N (N records before the end), or a time.
-        ///
-        /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
-        #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
-        before: OffsetArgument,
-        /// Partitions to trim, separated by commas. Default: all.
-        #[arg(short, long, value_name = "PARTITION", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
-        partitions: Vec<i32>,
-        #[command(flatten)]
-        confirm: ConfirmArgs,
-        #[command(flatten)]
-        output: OutputArgs,
-    },
+    Trim(TrimArgs),
+}
+
+/// Delete a topic's oldest records.
+#[derive(Args, Debug)]
+#[command(after_help = TRIM_EXAMPLES)]
+pub struct TrimArgs {
+    /// Topic name.
+    #[arg(value_parser = topic_name)]
+    topic: TopicName,
+    /// Delete records before this position: end, an offset, -N (N records before the end), or a time.
+    ///
+    /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    before: OffsetArgument,
+    /// Partitions to trim, separated by commas. Default: all.
+    #[arg(short, long, value_name = "PARTITION", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    partitions: Vec<i32>,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Show a topic's partitions, offsets and configuration.
@@ -179,16 +182,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             ));
             Ok(())
         }
-        Verb::Trim {
-            topic,
-            before,
-            partitions,
-            confirm,
-            output,
-        } => {
-            let session = cluster.connect().await?;
-            trim(&session, &topic, before, &partitions, confirm, output).await
-        }
+        Verb::Trim(args) => trim(&cluster.connect().await?, args).await,
     }
 }
 
@@ -261,12 +255,7 @@ async fn create(session: &Session, args: CreateArgs) -> anyhow::Result<()> {
 }
 
 async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<()> {
-    let DescribeArgs {
-        topic: ref name,
-        all_configs: all,
-        output,
-        ..
-    } = args;
+    let name = &args.topic;
     let session = &cluster.connect().await?;
     let Session { client, context } = session;
     let topic = client.describe_topic(context, name).await?;
@@ -278,12 +267,12 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
     let mut configs = client
         .describe_configs(context, &ConfigResource::Topic(name.clone()), None)
         .await?;
-    configs.retain(|entry| all || is_set(entry));
+    configs.retain(|entry| args.all_configs || is_set(entry));
     let compaction = match args.compaction {
         true => Some(Compaction::ask(&args.api.client(cluster).await?, name).await?),
         false => None,
     };
-    if output.is_json() {
+    if args.output.is_json() {
         let partitions: Vec<_> = topic
             .partitions
             .iter()
@@ -386,35 +375,28 @@ async fn delete(cluster: &ClusterArgs, topics: &[TopicName], confirm: ConfirmArg
     Ok(())
 }
 
-async fn trim(
-    session: &Session,
-    name: &TopicName,
-    before: OffsetArgument,
-    only: &[i32],
-    confirm: ConfirmArgs,
-    output: OutputArgs,
-) -> anyhow::Result<()> {
-    let Session { client, context } = session;
-    let topic = client.describe_topic(context, name).await?;
-    let partitions = chosen_partitions(&topic, only)?;
+async fn trim(Session { client, context }: &Session, args: TrimArgs) -> anyhow::Result<()> {
+    let topic = client.describe_topic(context, &args.topic).await?;
+    let partitions = chosen_partitions(&topic, &args.partitions)?;
     let mut targets = Vec::new();
     for partition in partitions {
         let offset = client
-            .position(context, &partition, before.start(), Isolation::ReadUncommitted)
+            .position(context, &partition, args.before.start(), Isolation::ReadUncommitted)
             .await?;
         targets.push((partition, offset));
     }
     let shown = targets
         .iter()
         .map(|(partition, offset)| format!("{partition} below {offset}"));
-    confirm.confirm(&format!("deleting the records of {}", joined(shown, ", ")))?;
+    args.confirm
+        .confirm(&format!("deleting the records of {}", joined(shown, ", ")))?;
     let mut starts = Vec::new();
     for (partition, offset) in targets {
         let start = client.delete_records(context, &partition, Some(offset)).await;
         let start = start.with_context(|| format!("deleting the records of {partition} below {offset}"))?;
         starts.push((partition.partition.get(), start.get()));
     }
-    if output.is_json() {
+    if args.output.is_json() {
         let rows = starts
             .iter()
             .map(|(partition, start)| json!({"partition": partition, "start_offset": start}));

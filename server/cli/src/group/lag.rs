@@ -64,18 +64,8 @@ impl GroupProgress {
 pub(super) async fn add_log_offsets(session: &Session, rows: Vec<&mut Progress>) {
     let uncommitted = rows.iter().filter(|row| row.committed.is_none());
     let (starts, ends) = tokio::join!(
-        log_offsets(
-            session,
-            uncommitted
-                .map(|row| (row.partition.clone(), OffsetSpec::Earliest))
-                .collect()
-        ),
-        log_offsets(
-            session,
-            rows.iter()
-                .map(|row| (row.partition.clone(), OffsetSpec::Latest))
-                .collect()
-        ),
+        log_offsets(session, uncommitted.map(|row| &row.partition), OffsetSpec::Earliest),
+        log_offsets(session, rows.iter().map(|row| &row.partition), OffsetSpec::Latest),
     );
     for row in rows {
         row.start = starts.get(&row.partition).copied();
@@ -85,8 +75,10 @@ pub(super) async fn add_log_offsets(session: &Session, rows: Vec<&mut Progress>)
 
 async fn log_offsets(
     Session { client, context }: &Session,
-    specs: BTreeMap<TopicPartition, OffsetSpec>,
+    partitions: impl Iterator<Item = &TopicPartition>,
+    spec: OffsetSpec,
 ) -> BTreeMap<TopicPartition, Offset> {
+    let specs: BTreeMap<_, _> = partitions.map(|partition| (partition.clone(), spec)).collect();
     let listed = client
         .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
         .await;
