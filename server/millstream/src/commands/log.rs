@@ -8,6 +8,7 @@ mod dump_records;
 mod exchange;
 mod export;
 mod import;
+mod progress;
 mod rebuild_index;
 mod server_properties;
 mod verify;

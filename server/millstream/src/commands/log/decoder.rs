@@ -19,11 +19,8 @@ pub(super) enum Decoder {
     Shares,
 }
 
-/// A record as JSON text.
-pub(super) enum Decoded {
-    Read { key: Option<String>, value: Option<String> },
-    Failed(String),
-}
+/// The key and the value of a record as JSON text.
+pub(super) type Texts = (Option<String>, Option<String>);
 
 /// Decodes a coordinator record. The three record types have the same shape but share no trait.
 macro_rules! parts {
@@ -41,16 +38,16 @@ macro_rules! parts {
 
 impl Decoder {
     /// The text printed after `key:` and `payload:`.
-    pub(super) fn texts(self, record: &RecordView<'_>) -> (Option<String>, Option<String>) {
+    pub(super) fn texts(self, record: &RecordView<'_>) -> Texts {
         match (self, self.decode(record)) {
-            (_, Decoded::Failed(why)) => (Some(why), None),
+            (_, Err(why)) => (Some(why), None),
             // A tombstone.
-            (Decoder::Metadata, Decoded::Read { key, value }) => (key, value),
-            (_, Decoded::Read { key, value }) => (key, Some(value.unwrap_or_else(|| "<DELETE>".to_owned()))),
+            (Decoder::Metadata, Ok((key, value))) => (key, value),
+            (_, Ok((key, value))) => (key, Some(value.unwrap_or_else(|| "<DELETE>".to_owned()))),
         }
     }
 
-    pub(super) fn decode(self, record: &RecordView<'_>) -> Decoded {
+    pub(super) fn decode(self, record: &RecordView<'_>) -> Result<Texts, String> {
         let decoded = match self {
             Decoder::Metadata => metadata(record),
             Decoder::Offsets => coordinator(record, parts!(group_coordinator)),
@@ -58,10 +55,7 @@ impl Decoder {
                 .map(|(key, value)| (key, value.map(|json| with_status_named(&json)))),
             Decoder::Shares => coordinator(record, parts!(share_coordinator)),
         };
-        match decoded {
-            Ok((key, value)) => Decoded::Read { key, value },
-            Err(why) => Decoded::Failed(format!("offset {} cannot be decoded: {why}", record.offset)),
-        }
+        decoded.map_err(|why| format!("offset {} cannot be decoded: {why}", record.offset))
     }
 }
 
@@ -96,7 +90,6 @@ fn with_status_named(json: &str) -> String {
     }
 }
 
-type Texts = (Option<String>, Option<String>);
 /// The key's type, the value's version, and their JSON.
 type Parts = ((i16, String), Option<(i16, String)>);
 

@@ -10,7 +10,6 @@ use serde_json::{Map, Value, json};
 use storage::RealDisk;
 use storage::inspect::{BatchAt, BatchFile, Step, UnreadableRange};
 
-use super::decoder::Decoded;
 use super::dump::Sink;
 use crate::commands::topic::record_format::put_bytes;
 
@@ -67,32 +66,23 @@ fn dump_batch(sink: &mut Sink<'_>, file: &BatchFile<storage::disk::RealFile>, ba
     if !sink.deep {
         return Ok(());
     }
-    let bytes = match file.read(batch) {
-        Ok(bytes) => bytes,
-        Err(error) => return dump_unreadable(sink, batch, &error.to_string()),
-    };
-    if let Err(error) = dump_records(sink, batch, &bytes)? {
-        return dump_unreadable(sink, batch, &error.to_string());
+    match file.read(batch) {
+        Ok(bytes) => dump_records(sink, batch, &bytes),
+        Err(error) => dump_unreadable(sink, batch, &error.to_string()),
     }
-    Ok(())
 }
 
-/// The outer error is a failure to print. The inner error is a failure to read.
-fn dump_records(
-    sink: &mut Sink<'_>,
-    batch: &BatchAt,
-    bytes: &[u8],
-) -> anyhow::Result<Result<(), model::record_batch::BatchError>> {
+fn dump_records(sink: &mut Sink<'_>, batch: &BatchAt, bytes: &[u8]) -> anyhow::Result<()> {
     let reader = Batch::split_first(bytes).and_then(|(whole, _)| RecordReader::new(whole, DecompressionLimit::DEFAULT));
     let mut reader = match reader {
         Ok(reader) => reader,
-        Err(error) => return Ok(Err(error)),
+        Err(error) => return dump_unreadable(sink, batch, &error.to_string()),
     };
     loop {
         let record = match reader.next_record() {
             Ok(Some(record)) => record,
-            Ok(None) => return Ok(Ok(())),
-            Err(error) => return Ok(Err(error)),
+            Ok(None) => return Ok(()),
+            Err(error) => return dump_unreadable(sink, batch, &error.to_string()),
         };
         if sink.json {
             let value = record_json(sink, &batch.header, &record);
@@ -114,14 +104,7 @@ fn dump_unreadable(sink: &mut Sink<'_>, batch: &BatchAt, reason: &str) -> anyhow
 }
 
 fn codec(header: &BatchHeader) -> &'static str {
-    match header.attributes.compression() {
-        Ok(Compression::None) => "none",
-        Ok(Compression::Gzip) => "gzip",
-        Ok(Compression::Snappy) => "snappy",
-        Ok(Compression::Lz4) => "lz4",
-        Ok(Compression::Zstd) => "zstd",
-        Err(_) => "unknown",
-    }
+    header.attributes.compression().map_or("unknown", Compression::name)
 }
 
 fn time_name(header: &BatchHeader) -> &'static str {
@@ -296,11 +279,11 @@ fn record_json(sink: &Sink<'_>, header: &BatchHeader, record: &RecordView<'_>) -
     put("headers", headers.collect());
     if sink.contents {
         match sink.decoder.map(|decoder| decoder.decode(record)) {
-            Some(Decoded::Read { key, value }) => {
+            Some(Ok((key, value))) => {
                 put("key", key.map_or(Value::Null, |key| parsed(&key)));
                 put("value", value.map_or(Value::Null, |value| parsed(&value)));
             }
-            Some(Decoded::Failed(why)) => {
+            Some(Err(why)) => {
                 put("undecoded", json!(why));
             }
             None => {

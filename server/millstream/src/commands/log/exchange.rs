@@ -1,18 +1,19 @@
 //! Shared parts of `log import` and `log export`: paths, progress and reports.
 
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use clap::Args;
 use cli::options::OutputArgs;
 use cli::output::{counted, print_json, print_line, tell};
-use model::Timestamp;
+use client::clock::now;
 use quorum::exchange::{Direction, Exchange, ExtraFile, Plan, Request};
 use serde_json::json;
 use storage::RealDisk;
 use storage::inspect::Target;
 use storage::transfer::{CopyOptions, Tally};
+
+use super::progress::Progress;
 
 /// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 1 << 30;
@@ -61,11 +62,8 @@ impl ExchangeArgs {
             link_complete_logs: self.link,
             ..CopyOptions::default()
         };
-        let mut progress = Progress {
-            done: 0,
-            total: exchange.size_bytes(),
-        };
-        let tally = exchange.carry_out(target, options, beside, now()?, &mut |bytes| progress.add(bytes))?;
+        let mut progress = Progress::new(exchange.size_bytes(), PROGRESS_BYTES);
+        let tally = exchange.carry_out(target, options, beside, now(), &mut |bytes| progress.add(bytes))?;
         self.show_notices(&plan)?;
         self.show_tally(&plan, tally)?;
         Ok(true)
@@ -73,11 +71,7 @@ impl ExchangeArgs {
 
     fn show_notices(&self, plan: &Plan) -> anyhow::Result<()> {
         for notice in &plan.notices {
-            if self.output.is_json() {
-                print_json(&json!({"kind": "notice", "notice": notice.name(), "what": notice.to_string()}))?;
-            } else {
-                print_line(&format!("note: {notice}"))?;
-            }
+            self.show_notice(notice.name(), &notice.to_string())?;
         }
         Ok(())
     }
@@ -85,12 +79,14 @@ impl ExchangeArgs {
     /// Reports a configuration key that is not exported.
     pub(super) fn show_left_out(&self, key: &str) -> anyhow::Result<()> {
         let what = format!("{key} is omitted from the configuration: Kafka does not support it");
+        self.show_notice("config-left-out", &what)
+    }
+
+    fn show_notice(&self, name: &str, what: &str) -> anyhow::Result<()> {
         if self.output.is_json() {
-            print_json(&json!({"kind": "notice", "notice": "config-left-out", "what": what}))?;
-        } else {
-            print_line(&format!("note: {what}"))?;
+            return print_json(&json!({"kind": "notice", "notice": name, "what": what}));
         }
-        Ok(())
+        print_line(&format!("note: {what}"))
     }
 
     /// Prints what would be copied.
@@ -163,30 +159,6 @@ pub(super) fn target_directory(path: &Path) -> anyhow::Result<PathBuf> {
         there = parent;
     };
     Ok(below.into_iter().rev().fold(real, |path, name| path.join(name)))
-}
-
-fn now() -> anyhow::Result<Timestamp> {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .context("the clock is before 1970")?;
-    Ok(Timestamp::from_millis(
-        i64::try_from(since.as_millis()).context("the system time is out of range")?,
-    ))
-}
-
-struct Progress {
-    done: u64,
-    total: u64,
-}
-
-impl Progress {
-    fn add(&mut self, bytes: u64) {
-        let before = self.done / PROGRESS_BYTES;
-        self.done += bytes;
-        if self.done / PROGRESS_BYTES > before {
-            tell(&format!("{} of {} MiB", self.done >> 20, self.total >> 20));
-        }
-    }
 }
 
 #[cfg(test)]

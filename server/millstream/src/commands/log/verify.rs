@@ -10,6 +10,8 @@ use storage::RealDisk;
 use storage::inspect::verify::{VerifyOptions, VerifyTotals, size_bytes, verify};
 use storage::inspect::{Finding, Severity, Watcher};
 
+use super::progress::Progress;
+
 /// Number of bytes between progress messages.
 const PROGRESS_BYTES: u64 = 512 << 20;
 
@@ -50,15 +52,10 @@ pub(super) fn run(args: &VerifyArgs) -> anyhow::Result<bool> {
         .iter()
         .map(|path| super::target(path))
         .collect::<anyhow::Result<Vec<_>>>()?;
+    let sizes = targets.iter().filter_map(|target| size_bytes(&RealDisk, target).ok());
     let mut printer = Printer {
         output: args.output,
-        progress: (!args.quiet).then(|| Progress {
-            total: targets
-                .iter()
-                .filter_map(|target| size_bytes(&RealDisk, target).ok())
-                .sum(),
-            read: 0,
-        }),
+        progress: (!args.quiet).then(|| Progress::new(sizes.sum(), PROGRESS_BYTES)),
         counts: [0; 3],
         failed: None,
     };
@@ -100,11 +97,6 @@ struct Printer {
     failed: Option<anyhow::Error>,
 }
 
-struct Progress {
-    total: u64,
-    read: u64,
-}
-
 impl Watcher for Printer {
     fn found(&mut self, finding: Finding) {
         let severity = match finding.fault.severity() {
@@ -125,12 +117,8 @@ impl Watcher for Printer {
     }
 
     fn read(&mut self, bytes: u64) {
-        let Some(progress) = &mut self.progress else { return };
-        let before = progress.read / PROGRESS_BYTES;
-        progress.read += bytes;
-        if progress.read / PROGRESS_BYTES > before {
-            let (read, total) = (progress.read >> 20, progress.total >> 20);
-            tell(&format!("{read} of {total} MiB"));
+        if let Some(progress) = &mut self.progress {
+            progress.add(bytes);
         }
     }
 }
