@@ -13,13 +13,11 @@ use config::{
 };
 use metadata::Image;
 use metadata::image::ConfigResource;
+use quorum::exchange::LOG_FOLDER;
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
 
 const CONFIG_FILE_BYTES_MAX: u64 = 16 << 20;
-
-/// The subdirectory of the data directory that serves as the log directory.
-const LOG_FOLDER: &str = "log";
 
 /// The suffix that derives a data directory's name from a log directory outside it.
 const DATA_ENDING: &str = ".millstream";

@@ -24,8 +24,8 @@ pub fn main() -> ExitCode {
     let Cli { mut cluster, verb } = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     cluster.is_bootstrap_given = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
     let result = match verb {
-        Verb::Serve(args) => serve::run(args).map(|()| ExitCode::SUCCESS),
-        Verb::Demo(args) => serve::run_with(args, cli::demo::spawn).map(|()| ExitCode::SUCCESS),
+        Verb::Serve(args) => serve::run(args, |_| {}).map(|()| ExitCode::SUCCESS),
+        Verb::Demo(args) => serve::run(args, cli::demo::spawn).map(|()| ExitCode::SUCCESS),
         Verb::Log(verb) => commands::log::run(verb),
         verb => command(&cluster, verb).map(|()| ExitCode::SUCCESS),
     };

@@ -59,10 +59,9 @@ pub(crate) fn voter_endpoints(advertised: &[Advertised]) -> Vec<VoterEndpoint> {
 }
 
 /// The dependencies of a quorum node.
-#[derive(Clone)]
 pub(crate) struct QuorumParts<'a> {
     pub(crate) settings: &'a BrokerSettings,
-    pub(crate) static_configs: Configs,
+    pub(crate) static_configs: &'a Configs,
     pub(crate) cluster_id: &'a str,
     /// The disk of the metadata log directory.
     pub(crate) disk: LogDisk,
@@ -80,7 +79,7 @@ pub(crate) struct QuorumParts<'a> {
 pub(crate) async fn start_quorum(parts: QuorumParts<'_>, report: impl Fn(String)) -> anyhow::Result<Quorum> {
     const FAILED: &str = "cannot start the controller quorum";
     let others = &parts.membership.others;
-    let loss = match open_quorum(parts.clone()) {
+    let loss = match open_quorum(&parts) {
         Err(NodeError::Log(error)) if error.is_data_loss() => anyhow::Error::from(error),
         opened => return opened.context(FAILED),
     };
@@ -99,30 +98,20 @@ pub(crate) async fn start_quorum(parts: QuorumParts<'_>, report: impl Fn(String)
     }
     let aside = quorum::discard_log(&parts.disk, parts.metadata_directory, draw()?).context(FAILED)?;
     warn!(kept_in = %aside.display(), "copying the metadata log from the active controller; the partitions are kept");
-    open_quorum(parts).context(FAILED)
+    open_quorum(&parts).context(FAILED)
 }
 
-fn open_quorum(parts: QuorumParts<'_>) -> Result<Quorum, NodeError> {
-    let QuorumParts {
-        settings,
-        static_configs,
-        cluster_id,
-        disk,
-        metadata_directory,
-        directory_id,
-        incarnation_id,
-        endpoints,
-        membership,
-    } = parts;
+fn open_quorum(parts: &QuorumParts<'_>) -> Result<Quorum, NodeError> {
+    let settings = parts.settings;
     let controller = ControllerOptions {
-        cluster_id: cluster_id.to_owned(),
+        cluster_id: parts.cluster_id.to_owned(),
         node_id: settings.node_id,
         session_timeout: settings.heartbeat.session_timeout,
         default_partitions: i32::try_from(settings.partitions).unwrap_or(i32::MAX),
         default_replication_factor: i16::try_from(settings.replication_factor).unwrap_or(i16::MAX),
         topic_deletion_enabled: settings.delete_topics,
         min_in_sync_replicas: i32::try_from(settings.topic_defaults.min_insync_replicas).unwrap_or(i32::MAX),
-        static_configs,
+        static_configs: parts.static_configs.clone(),
         local_broker: settings.roles.broker.then_some(settings.node_id),
         ..ControllerOptions::default()
     };
@@ -133,7 +122,7 @@ fn open_quorum(parts: QuorumParts<'_>) -> Result<Quorum, NodeError> {
         retention_bytes: quorum.metadata_retention_bytes.unwrap_or(u64::MAX),
         retention_ms: quorum.metadata_retention.map_or(i64::MAX, millis),
     };
-    let endpoints = endpoints.iter().map(|endpoint| Endpoint {
+    let endpoints = parts.endpoints.iter().map(|endpoint| Endpoint {
         name: Text::from(endpoint.name.as_str()),
         host: Text::from(endpoint.host.as_str()),
         port: endpoint.port,
@@ -152,15 +141,15 @@ fn open_quorum(parts: QuorumParts<'_>) -> Result<Quorum, NodeError> {
             .iter()
             .map(|voter| (voter.id, address(&voter.address)))
             .collect(),
-        bootstrap_servers: membership.others.iter().map(address).collect(),
+        bootstrap_servers: parts.membership.others.iter().map(address).collect(),
         tuning: tuning(quorum),
         log,
         snapshot_after_bytes: quorum.snapshot_after_bytes,
         snapshot_after: quorum.snapshot_interval.unwrap_or(Duration::MAX),
         no_op_interval: quorum.idle_interval_max.unwrap_or(Duration::MAX),
-        ..NodeOptions::new(controller, directory_id, incarnation_id)
+        ..NodeOptions::new(controller, parts.directory_id, parts.incarnation_id)
     };
-    quorum::start(disk, metadata_directory, options)
+    quorum::start(parts.disk.clone(), parts.metadata_directory, options)
 }
 
 fn address(address: &Address) -> raft::Address {

@@ -39,15 +39,10 @@ const BLOCKING_THREADS_MAX: usize = 64;
 const RUNTIME_WAIT_MAX: Duration = Duration::from_secs(5);
 const COPYING_METADATA: &str = "copying the metadata log";
 
-/// Runs a node until it receives a stop signal.
-pub(crate) fn run(args: ServeArgs) -> anyhow::Result<()> {
-    run_with(args, |_| {})
-}
-
-/// Like [`run`], and calls `on_ready` inside the node's runtime after the start-up lines are printed.
+/// Runs a node until it receives a stop signal. Calls `on_ready` inside its runtime after the start-up lines are printed.
 ///
 /// `on_ready` receives the base URL of the HTTP API, or `None` without an HTTP listener. It must not block.
-pub(crate) fn run_with(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send + 'static) -> anyhow::Result<()> {
+pub(crate) fn run(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send + 'static) -> anyhow::Result<()> {
     telemetry::install();
     let config = NodeConfig::load(args)?;
     file_limit::raise();
@@ -102,10 +97,10 @@ async fn serve(
     let greeting = greeting(&prepared.advertised.bootstrap(), node.http_url.as_deref());
     let joining = BrokerRole::join(prepared, quorum.clone());
     let stage = || in_stage("registering the broker and opening its logs");
-    let Some(joined) = node.run_until(joining, stage).await?.transpose()? else {
+    let Some((broker, prepared)) = node.run_until(joining, stage).await?.transpose()? else {
         return node.stop(None).await;
     };
-    let role = BrokerRole::serve(joined, quorum.clone(), &mut node.http);
+    let role = BrokerRole::serve(broker, prepared, quorum.clone(), &mut node.http);
     // The broker has caught up, so the image has the current value.
     warn_about_min_in_sync(&static_configs, &quorum.image());
     let catching_up = || awaited(&quorum, Some(role.broker.broker().as_ref()));
@@ -210,7 +205,7 @@ impl Node {
         let directories = Arc::new(directories.with(found.missing, &found.metadata_directory));
         let parts = QuorumParts {
             settings,
-            static_configs: config.static_configs.clone(),
+            static_configs: &config.static_configs,
             cluster_id: &found.cluster_id,
             disk: found.metadata_disk.clone(),
             metadata_directory: &found.metadata_directory,
@@ -225,9 +220,8 @@ impl Node {
             () = signals.received() => return mark_clean(&directories, directories.previous_broker_epoch()).map(|()| None),
         };
         http.quorum.get_or_init(|| quorum.handle());
-        let mut controller_listeners = RunningListeners::new();
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle(), authorizer.clone()));
-        controller_listeners.serve(std::mem::take(&mut listeners.controller), &dispatch);
+        let controller_listeners = RunningListeners::serve(std::mem::take(&mut listeners.controller), &dispatch);
         let node = Node {
             quorum,
             controller_listeners,

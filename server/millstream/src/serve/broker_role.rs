@@ -43,14 +43,6 @@ pub(super) struct Prepared {
     pub(super) directories: Arc<LogDirectories>,
 }
 
-/// A broker that has joined its cluster and serves no clients yet.
-pub(super) struct Joined {
-    broker: RunningBroker,
-    config: NodeConfig,
-    listeners: Vec<Listener>,
-    advertised: AdvertisedEndpoints,
-}
-
 /// A broker that serves clients.
 pub(super) struct BrokerRole {
     pub(super) broker: RunningBroker,
@@ -59,22 +51,18 @@ pub(super) struct BrokerRole {
 }
 
 impl BrokerRole {
-    pub(super) async fn join(prepared: Prepared, quorum: ControllerHandle) -> anyhow::Result<Joined> {
-        let Prepared {
-            config,
-            authorizer,
-            clock,
-            incarnation_id,
-            listeners,
-            advertised,
-            directories,
-        } = prepared;
+    /// Joins the cluster. The broker serves no clients yet.
+    pub(super) async fn join(
+        prepared: Prepared,
+        quorum: ControllerHandle,
+    ) -> anyhow::Result<(RunningBroker, Prepared)> {
+        let (config, clock, directories) = (&prepared.config, prepared.clock.clone(), prepared.directories.clone());
         tokio::spawn(connection_quotas::follow(
             quorum.subscribe(),
             config.settings.node_id,
             config.static_configs.clone(),
             config.command_line_keys.clone(),
-            listeners.broker.iter().map(Listener::admission).collect(),
+            prepared.listeners.broker.iter().map(Listener::admission).collect(),
         ));
         let counted = directories.clone();
         // The check lists every partition directory, so it runs in the background.
@@ -83,8 +71,8 @@ impl BrokerRole {
             clock.resume_from(known);
         }
         let registration = Registration {
-            incarnation_id,
-            listeners: advertised.broker.clone(),
+            incarnation_id: prepared.incarnation_id,
+            listeners: prepared.advertised.broker.clone(),
             features: FeaturesImage::SERVED.to_vec(),
             rack: config.settings.rack.clone(),
             log_directories: directories.ids(),
@@ -98,31 +86,17 @@ impl BrokerRole {
             static_configs: config.static_configs.clone(),
             settings: config.settings.clone(),
             controller: ControllerClient::new(Arc::new(QuorumChannel::new(quorum))),
-            authorizer,
+            authorizer: prepared.authorizer.clone(),
             directories,
         };
-        Ok(Joined {
-            broker: broker::start(parts, registration, updates).await?,
-            config,
-            listeners: listeners.broker,
-            advertised,
-        })
+        let broker = broker::start(parts, registration, updates).await?;
+        Ok((broker, prepared))
     }
 
     /// Serves Kafka clients and the HTTP API.
-    pub(super) fn serve(joined: Joined, quorum: ControllerHandle, http: &mut Http) -> Self {
-        let Joined {
-            broker,
-            config,
-            listeners,
-            advertised,
-        } = joined;
-        let NodeConfig {
-            settings,
-            data_directory,
-            ..
-        } = config;
-        let allowed_hosts = allowed_hosts(&settings, &advertised);
+    pub(super) fn serve(broker: RunningBroker, prepared: Prepared, quorum: ControllerHandle, http: &mut Http) -> Self {
+        let (settings, data_directory) = (prepared.config.settings, prepared.config.data_directory);
+        let allowed_hosts = allowed_hosts(&settings, &prepared.advertised);
         let access_log = settings.http_access_log;
         let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
         let listener = settings.listeners.inter_broker_name.as_str().into();
@@ -163,8 +137,7 @@ impl BrokerRole {
             access_log,
         });
         // The Kafka listeners open last, so that the validators and the HTTP API already work when a client connects.
-        let mut open = RunningListeners::new();
-        open.serve(listeners, &broker_dispatch);
+        let open = RunningListeners::serve(prepared.listeners.broker, &broker_dispatch);
 
         BrokerRole {
             broker,

@@ -14,22 +14,17 @@ pub(super) struct RunningListeners {
 }
 
 impl RunningListeners {
-    pub(super) fn new() -> Self {
-        RunningListeners {
-            stop: watch::Sender::new(false),
-            serving: JoinSet::new(),
-        }
-    }
-
-    pub(super) fn serve<N: Dispatch>(&mut self, listeners: Vec<Listener>, node: &Arc<N>) {
+    pub(super) fn serve<N: Dispatch>(listeners: Vec<Listener>, node: &Arc<N>) -> Self {
+        let (stop, mut serving) = (watch::Sender::new(false), JoinSet::new());
         for listener in listeners {
             let address = listener
                 .local_address()
                 .map(|address| address.to_string())
                 .unwrap_or_default();
             info!(listener = listener.name(), address, "listening");
-            self.serving.spawn(listener.serve(node.clone(), self.stop.subscribe()));
+            serving.spawn(listener.serve(node.clone(), stop.subscribe()));
         }
+        RunningListeners { stop, serving }
     }
 
     /// Closes all connections.

@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use cli::config::{group_id, topic_name};
 use cli::offset_argument::OffsetArgument;
 use cli::options::{OutputFormat, Session};
-use cli::output::{is_closed_pipe, tell};
+use cli::output::{is_closed_pipe, joined, tell};
 use cli::stop::Stop;
 use cli::topic::chosen_partitions;
 use client::admin::OffsetSpec;
@@ -299,15 +299,11 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
         };
         match event {
             GroupEvent::Assigned(partitions) => {
-                let shown: Vec<String> = partitions.iter().map(ToString::to_string).collect();
-                tell(&format!(
-                    "reading {}",
-                    if shown.is_empty() {
-                        "no partitions".to_owned()
-                    } else {
-                        shown.join(", ")
-                    }
-                ));
+                if partitions.is_empty() {
+                    tell("reading no partitions");
+                } else {
+                    tell(&format!("reading {}", joined(&partitions, ", ")));
+                }
                 unfinished = partitions;
             }
             GroupEvent::Records {
