@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 
 use crate::{console, root};
 
@@ -22,13 +22,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let Some(script) = script else {
         bail!("{FOLDER} has no script called {name}");
     };
-    let status = Command::new(script)
-        .args(rest)
-        .current_dir(&root)
-        .status()
-        .with_context(|| format!("start {}", script.display()))?;
-    ensure!(status.success(), "{name}: {status}");
-    Ok(())
+    root::run(name, Command::new(script).args(rest))
 }
 
 /// Lists the executable files. The others are imported modules.

@@ -2,21 +2,12 @@
 
 use std::process::Command;
 
-use anyhow::{Context, ensure};
-
 use crate::root;
 
 const SCRIPT: &str = "tests/bench/bench.py";
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
-    let root = root::path()?;
-    let status = Command::new(root.join(SCRIPT))
-        .args(arguments)
-        .current_dir(&root)
-        .status()
-        .with_context(|| format!("start {SCRIPT}"))?;
-    ensure!(status.success(), "bench: {status}");
-    Ok(())
+    root::run("bench", Command::new(root::path()?.join(SCRIPT)).args(arguments))
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 //!
 //! The build is skipped if the sources are unchanged. Tests that need plugins may run this command concurrently.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
@@ -30,7 +29,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     }
     let cores = out.join("core");
     build(&root, &out, &cores)?;
-    for core in modules(&cores)? {
+    for core in root::files_with_extension(&cores, "wasm")? {
         let name = core.file_name().context("a module has a name")?;
         let bytes = fs::read(&core).with_context(|| format!("read {}", core.display()))?;
         let component = component(&bytes).with_context(|| format!("convert {} to a component", core.display()))?;
@@ -62,17 +61,6 @@ fn build(root: &Path, out: &Path, cores: &Path) -> anyhow::Result<()> {
         .context("start plugins/build")?;
     ensure!(status.success(), "plugins/build failed: {status}");
     Ok(())
-}
-
-fn modules(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let mut modules = BTreeSet::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|ending| ending == "wasm") {
-            modules.insert(path);
-        }
-    }
-    Ok(modules.into_iter().collect())
 }
 
 /// A core module built with the SDK carries the interface that it was written for.

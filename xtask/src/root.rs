@@ -1,8 +1,9 @@
-//! Finds the workspace root and lists its files.
+//! Finds the workspace root, lists its files and runs commands in it.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
 /// Directories to skip: build outputs, caches, third-party code and node data.
 const NOT_OURS: &[&str] = &[
@@ -43,4 +44,23 @@ pub(crate) fn files(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     }
     found.sort();
     Ok(found)
+}
+
+/// The files of one folder that have this extension, in a stable order.
+pub(crate) fn files_with_extension(folder: &Path, extension: &str) -> anyhow::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))? {
+        found.push(entry?.path());
+    }
+    found.retain(|path| path.extension().is_some_and(|it| it == extension));
+    found.sort();
+    Ok(found)
+}
+
+/// Runs a command in the workspace root. The error for a failed command begins with `name`.
+pub(crate) fn run(name: &str, command: &mut Command) -> anyhow::Result<()> {
+    let status = command.current_dir(path()?).status();
+    let status = status.with_context(|| format!("start {}", command.get_program().display()))?;
+    ensure!(status.success(), "{name}: {status}");
+    Ok(())
 }

@@ -5,7 +5,7 @@ mod log;
 
 use std::process::Command;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::bail;
 
 use crate::{ci, root};
 
@@ -44,13 +44,6 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
             );
         }
     };
-    let status = Command::new(command[0])
-        .args(&command[1..])
-        .args(defaults)
-        .args(rest)
-        .current_dir(root::path()?)
-        .status()
-        .with_context(|| format!("start {}", command[0]))?;
-    ensure!(status.success(), "{name}: {status}");
-    Ok(())
+    let mut process = Command::new(command[0]);
+    root::run(name, process.args(&command[1..]).args(defaults).args(rest))
 }

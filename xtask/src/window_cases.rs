@@ -23,21 +23,9 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let status = Command::new("cargo")
         .args(["run", "--quiet", "--example", "window_cases", "--"])
         .arg(plugins)
-        .args(case_files(Path::new(directory))?)
+        .args(root::files_with_extension(Path::new(directory), "json")?)
         .status()
         .context("start the runner")?;
     ensure!(status.success(), "the window cases failed: {status}");
     Ok(())
-}
-
-fn case_files(directory: &Path) -> anyhow::Result<Vec<std::path::PathBuf>> {
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory).with_context(|| format!("list {}", directory.display()))? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "json") {
-            files.push(path);
-        }
-    }
-    files.sort();
-    Ok(files)
 }

@@ -37,6 +37,14 @@ const fn shell(name: &'static str, may_use: &'static [&'static str]) -> Layer {
     }
 }
 
+const fn top(name: &'static str) -> Layer {
+    Layer {
+        name,
+        deterministic: false,
+        may_use: MayUse::Everything,
+    }
+}
+
 const LAYERS: &[Layer] = &[
     deterministic("model", &[]),
     deterministic("protocol", &["model"]),
@@ -95,21 +103,9 @@ const LAYERS: &[Layer] = &[
     ),
     shell("management-routes", &["gateway"]),
     shell("cli", &["model", "plugin", "streams", "wasm", "client", "monitor"]),
-    Layer {
-        name: "millstream",
-        deterministic: false,
-        may_use: MayUse::Everything,
-    },
-    Layer {
-        name: "simulator",
-        deterministic: false,
-        may_use: MayUse::Everything,
-    },
-    Layer {
-        name: "xtask",
-        deterministic: false,
-        may_use: MayUse::Everything,
-    },
+    top("millstream"),
+    top("simulator"),
+    top("xtask"),
 ];
 
 /// Libraries that introduce clocks, sockets, threads or randomness.
