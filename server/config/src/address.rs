@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use model::BrokerId;
+
 /// A host and a port. IPv6 addresses are written in brackets and kept without.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Address {
@@ -13,8 +15,7 @@ impl Address {
     /// `None` unless `text` is `host:port` with a host.
     #[must_use]
     pub fn parse(text: &str) -> Option<Address> {
-        let address = Self::parse_with_any_host(text)?;
-        if address.host.is_empty() { None } else { Some(address) }
+        Self::parse_with_any_host(text).filter(|address| !address.host.is_empty())
     }
 
     /// The host may be empty, which stands for all interfaces.
@@ -27,14 +28,10 @@ impl Address {
             None => host,
         };
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:%".contains(&byte);
-        if host.bytes().all(allowed) {
-            Some(Address {
-                host: host.to_owned(),
-                port,
-            })
-        } else {
-            None
-        }
+        host.bytes().all(allowed).then(|| Address {
+            host: host.to_owned(),
+            port,
+        })
     }
 }
 
@@ -49,11 +46,7 @@ impl fmt::Display for Address {
 }
 
 /// A voter of `controller.quorum.voters`: id and address.
-pub(crate) fn parse_voter(text: &str) -> Option<(i32, Address)> {
+pub(crate) fn parse_voter(text: &str) -> Option<(BrokerId, Address)> {
     let (id, address) = text.split_once('@')?;
-    let id: i32 = id.parse().ok()?;
-    if id < 0 {
-        return None;
-    }
-    Address::parse(address).map(|address| (id, address))
+    Some((BrokerId::from_wire(id.parse().ok()?)?, Address::parse(address)?))
 }

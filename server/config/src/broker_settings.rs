@@ -223,18 +223,18 @@ impl BrokerSettings {
             },
             connections: connections(values)?,
             fetch: FetchSettings {
-                response_bytes_max: count(values, "fetch.max.bytes")?,
-                request_partitions_max: values.size("max.request.partition.size.limit")?,
+                response_bytes_max: values.count("fetch.max.bytes")?,
+                request_partitions_max: values.count("max.request.partition.size.limit")?,
             },
             log: log(values)?,
             replication: replication(values)?,
             groups: groups(values)?,
             offsets_topic: InternalTopicSettings {
-                partitions: count(values, "offsets.topic.num.partitions")?,
+                partitions: values.count("offsets.topic.num.partitions")?,
                 replication_factor: factor(values, "offsets.topic.replication.factor")?,
-                segment_bytes: count(values, "offsets.topic.segment.bytes")?,
+                segment_bytes: values.count("offsets.topic.segment.bytes")?,
             },
-            partitions: count(values, "num.partitions")?,
+            partitions: values.count("num.partitions")?,
             replication_factor: factor(values, "default.replication.factor")?,
             auto_create_topics: values.boolean("auto.create.topics.enable")?,
             delete_topics: values.boolean("delete.topic.enable")?,
@@ -246,28 +246,14 @@ impl BrokerSettings {
             http_idle_max: limit(values, "millstream.http.connections.max.idle.ms")?
                 .filter(|millis| *millis > 0)
                 .map(Duration::from_millis),
-            topic_defaults: TopicSettings::defaults(&topic_default_texts),
+            topic_defaults: TopicSettings::read(&Configs::new(), &topic_default_texts),
             topic_default_texts,
         })
     }
 }
 
 fn millis(values: &BrokerValues, name: &'static str) -> Result<Duration, ConfigError> {
-    let value = values.integer(name)?;
-    match u64::try_from(value) {
-        Ok(millis) => Ok(Duration::from_millis(millis)),
-        Err(_) => Err(ConfigError::invalid(
-            name,
-            &value.to_string(),
-            "Value must be at least 0".to_owned(),
-        )),
-    }
-}
-
-fn count(values: &BrokerValues, name: &'static str) -> Result<u32, ConfigError> {
-    let value = values.integer(name)?;
-    u32::try_from(value)
-        .map_err(|_| ConfigError::invalid(name, &value.to_string(), "Value must be at least 0".to_owned()))
+    values.count(name).map(Duration::from_millis)
 }
 
 fn factor(values: &BrokerValues, name: &'static str) -> Result<u16, ConfigError> {
@@ -288,10 +274,7 @@ fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<
         .list("controller.quorum.voters")?
         .iter()
         .filter_map(|entry| parse_voter(entry))
-        .map(|(id, address)| Voter {
-            id: BrokerId::new(id),
-            address,
-        })
+        .map(|(id, address)| Voter { id, address })
         .collect();
     let bootstrap_servers: Vec<Address> = values
         .list("controller.quorum.bootstrap.servers")?
@@ -323,12 +306,12 @@ fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<
         fetch_timeout: millis(values, "controller.quorum.fetch.timeout.ms")?,
         request_timeout: millis(values, "controller.quorum.request.timeout.ms")?,
         retry_backoff: millis(values, "controller.quorum.retry.backoff.ms")?,
-        fetch_bytes_max: count(values, "controller.quorum.fetch.max.bytes")?,
-        fetch_snapshot_bytes_max: count(values, "controller.quorum.fetch.snapshot.max.bytes")?,
+        fetch_bytes_max: values.count("controller.quorum.fetch.max.bytes")?,
+        fetch_snapshot_bytes_max: values.count("controller.quorum.fetch.snapshot.max.bytes")?,
         auto_join: values.boolean("controller.quorum.auto.join.enable")?,
         metadata_segment_bytes: match values.integer_if_set("internal.metadata.log.segment.bytes")? {
-            Some(_) => count(values, "internal.metadata.log.segment.bytes")?,
-            None => count(values, "metadata.log.segment.bytes")?,
+            Some(_) => values.count("internal.metadata.log.segment.bytes")?,
+            None => values.count("metadata.log.segment.bytes")?,
         },
         metadata_segment: millis(values, "metadata.log.segment.ms")?,
         metadata_retention: limit(values, "metadata.max.retention.ms")?.map(Duration::from_millis),
@@ -351,11 +334,11 @@ fn connections(values: &BrokerValues) -> Result<ConnectionSettings, ConfigError>
         Ok(value.and_then(|value| u32::try_from(value).ok()))
     };
     Ok(ConnectionSettings {
-        request_bytes_max: values.size("socket.request.max.bytes")?,
-        connections_max: values.size("max.connections")?,
-        connections_per_ip_max: values.size("max.connections.per.ip")?,
+        request_bytes_max: values.count("socket.request.max.bytes")?,
+        connections_max: values.count("max.connections")?,
+        connections_per_ip_max: values.count("max.connections.per.ip")?,
         connections_per_ip_overrides: per_ip_overrides(values)?,
-        creation_rate_max: values.size("max.connection.creation.rate")?,
+        creation_rate_max: values.count("max.connection.creation.rate")?,
         idle_max: limit(values, "connections.max.idle.ms")?.map(Duration::from_millis),
         send_buffer_bytes: if_set("socket.send.buffer.bytes")?,
         receive_buffer_bytes: if_set("socket.receive.buffer.bytes")?,
@@ -396,12 +379,12 @@ fn log(values: &BrokerValues) -> Result<LogSettings, ConfigError> {
         retention_check_interval: millis(values, "log.retention.check.interval.ms")?,
         initial_task_delay: millis(values, "log.initial.task.delay.ms")?,
         recovery_point_interval: millis(values, "log.flush.offset.checkpoint.interval.ms")?,
-        recovery_threads: values.size("num.recovery.threads.per.data.dir")?,
+        recovery_threads: values.count("num.recovery.threads.per.data.dir")?,
         cleaner_enabled: values.boolean("log.cleaner.enable")?,
         cleaner_backoff: millis(values, "log.cleaner.backoff.ms")?,
-        cleaner_threads: values.size("log.cleaner.threads")?,
+        cleaner_threads: values.count("log.cleaner.threads")?,
         cleaner_load_factor: values.double("log.cleaner.io.buffer.load.factor")?,
-        cleaner_io_buffer_bytes: values.size("log.cleaner.io.buffer.size")?,
+        cleaner_io_buffer_bytes: values.count("log.cleaner.io.buffer.size")?,
         cleaner_dedupe_buffer_bytes: limit(values, "log.cleaner.dedupe.buffer.size")?.unwrap_or(0),
         cleaner_bytes_per_second: Some(rate).filter(|rate| *rate > 0.0 && *rate < f64::MAX),
         scrub_bytes_per_second: limit(values, "millstream.log.scrub.bytes.per.second")?.filter(|rate| *rate > 0),
@@ -416,13 +399,13 @@ fn replication(values: &BrokerValues) -> Result<ReplicationSettings, ConfigError
     let rate = |name| limit(values, name).map(|rate| rate.filter(|rate| *rate < i64::MAX.unsigned_abs()));
     Ok(ReplicationSettings {
         lag_time_max: millis(values, "replica.lag.time.max.ms")?,
-        fetch_bytes_max: count(values, "replica.fetch.max.bytes")?,
-        fetch_response_bytes_max: count(values, "replica.fetch.response.max.bytes")?,
-        fetch_min_bytes: count(values, "replica.fetch.min.bytes")?,
+        fetch_bytes_max: values.count("replica.fetch.max.bytes")?,
+        fetch_response_bytes_max: values.count("replica.fetch.response.max.bytes")?,
+        fetch_min_bytes: values.count("replica.fetch.min.bytes")?,
         fetch_wait_max: millis(values, "replica.fetch.wait.max.ms")?,
         fetch_backoff: millis(values, "replica.fetch.backoff.ms")?,
         socket_timeout: millis(values, "replica.socket.timeout.ms")?,
-        fetchers: values.size("num.replica.fetchers")?,
+        fetchers: values.count("num.replica.fetchers")?,
         high_watermark_checkpoint_interval: millis(values, "replica.high.watermark.checkpoint.interval.ms")?,
         leader_throttle_bytes_per_second: rate("leader.replication.throttled.rate")?,
         follower_throttle_bytes_per_second: rate("follower.replication.throttled.rate")?,
@@ -436,8 +419,8 @@ fn groups(values: &BrokerValues) -> Result<GroupSettings, ConfigError> {
         session_timeout_min: millis(values, "group.min.session.timeout.ms")?,
         session_timeout_max: millis(values, "group.max.session.timeout.ms")?,
         initial_rebalance_delay: millis(values, "group.initial.rebalance.delay.ms")?,
-        size_max: values.size("group.max.size")?,
-        offset_metadata_bytes_max: values.size("offset.metadata.max.bytes")?,
+        size_max: values.count("group.max.size")?,
+        offset_metadata_bytes_max: values.count("offset.metadata.max.bytes")?,
         offset_retention: Duration::from_secs(minutes.saturating_mul(60)),
         offset_retention_check_interval: millis(values, "offsets.retention.check.interval.ms")?,
         offset_commit_timeout: millis(values, "offsets.commit.timeout.ms")?,

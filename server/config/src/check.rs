@@ -39,23 +39,17 @@ impl Check {
     pub(crate) fn apply(&self, name: &str, value: &Value) -> Result<(), ConfigError> {
         let invalid = |reason: String| Err(ConfigError::invalid(name, &value.to_text(), reason));
         match (self, value) {
-            (Check::AtLeast(least), _) => match value.number() {
-                Some(number) if number < i128::from(*least) => invalid(format!("Value must be at least {least}")),
-                _ => Ok(()),
-            },
-            (Check::Between(least, most), _) => match value.number() {
-                Some(number) if number < i128::from(*least) => invalid(format!("Value must be at least {least}")),
-                Some(number) if number > i128::from(*most) => invalid(format!("Value must be no more than {most}")),
-                _ => Ok(()),
-            },
-            (Check::BetweenOr(least, most, other), _) => match value.number() {
-                Some(number)
-                    if number != i128::from(*other) && !(i128::from(*least)..=i128::from(*most)).contains(&number) =>
-                {
-                    invalid(format!("Value must be between {least} and {most} or equal to {other}"))
-                }
-                _ => Ok(()),
-            },
+            (Check::AtLeast(least) | Check::Between(least, _), Value::Integer(number)) if number < least => {
+                invalid(format!("Value must be at least {least}"))
+            }
+            (Check::Between(_, most), Value::Integer(number)) if number > most => {
+                invalid(format!("Value must be no more than {most}"))
+            }
+            (Check::BetweenOr(least, most, other), Value::Integer(number))
+                if number != other && !(*least..=*most).contains(number) =>
+            {
+                invalid(format!("Value must be between {least} and {most} or equal to {other}"))
+            }
             (Check::DoubleBetween(least, _), Value::Double(number)) if number < least => {
                 invalid(format!("Value must be at least {least}"))
             }

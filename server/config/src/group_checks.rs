@@ -271,8 +271,7 @@ pub(crate) fn clamped(key: &KeyDefinition, text: &str, broker: &BrokerValues) ->
 
 fn number(configs: &Configs, name: &str) -> Option<i64> {
     let key = lookup(Scope::Group, name)?;
-    let value = configs.get(name).and_then(|text| key.parse(text).ok())?;
-    value.number().and_then(|number| i64::try_from(number).ok())
+    key.parse(configs.get(name)?).ok()?.number()
 }
 
 fn has_repetition(text: &str) -> bool {
@@ -313,8 +312,10 @@ pub(crate) fn check_client_metrics(configs: &Configs) -> Result<(), MetricsError
             .map_err(|error| MetricsError::Config(error.to_string()))?;
         match (name.as_str(), value) {
             ("interval.ms", value) => {
-                let interval = value.number().and_then(|number| i64::try_from(number).ok());
-                if !interval.is_some_and(|interval| PUSH_INTERVAL_MS.contains(&interval)) {
+                if !value
+                    .number()
+                    .is_some_and(|interval| PUSH_INTERVAL_MS.contains(&interval))
+                {
                     return Err(MetricsError::Request(format!(
                         "Invalid value {text} for interval.ms, interval must be between {} and {} (1 hour)",
                         PUSH_INTERVAL_MS.start(),

@@ -165,8 +165,7 @@ impl BrokerValues {
     }
 
     pub(crate) fn integer_if_set(&self, name: &'static str) -> Result<Option<i64>, ConfigError> {
-        let number = self.get(name)?.and_then(|value| value.number());
-        Ok(number.and_then(|number| i64::try_from(number).ok()))
+        Ok(self.get(name)?.and_then(|value| value.number()))
     }
 
     pub(crate) fn int(&self, name: &'static str) -> Result<i32, ConfigError> {
@@ -197,9 +196,9 @@ impl BrokerValues {
     }
 
     /// A non-negative count or size.
-    pub(crate) fn size(&self, name: &'static str) -> Result<usize, ConfigError> {
+    pub(crate) fn count<T: TryFrom<i64>>(&self, name: &'static str) -> Result<T, ConfigError> {
         let value = self.integer(name)?;
-        usize::try_from(value)
+        T::try_from(value)
             .map_err(|_| ConfigError::invalid(name, &value.to_string(), "Value must be at least 0".to_owned()))
     }
 
@@ -252,18 +251,10 @@ fn converted(text: &str, factor: i64) -> String {
 /// A listener-prefixed key falls back to the key without the prefix.
 #[must_use]
 pub(crate) fn broker_chain(name: &str) -> Vec<&str> {
-    match name {
-        "log.flush.interval.ms" => vec![name, "log.flush.scheduler.interval.ms"],
-        _ => {
-            let group = synonym_group(name);
-            if !group.is_empty() {
-                return group.to_vec();
-            }
-            match names::without_listener(name) {
-                Some((_, base)) => vec![name, base],
-                None => vec![name],
-            }
-        }
+    match (synonym_group(name), names::without_listener(name)) {
+        ([], Some((_, base))) => vec![name, base],
+        ([], None) => vec![name],
+        (group, _) => group.to_vec(),
     }
 }
 

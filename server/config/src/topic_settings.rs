@@ -104,7 +104,6 @@ pub struct TopicSettings {
     pub timestamp_after_max: Option<Duration>,
     pub compression: CompressionType,
     pub min_insync_replicas: u32,
-    pub unclean_leader_election: bool,
     pub leader_throttled_replicas: ThrottledReplicas,
     pub follower_throttled_replicas: ThrottledReplicas,
     pub flush_messages: Option<u64>,
@@ -120,22 +119,11 @@ impl TopicSettings {
     /// later version, is ignored.
     #[must_use]
     pub fn resolve(overrides: &Configs, broker: &BrokerSettings) -> TopicSettings {
-        let texts = |name: &str| overrides.get(name).cloned();
-        Self::read(&TopicValues {
-            overrides: &texts,
-            defaults: &broker.topic_default_texts,
-        })
+        Self::read(overrides, &broker.topic_default_texts)
     }
 
-    /// The settings of topics without overrides.
-    pub(crate) fn defaults(texts: &Configs) -> TopicSettings {
-        Self::read(&TopicValues {
-            overrides: &|_| None,
-            defaults: texts,
-        })
-    }
-
-    fn read(values: &TopicValues<'_>) -> TopicSettings {
+    pub(crate) fn read(overrides: &Configs, defaults: &Configs) -> TopicSettings {
+        let values = TopicValues { overrides, defaults };
         TopicSettings {
             segment_bytes: values
                 .size("internal.segment.bytes")
@@ -167,7 +155,6 @@ impl TopicSettings {
                 .map(Duration::from_millis),
             compression: values.compression(),
             min_insync_replicas: values.u32("min.insync.replicas"),
-            unclean_leader_election: values.boolean("unclean.leader.election.enable"),
             leader_throttled_replicas: values.throttled("leader.replication.throttled.replicas"),
             follower_throttled_replicas: values.throttled("follower.replication.throttled.replicas"),
             flush_messages: values.bound("flush.messages"),
@@ -209,23 +196,22 @@ pub(crate) fn default_texts(broker: &BrokerValues) -> Result<Configs, ConfigErro
 
 /// A topic's overrides and defaults, by topic key.
 struct TopicValues<'a> {
-    overrides: &'a dyn Fn(&str) -> Option<String>,
+    overrides: &'a Configs,
     defaults: &'a Configs,
 }
 
 impl TopicValues<'_> {
     fn get(&self, name: &str) -> Option<Value> {
         let key = lookup(Scope::Topic, name)?;
-        let parsed = |text: String| key.parse(&text).ok();
-        (self.overrides)(name)
-            .and_then(parsed)
-            .or_else(|| self.defaults.get(name).cloned().and_then(parsed))
-            .or_else(|| key.default_text().map(str::to_owned).and_then(parsed))
+        let set = [self.overrides, self.defaults]
+            .into_iter()
+            .filter_map(|it| it.get(name));
+        let mut texts = set.map(String::as_str).chain(key.default_text());
+        texts.find_map(|text| key.parse(text).ok())
     }
 
     fn number(&self, name: &str) -> i64 {
-        let number = self.get(name).and_then(|value| value.number());
-        number.and_then(|number| i64::try_from(number).ok()).unwrap_or(-1)
+        self.get(name).and_then(|value| value.number()).unwrap_or(-1)
     }
 
     /// Reads a number where a negative value means no limit.

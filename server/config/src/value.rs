@@ -8,9 +8,8 @@ use std::fmt;
 #[derive(Clone, PartialEq)]
 pub enum Value {
     Boolean(bool),
-    Short(i16),
-    Int(i32),
-    Long(i64),
+    /// A short, an int or a long.
+    Integer(i64),
     Double(f64),
     /// Strings and class names.
     Text(String),
@@ -57,9 +56,9 @@ fn typed(kind: Kind, name: &str, text: &str) -> Result<Value, ConfigError> {
             let reason = "Expected value to be either true or false".to_owned();
             return Err(ConfigError::invalid(name, text, reason));
         }
-        Kind::Short => Value::Short(trimmed.parse().map_err(|_| number())?),
-        Kind::Int => Value::Int(trimmed.parse().map_err(|_| number())?),
-        Kind::Long => Value::Long(trimmed.parse().map_err(|_| number())?),
+        Kind::Short => Value::Integer(trimmed.parse::<i16>().map_err(|_| number())?.into()),
+        Kind::Int => Value::Integer(trimmed.parse::<i32>().map_err(|_| number())?.into()),
+        Kind::Long => Value::Integer(trimmed.parse().map_err(|_| number())?),
         Kind::Double => Value::Double(java_double(trimmed).ok_or_else(number)?),
         Kind::String | Kind::Class => Value::Text(trimmed.to_owned()),
         Kind::Password => Value::Password(trimmed.to_owned()),
@@ -70,14 +69,8 @@ fn typed(kind: Kind, name: &str, text: &str) -> Result<Value, ConfigError> {
 
 /// Removes duplicates and keeps the order. Kafka does the same, with a warning.
 fn distinct<'a>(entries: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let mut kept: Vec<String> = Vec::new();
     let mut seen = std::collections::BTreeSet::new();
-    for entry in entries {
-        if seen.insert(entry) {
-            kept.push(entry.to_owned());
-        }
-    }
-    kept
+    entries.filter(|entry| seen.insert(*entry)).map(str::to_owned).collect()
 }
 
 /// Parses like Java's `Double.parseDouble`, except for hexadecimal notation.
@@ -96,11 +89,9 @@ fn java_double(text: &str) -> Option<f64> {
 impl Value {
     /// The value of any of the integer types.
     #[must_use]
-    pub fn number(&self) -> Option<i128> {
+    pub fn number(&self) -> Option<i64> {
         match self {
-            Value::Short(number) => Some(i128::from(*number)),
-            Value::Int(number) => Some(i128::from(*number)),
-            Value::Long(number) => Some(i128::from(*number)),
+            Value::Integer(number) => Some(*number),
             _ => None,
         }
     }
@@ -111,9 +102,7 @@ impl Value {
     pub fn to_text(&self) -> String {
         match self {
             Value::Boolean(value) => value.to_string(),
-            Value::Short(value) => value.to_string(),
-            Value::Int(value) => value.to_string(),
-            Value::Long(value) => value.to_string(),
+            Value::Integer(value) => value.to_string(),
             Value::Double(value) => java_double_text(*value),
             Value::Text(text) | Value::Password(text) => text.clone(),
             Value::List(entries) => entries.join(","),
