@@ -6,7 +6,7 @@
 use crate::broker_rules::check_local_retention;
 use crate::definition::{KeyDefinition, Kind, UpdateMode};
 use crate::error::{AlterError, ConfigError};
-use crate::group_checks::{MetricsError, check_client_metrics, check_group};
+use crate::group_checks::{check_client_metrics, check_group};
 use crate::keys::{Scope, lookup};
 use crate::layers::{BrokerConfigs, Configs};
 use crate::{BrokerSettings, names, protection, topic_settings};
@@ -281,10 +281,7 @@ fn check(target: Target, next: &Configs, broker: &BrokerConfigs) -> Result<(), A
     match target {
         Target::Topic => Ok(check_topic_values(next, broker)?),
         Target::Group => Ok(check_group(next, &broker.values())?),
-        Target::ClientMetrics => check_client_metrics(next).map_err(|error| match error {
-            MetricsError::Request(message) => AlterError::Request(message),
-            MetricsError::Config(message) => AlterError::Config(message),
-        }),
+        Target::ClientMetrics => check_client_metrics(next),
         Target::OtherBroker => {
             let mut portable = next.clone();
             for name in NODE_KEYS {
@@ -343,8 +340,7 @@ fn check_topic_values(overrides: &Configs, broker: &BrokerConfigs) -> Result<(),
     }
     if !values.boolean("remote.log.storage.system.enable")? {
         return Err(ConfigError::plain(
-            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
-                .to_owned(),
+            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
         ));
     }
     for (local, whole) in [
@@ -386,27 +382,19 @@ const CLUSTER_LISTENER_KEYS: &[&str] = &["max.connections", "max.connection.crea
 
 /// Checks that each key can be set in this dynamic layer and has a valid value.
 fn check_dynamic(layer: &Configs, is_for_all: bool) -> Result<(), AlterError> {
-    let refuse = |message: &str, found: Vec<&String>| {
+    let refuse = |message: &str, is_refused: &dyn Fn(&str) -> bool| {
+        let found = Vec::from_iter(layer.keys().map(String::as_str).filter(|name| is_refused(name)));
         if found.is_empty() {
             return Ok(());
         }
-        let found: Vec<&str> = found.into_iter().map(String::as_str).collect();
         Err(AlterError::Request(format!("{message}: [{}]", found.join(", "))))
     };
     let mode = |name: &str| lookup(Scope::Broker, name).map(|key| key.update);
-    refuse(
-        "Cannot update these configs dynamically",
-        layer
-            .keys()
-            .filter(|name| mode(name) == Some(UpdateMode::ReadOnly))
-            .collect(),
-    )?;
+    let is_read_only = |name: &str| mode(name) == Some(UpdateMode::ReadOnly);
+    refuse("Cannot update these configs dynamically", &is_read_only)?;
     refuse(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
-        layer
-            .keys()
-            .filter(|name| SECURITY_KEYS.contains(&name.as_str()))
-            .collect(),
+        &|name: &str| SECURITY_KEYS.contains(&name),
     )?;
     for (name, text) in layer {
         if let Some((key, _)) = names::broker_key(name) {
@@ -414,14 +402,14 @@ fn check_dynamic(layer: &Configs, is_for_all: bool) -> Result<(), AlterError> {
                 .map_err(|error| AlterError::Request(error.to_string()))?;
         }
     }
-    let is_of_one_broker = |name: &String| match names::without_listener(name) {
+    let is_of_one_broker = |name: &str| match names::without_listener(name) {
         Some((_, base)) => !CLUSTER_LISTENER_KEYS.contains(&base),
         None => mode(name) == Some(UpdateMode::PerBroker),
     };
     if is_for_all {
         refuse(
             "Cannot update these configs at default cluster level, broker id must be specified",
-            layer.keys().filter(|name| is_of_one_broker(name)).collect(),
+            &is_of_one_broker,
         )?;
     }
     Ok(())

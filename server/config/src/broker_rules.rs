@@ -1,5 +1,7 @@
 //! Validation rules that involve several broker keys.
 
+use std::fmt::Display;
+
 use crate::error::ConfigError;
 use crate::layers::{BrokerConfigs, BrokerValues};
 use crate::{Scope, Value, group_checks, lookup};
@@ -15,7 +17,7 @@ pub(crate) fn check_rules(configs: &BrokerConfigs, values: &BrokerValues) -> Res
     group_checks::check_broker_bounds(values)
 }
 
-fn refuse<T>(message: String) -> Result<T, ConfigError> {
+fn refuse<T>(message: impl Display) -> Result<T, ConfigError> {
     Err(ConfigError::plain(format!("requirement failed: {message}")))
 }
 
@@ -23,7 +25,7 @@ fn check_ids(configs: &BrokerConfigs) -> Result<(), ConfigError> {
     let id = |name: &str| configs.static_values.get(name).map(|text| text.trim());
     match (id("node.id"), id("broker.id")) {
         (Some(node), Some(broker)) if node != broker => Err(ConfigError::plain(
-            "`node.id` and `broker.id` must be set to the same value; `broker.id` can be omitted".to_owned(),
+            "`node.id` and `broker.id` must be set to the same value; `broker.id` can be omitted",
         )),
         _ => Ok(()),
     }
@@ -48,7 +50,7 @@ pub(crate) fn cluster_id(values: &BrokerValues) -> Result<Option<String>, Config
 fn check_log(values: &BrokerValues) -> Result<(), ConfigError> {
     for name in ["log.retention.ms", "log.retention.minutes", "log.retention.hours"] {
         if values.texts().contains_key(name) && values.integer_if_set(name)? == Some(0) {
-            return refuse("log.retention.ms must be unlimited (-1) or, greater than or equal to 1".to_owned());
+            return refuse("log.retention.ms must be unlimited (-1) or, greater than or equal to 1");
         }
     }
     for (name, least) in [("log.roll.ms", 1), ("log.roll.jitter.ms", 0)] {
@@ -59,7 +61,7 @@ fn check_log(values: &BrokerValues) -> Result<(), ConfigError> {
     let threads = values.integer("log.cleaner.threads")?;
     let buffer = values.integer("log.cleaner.dedupe.buffer.size")?;
     if threads < 1 || buffer / threads <= CLEANER_BUFFER_BYTES_MIN {
-        return refuse("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.".to_owned());
+        return refuse("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.");
     }
     for name in [
         "offsets.topic.compression.codec",
@@ -70,7 +72,7 @@ fn check_log(values: &BrokerValues) -> Result<(), ConfigError> {
             return Err(ConfigError::invalid(
                 name,
                 &codec.to_string(),
-                "Unknown compression type id".to_owned(),
+                "Unknown compression type id",
             ));
         }
     }
@@ -83,12 +85,10 @@ const CLEANER_BUFFER_BYTES_MIN: i64 = 1024 * 1024;
 fn check_replication(values: &BrokerValues) -> Result<(), ConfigError> {
     let wait = values.integer("replica.fetch.wait.max.ms")?;
     if wait > values.integer("replica.socket.timeout.ms")? {
-        return refuse("replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms".to_owned());
+        return refuse("replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms");
     }
     if wait > values.integer("replica.lag.time.max.ms")? {
-        return refuse(
-            "replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms".to_owned(),
-        );
+        return refuse("replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms");
     }
     Ok(())
 }
@@ -97,13 +97,12 @@ fn check_connections(values: &BrokerValues) -> Result<(), ConfigError> {
     let overrides = values.text("max.connections.per.ip.overrides")?.unwrap_or_default();
     if values.integer("max.connections.per.ip")? == 0 && overrides.is_empty() {
         return refuse(
-            "max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set."
-                .to_owned(),
+            "max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.",
         );
     }
     let queued = values.integer("queued.max.request.bytes")?;
     if queued > 0 && queued < values.integer("socket.request.max.bytes")? {
-        return refuse("queued.max.request.bytes must be larger or equal to socket.request.max.bytes".to_owned());
+        return refuse("queued.max.request.bytes must be larger or equal to socket.request.max.bytes");
     }
     let (delay, idle) = ("connection.failed.authentication.delay.ms", "connections.max.idle.ms");
     let (delay_ms, idle_ms) = (values.integer(delay)?, values.integer(idle)?);
@@ -121,7 +120,7 @@ fn check_cordoned(values: &BrokerValues) -> Result<(), ConfigError> {
         if cordoned.len() == 1 {
             return Ok(());
         }
-        return refuse("When cordoned.log.dirs is set to *, it must not contain other values".to_owned());
+        return refuse("When cordoned.log.dirs is set to *, it must not contain other values");
     }
     let directories = log_directories(values)?;
     let missing = cordoned.iter().filter(|entry| !directories.contains(entry));

@@ -261,7 +261,7 @@ fn factor(values: &BrokerValues, name: &'static str) -> Result<u16, ConfigError>
     u16::try_from(value)
         .ok()
         .filter(|factor| (1..=i16::MAX.unsigned_abs()).contains(factor))
-        .ok_or_else(|| ConfigError::invalid(name, &value.to_string(), "Value must be between 1 and 32767".to_owned()))
+        .ok_or_else(|| ConfigError::invalid(name, &value.to_string(), "Value must be between 1 and 32767"))
 }
 
 /// Reads a number where a negative value means no limit.
@@ -283,8 +283,7 @@ fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<
         .collect();
     if voters.is_empty() && bootstrap_servers.is_empty() {
         return Err(ConfigError::plain(
-            "either controller.quorum.bootstrap.servers or controller.quorum.voters must name the controllers"
-                .to_owned(),
+            "either controller.quorum.bootstrap.servers or controller.quorum.voters must name the controllers",
         ));
     }
     if !voters.is_empty() && voters.iter().any(|voter| voter.id == node_id) != roles.controller {
@@ -444,9 +443,7 @@ fn http_listeners(values: &BrokerValues) -> Result<Vec<SocketAddr>, ConfigError>
                     };
                     Some(SocketAddr::new(ip.parse::<IpAddr>().ok()?, address.port))
                 });
-            socket.ok_or_else(|| {
-                ConfigError::invalid(name, entry, "expected http:// and an IP address with a port".to_owned())
-            })
+            socket.ok_or_else(|| ConfigError::invalid(name, entry, "expected http:// and an IP address with a port"))
         })
         .collect()
 }
@@ -462,7 +459,7 @@ fn http_allowed_hosts(values: &BrokerValues) -> Result<Vec<String>, ConfigError>
     match entries.iter().find(|entry| !is_valid(entry)) {
         Some(entry) => {
             let reason = "expected name, name:port, *.suffix or *, without a scheme or path";
-            Err(ConfigError::invalid(name, entry, reason.to_owned()))
+            Err(ConfigError::invalid(name, entry, reason))
         }
         None => Ok(entries),
     }
@@ -478,7 +475,7 @@ fn http_cors_origins(values: &BrokerValues) -> Result<Vec<String>, ConfigError> 
     match entries.iter().find(|entry| !is_valid(entry)) {
         Some(entry) => {
             let reason = "expected * or an origin such as https://app.example.com:8443, without a path or wildcard";
-            Err(ConfigError::invalid(name, entry, reason.to_owned()))
+            Err(ConfigError::invalid(name, entry, reason))
         }
         None => Ok(entries),
     }

@@ -29,16 +29,16 @@ pub enum ConfigError {
 const SHOWN_BYTES_MAX: usize = 256;
 
 impl ConfigError {
-    pub(crate) fn invalid(name: &str, value: &str, reason: String) -> Self {
+    pub(crate) fn invalid(name: &str, value: &str, reason: impl Into<String>) -> Self {
         ConfigError::Invalid {
             name: cut(name),
             value: cut(value),
-            reason,
+            reason: reason.into(),
         }
     }
 
-    pub(crate) fn plain(message: String) -> Self {
-        ConfigError::Rule(message)
+    pub(crate) fn plain(message: impl Into<String>) -> Self {
+        ConfigError::Rule(message.into())
     }
 }
 

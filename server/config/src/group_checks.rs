@@ -2,7 +2,7 @@
 
 use crate::check::Check;
 use crate::definition::KeyDefinition;
-use crate::error::ConfigError;
+use crate::error::{AlterError, ConfigError};
 use crate::layers::{BrokerValues, Configs};
 use crate::{Scope, Value, lookup};
 
@@ -116,20 +116,22 @@ pub(crate) fn check_group(configs: &Configs, broker: &BrokerValues) -> Result<()
             None => {}
         }
     }
-    if let Some(least) = minimum(configs, broker)? {
-        return Err(least);
-    }
+    check_task_offset_interval(configs, broker)?;
     check_assignor(configs, broker)?;
     check_dead_letters(configs)?;
     check_sessions(configs, broker)
 }
 
 /// The task offset interval has only a minimum.
-fn minimum(configs: &Configs, broker: &BrokerValues) -> Result<Option<ConfigError>, ConfigError> {
+fn check_task_offset_interval(configs: &Configs, broker: &BrokerValues) -> Result<(), ConfigError> {
     let name = "streams.task.offset.interval.ms";
     let least = broker.integer("group.streams.min.task.offset.interval.ms")?;
-    let is_below = number(configs, name).is_some_and(|value| value < least);
-    Ok(is_below.then(|| ConfigError::plain(format!("{name} must be greater than or equal to {least}"))))
+    if number(configs, name).is_some_and(|value| value < least) {
+        return Err(ConfigError::plain(format!(
+            "{name} must be greater than or equal to {least}"
+        )));
+    }
+    Ok(())
 }
 
 fn check_assignor(configs: &Configs, broker: &BrokerValues) -> Result<(), ConfigError> {
@@ -219,9 +221,7 @@ pub(crate) fn check_broker_bounds(broker: &BrokerValues) -> Result<(), ConfigErr
     }
     let protocols = broker.list("group.coordinator.rebalance.protocols")?;
     if !protocols.iter().any(|protocol| protocol == "classic") {
-        return Err(ConfigError::plain(
-            "Disabling the 'classic' protocol is not supported.".to_owned(),
-        ));
+        return Err(ConfigError::plain("Disabling the 'classic' protocol is not supported."));
     }
     check_assignors(broker)
 }
@@ -292,31 +292,22 @@ const MATCH_PARAMETERS: &[&str] = &[
 /// The allowed range of the metrics push interval.
 const PUSH_INTERVAL_MS: std::ops::RangeInclusive<i64> = 100..=3_600_000;
 
-/// An invalid client metrics subscription.
-pub(crate) enum MetricsError {
-    Request(String),
-    Config(String),
-}
-
 /// # Errors
 /// If the interval is out of range, or `match` has an unknown parameter or a malformed pattern.
-pub(crate) fn check_client_metrics(configs: &Configs) -> Result<(), MetricsError> {
+pub(crate) fn check_client_metrics(configs: &Configs) -> Result<(), AlterError> {
     for (name, text) in configs {
         let Some(key) = lookup(Scope::ClientMetrics, name) else {
-            return Err(MetricsError::Request(format!(
+            return Err(AlterError::Request(format!(
                 "Unknown client metrics configuration: {name}"
             )));
         };
-        let value = key
-            .parse(text)
-            .map_err(|error| MetricsError::Config(error.to_string()))?;
-        match (name.as_str(), value) {
+        match (name.as_str(), key.parse(text)?) {
             ("interval.ms", value) => {
                 if !value
                     .number()
                     .is_some_and(|interval| PUSH_INTERVAL_MS.contains(&interval))
                 {
-                    return Err(MetricsError::Request(format!(
+                    return Err(AlterError::Request(format!(
                         "Invalid value {text} for interval.ms, interval must be between {} and {} (1 hour)",
                         PUSH_INTERVAL_MS.start(),
                         PUSH_INTERVAL_MS.end()
@@ -330,9 +321,9 @@ pub(crate) fn check_client_metrics(configs: &Configs) -> Result<(), MetricsError
     Ok(())
 }
 
-fn check_patterns(entries: &[String]) -> Result<(), MetricsError> {
+fn check_patterns(entries: &[String]) -> Result<(), AlterError> {
     for entry in entries {
-        let illegal = || MetricsError::Config(format!("Illegal client matching pattern: {entry}"));
+        let illegal = || AlterError::Config(format!("Illegal client matching pattern: {entry}"));
         let (parameter, pattern) = entry.split_once('=').ok_or_else(illegal)?;
         if !MATCH_PARAMETERS.contains(&parameter.trim()) {
             return Err(illegal());

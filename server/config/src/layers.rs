@@ -198,8 +198,7 @@ impl BrokerValues {
     /// A non-negative count or size.
     pub(crate) fn count<T: TryFrom<i64>>(&self, name: &'static str) -> Result<T, ConfigError> {
         let value = self.integer(name)?;
-        T::try_from(value)
-            .map_err(|_| ConfigError::invalid(name, &value.to_string(), "Value must be at least 0".to_owned()))
+        T::try_from(value).map_err(|_| ConfigError::invalid(name, &value.to_string(), "Value must be at least 0"))
     }
 
     /// Resolves a topic or group key's default from its broker synonyms, converted to the key's unit.

@@ -103,7 +103,7 @@ impl ListenerSettings {
         let early_start_names = uppercase(values.list("early.start.listeners")?);
         for name in &early_start_names {
             if !broker.iter().any(|each| each.name == *name) && !controller_names.contains(name) {
-                return Err(rule(format!(
+                return Err(ConfigError::plain(format!(
                     "early.start.listeners contains {name}, which is not in listeners"
                 )));
             }
@@ -122,12 +122,8 @@ impl ListenerSettings {
     }
 }
 
-fn rule(message: String) -> ConfigError {
-    ConfigError::plain(message)
-}
-
 fn no_protocol(name: &str) -> ConfigError {
-    rule(format!(
+    ConfigError::plain(format!(
         "No security protocol defined for listener {name}: add it to listener.security.protocol.map"
     ))
 }
@@ -182,7 +178,7 @@ fn parse_listeners(key: &str, entries: &[String], map: &ProtocolMap) -> Result<V
     entries
         .iter()
         .map(|entry| {
-            let malformed = || ConfigError::invalid(key, entry, "expected NAME://host:port".to_owned());
+            let malformed = || ConfigError::invalid(key, entry, "expected NAME://host:port");
             let (name, address) = entry.split_once("://").ok_or_else(malformed)?;
             let address = Address::parse_with_any_host(address).ok_or_else(malformed)?;
             let name = name.to_ascii_uppercase();
@@ -203,15 +199,13 @@ fn check_distinct(listeners: &[Listener]) -> Result<(), ConfigError> {
     for (at, listener) in listeners.iter().enumerate() {
         for other in &listeners[..at] {
             if listener.name == other.name {
-                return Err(rule(format!(
+                return Err(ConfigError::plain(format!(
                     "Each listener must have a different name, but {} appears twice",
                     other.name
                 )));
             }
-            let families = [listener, other].map(|each| each.host.as_deref().map(|host| host.contains(':')));
-            let differ = matches!(families, [Some(one), Some(two)] if one != two) || listener.host != other.host;
-            if listener.port != 0 && listener.port == other.port && !differ {
-                return Err(rule(format!(
+            if listener.port != 0 && listener.port == other.port && listener.host == other.host {
+                return Err(ConfigError::plain(format!(
                     "Each listener must have a different port, {} and {} share {}",
                     other.name, listener.name, listener.port
                 )));
@@ -229,37 +223,36 @@ fn check_roles(
     is_controller: bool,
 ) -> Result<(), ConfigError> {
     if controller_names.is_empty() {
-        return Err(rule(
-            "controller.listener.names must contain at least one name".to_owned(),
+        return Err(ConfigError::plain(
+            "controller.listener.names must contain at least one name",
         ));
     }
     let is_there = |name: &String| controller.iter().any(|listener| listener.name == *name);
     if is_controller && !controller.is_empty() && !controller_names.iter().all(is_there) {
-        return Err(rule(
-            "on a controller, every name in controller.listener.names must appear in listeners".to_owned(),
+        return Err(ConfigError::plain(
+            "on a controller, every name in controller.listener.names must appear in listeners",
         ));
     }
     if is_controller && controller.is_empty() {
-        return Err(rule(format!(
+        return Err(ConfigError::plain(format!(
             "on a controller, listeners must include a listener named in controller.listener.names ({})",
             controller_names.join(",")
         )));
     }
     if !is_controller && !controller.is_empty() {
-        return Err(rule(
+        return Err(ConfigError::plain(
             "listeners may include a listener named in controller.listener.names only if process.roles includes \
-             controller"
-                .to_owned(),
+             controller",
         ));
     }
     if is_broker && broker.is_empty() {
-        return Err(rule(
-            "There must be at least one broker listener in listeners".to_owned(),
+        return Err(ConfigError::plain(
+            "There must be at least one broker listener in listeners",
         ));
     }
     if !is_broker && !broker.is_empty() {
-        return Err(rule(
-            "on a controller-only node, all listeners must be named in controller.listener.names".to_owned(),
+        return Err(ConfigError::plain(
+            "on a controller-only node, all listeners must be named in controller.listener.names",
         ));
     }
     Ok(())
@@ -269,8 +262,8 @@ fn check_roles(
 fn inter_broker_name(values: &BrokerValues, protocols: &ProtocolMap, is_broker: bool) -> Result<String, ConfigError> {
     let by_protocol = values.text("security.inter.broker.protocol")?.unwrap_or_default();
     match values.text("inter.broker.listener.name")? {
-        Some(_) if values.texts().contains_key("security.inter.broker.protocol") => Err(rule(
-            "Only one of inter.broker.listener.name and security.inter.broker.protocol should be set.".to_owned(),
+        Some(_) if values.texts().contains_key("security.inter.broker.protocol") => Err(ConfigError::plain(
+            "Only one of inter.broker.listener.name and security.inter.broker.protocol should be set.",
         )),
         Some(name) => {
             let name = name.to_ascii_uppercase();
@@ -293,27 +286,25 @@ fn check_advertised(
 ) -> Result<(), ConfigError> {
     let exists = |name: &str| broker.iter().chain(controller).any(|each| each.name == name);
     if let Some(listener) = stated.iter().find(|listener| !exists(&listener.name)) {
-        return Err(rule(format!(
+        return Err(ConfigError::plain(format!(
             "advertised.listeners contains {}, which is not in listeners",
             listener.name
         )));
     }
     if advertised.is_empty() {
-        return Err(rule(
+        return Err(ConfigError::plain(
             "There must be at least one broker advertised listener. Perhaps all listeners appear in \
-             controller.listener.names?"
-                .to_owned(),
+             controller.listener.names?",
         ));
     }
     if advertised.iter().any(|endpoint| endpoint.address.host == "0.0.0.0") {
-        return Err(rule(
-            "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address."
-                .to_owned(),
+        return Err(ConfigError::plain(
+            "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address.",
         ));
     }
     if !advertised.iter().any(|endpoint| endpoint.name == inter_broker_name) {
         let names: Vec<&str> = advertised.iter().map(|endpoint| endpoint.name.as_str()).collect();
-        return Err(rule(format!(
+        return Err(ConfigError::plain(format!(
             "inter.broker.listener.name must be a listener name defined in advertised.listeners. The valid options \
              based on currently configured listeners are {}",
             names.join(",")

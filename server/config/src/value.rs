@@ -53,7 +53,7 @@ fn typed(kind: Kind, name: &str, text: &str) -> Result<Value, ConfigError> {
         Kind::Boolean if trimmed.eq_ignore_ascii_case("true") => Value::Boolean(true),
         Kind::Boolean if trimmed.eq_ignore_ascii_case("false") => Value::Boolean(false),
         Kind::Boolean => {
-            let reason = "Expected value to be either true or false".to_owned();
+            let reason = "Expected value to be either true or false";
             return Err(ConfigError::invalid(name, text, reason));
         }
         Kind::Short => Value::Integer(trimmed.parse::<i16>().map_err(|_| number())?.into()),

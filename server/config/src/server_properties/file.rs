@@ -12,9 +12,7 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, ConfigError> {
         let (pairs, rest) = bytes.as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
         let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or_else(|| {
-            ConfigError::plain("the file starts as UTF-16 but is not valid UTF-16; save it as UTF-8".to_owned())
-        })
+        text.ok_or_else(|| ConfigError::plain("the file starts as UTF-16 but is not valid UTF-16; save it as UTF-8"))
     };
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
@@ -26,7 +24,7 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, ConfigError> {
     };
     if text.contains('\0') {
         return Err(ConfigError::plain(
-            "the file contains NUL bytes, so it is binary, UTF-32, or UTF-16 without a byte order mark; save it as UTF-8".to_owned(),
+            "the file contains NUL bytes, so it is binary, UTF-32, or UTF-16 without a byte order mark; save it as UTF-8",
         ));
     }
     Ok(text)
