@@ -5,35 +5,25 @@ use crate::check::Check;
 /// The types of Kafka's configuration definitions. The number is the one that DescribeConfigs gives (KIP-569).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    Boolean,
-    String,
-    Int,
-    Short,
-    Long,
-    Double,
+    Boolean = 1,
+    String = 2,
+    Int = 3,
+    Short = 4,
+    Long = 5,
+    Double = 6,
     /// Comma-separated.
-    List,
+    List = 7,
     /// The name of a Java class: kept as text, nothing is loaded.
-    Class,
+    Class = 8,
     /// A secret that is never displayed.
-    Password,
+    Password = 9,
 }
 
 impl Kind {
     /// The protocol code. 0 is reserved for unknown keys.
     #[must_use]
     pub const fn code(self) -> i8 {
-        match self {
-            Kind::Boolean => 1,
-            Kind::String => 2,
-            Kind::Int => 3,
-            Kind::Short => 4,
-            Kind::Long => 5,
-            Kind::Double => 6,
-            Kind::List => 7,
-            Kind::Class => 8,
-            Kind::Password => 9,
-        }
+        self as i8
     }
 
     /// The name in Kafka's messages, such as `LONG`.

@@ -8,27 +8,19 @@ use crate::{group_checks, names, topic_settings};
 /// The source of a configuration value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConfigSource {
-    DynamicTopic,
-    DynamicBroker,
-    DynamicDefaultBroker,
-    StaticBroker,
-    Default,
-    ClientMetrics,
-    Group,
+    DynamicTopic = 1,
+    DynamicBroker = 2,
+    DynamicDefaultBroker = 3,
+    StaticBroker = 4,
+    Default = 5,
+    ClientMetrics = 7,
+    Group = 8,
 }
 
 impl ConfigSource {
     #[must_use]
     pub const fn code(self) -> i8 {
-        match self {
-            ConfigSource::DynamicTopic => 1,
-            ConfigSource::DynamicBroker => 2,
-            ConfigSource::DynamicDefaultBroker => 3,
-            ConfigSource::StaticBroker => 4,
-            ConfigSource::Default => 5,
-            ConfigSource::ClientMetrics => 7,
-            ConfigSource::Group => 8,
-        }
+        self as i8
     }
 }
 
@@ -99,11 +91,10 @@ fn topic_entries(overrides: &Configs, broker: &BrokerConfigs) -> Vec<ConfigEntry
         if overrides.contains_key(key.name) {
             synonyms.insert(0, own_synonym(key.name, value.clone(), ConfigSource::DynamicTopic));
         }
-        entry(key, value, synonyms, false)
+        entry(key, value, synonyms)
     });
-    known
-        .chain(unknown_entries(Scope::Topic, overrides, ConfigSource::DynamicTopic))
-        .collect()
+    let unknown = unknown_entries(Scope::Topic, overrides, ConfigSource::DynamicTopic);
+    known.chain(unknown).collect()
 }
 
 fn broker_entries(broker: &BrokerConfigs) -> Vec<ConfigEntry> {
@@ -112,25 +103,12 @@ fn broker_entries(broker: &BrokerConfigs) -> Vec<ConfigEntry> {
     // Some keys are listed only when set: listener-prefixed keys, quotas and unknown keys.
     let others = texts.keys().filter(|name| lookup(Scope::Broker, name).is_none());
     let described = |name: &str| {
-        let key = names::broker_key(name).map(|(key, _)| key);
-        let is_sensitive = key.is_none_or(KeyDefinition::is_sensitive);
-        let synonyms = broker_synonyms(name, is_sensitive, broker);
-        let source = synonyms.first().map_or(ConfigSource::Default, |first| first.source);
-        let text = texts.get(name).map(|text| text.trim().to_owned());
-        let value = match key {
-            Some(key) => text.map(|text| key.canonical(&text)).or_else(|| default_value(key)),
-            None => text,
+        let text = texts.get(name).map(|text| text.trim());
+        let value = match names::broker_key(name) {
+            Some((key, _)) => text.map(|text| key.canonical(text)).or_else(|| default_value(key)),
+            None => text.map(str::to_owned),
         };
-        ConfigEntry {
-            name: name.to_owned(),
-            value: value.filter(|_| !is_sensitive),
-            source,
-            read_only: !is_dynamic(name),
-            is_sensitive,
-            synonyms,
-            kind: key.map(|key| key.kind),
-            documentation: key.map(|key| key.documentation),
-        }
+        broker_entry(name, value, broker)
     };
     let known =
         shown_keys(Scope::Broker, texts).filter(|key| !is_only_dynamic(key.name) || texts.contains_key(key.name));
@@ -142,22 +120,34 @@ fn broker_entries(broker: &BrokerConfigs) -> Vec<ConfigEntry> {
 
 fn broker_default_entries(broker: &BrokerConfigs) -> Vec<ConfigEntry> {
     let described = |(name, text): (&String, &String)| {
-        let key = names::broker_key(name).map(|(key, _)| key);
-        let is_sensitive = key.is_none_or(KeyDefinition::is_sensitive);
-        let mut synonyms = broker_synonyms(name, is_sensitive, broker);
-        synonyms.retain(|synonym| synonym.source == ConfigSource::DynamicDefaultBroker);
-        ConfigEntry {
-            name: name.clone(),
-            value: Some(text.clone()).filter(|_| !is_sensitive),
-            source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
-            read_only: !is_dynamic(name),
-            is_sensitive,
-            synonyms,
-            kind: key.map(|key| key.kind),
-            documentation: key.map(|key| key.documentation),
-        }
+        let mut entry = broker_entry(name, Some(text.clone()), broker);
+        entry
+            .synonyms
+            .retain(|it| it.source == ConfigSource::DynamicDefaultBroker);
+        entry.source = source_of(&entry.synonyms);
+        entry
     };
     broker.dynamic_default.iter().map(described).collect()
+}
+
+fn broker_entry(name: &str, value: Option<String>, broker: &BrokerConfigs) -> ConfigEntry {
+    let key = names::broker_key(name).map(|(key, _)| key);
+    let is_sensitive = key.is_none_or(KeyDefinition::is_sensitive);
+    let synonyms = broker_synonyms(name, is_sensitive, broker);
+    ConfigEntry {
+        name: name.to_owned(),
+        value: value.filter(|_| !is_sensitive),
+        source: source_of(&synonyms),
+        read_only: !is_dynamic(name),
+        is_sensitive,
+        synonyms,
+        kind: key.map(|key| key.kind),
+        documentation: key.map(|key| key.documentation),
+    }
+}
+
+fn source_of(synonyms: &[ConfigSynonym]) -> ConfigSource {
+    synonyms.first().map_or(ConfigSource::Default, |first| first.source)
 }
 
 fn group_entries(overrides: &Configs, broker: &BrokerConfigs) -> Vec<ConfigEntry> {
@@ -177,11 +167,10 @@ fn group_entries(overrides: &Configs, broker: &BrokerConfigs) -> Vec<ConfigEntry
         if overrides.contains_key(key.name) {
             synonyms.insert(0, own_synonym(key.name, value.clone(), ConfigSource::Group));
         }
-        entry(key, value, synonyms, false)
+        entry(key, value, synonyms)
     });
-    known
-        .chain(unknown_entries(Scope::Group, overrides, ConfigSource::Group))
-        .collect()
+    let unknown = unknown_entries(Scope::Group, overrides, ConfigSource::Group);
+    known.chain(unknown).collect()
 }
 
 /// The broker's default for a group key. The default assignor is the first in the broker's list.
@@ -202,15 +191,10 @@ fn client_metrics_entries(overrides: &Configs) -> Vec<ConfigEntry> {
             Some(text) => vec![own_synonym(key.name, Some(text.clone()), ConfigSource::ClientMetrics)],
             None => Vec::new(),
         };
-        entry(key, set.or_else(|| default_value(key)), synonyms, false)
+        entry(key, set.or_else(|| default_value(key)), synonyms)
     });
-    known
-        .chain(unknown_entries(
-            Scope::ClientMetrics,
-            overrides,
-            ConfigSource::ClientMetrics,
-        ))
-        .collect()
+    let unknown = unknown_entries(Scope::ClientMetrics, overrides, ConfigSource::ClientMetrics);
+    known.chain(unknown).collect()
 }
 
 /// All keys of the scope, except internal keys that are not set.
@@ -234,17 +218,12 @@ fn unknown_entries(scope: Scope, set: &Configs, source: ConfigSource) -> impl It
         })
 }
 
-fn entry(
-    key: &'static KeyDefinition,
-    value: Option<String>,
-    synonyms: Vec<ConfigSynonym>,
-    read_only: bool,
-) -> ConfigEntry {
+fn entry(key: &'static KeyDefinition, value: Option<String>, synonyms: Vec<ConfigSynonym>) -> ConfigEntry {
     ConfigEntry {
         name: key.name.to_owned(),
         value: value.filter(|_| !key.is_sensitive()),
-        source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
-        read_only,
+        source: source_of(&synonyms),
+        read_only: false,
         is_sensitive: key.is_sensitive(),
         synonyms,
         kind: Some(key.kind),
