@@ -11,7 +11,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -55,15 +55,16 @@ pub(crate) struct AnswerError {
 }
 
 /// The action to take after a write.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) enum Next {
+    #[default]
     Serve,
     Close,
     Fail(AnswerError),
 }
 
 /// The responses sent in one write.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     /// The frames without length prefixes. The pieces of a frame are not copied into one buffer.
     pub(crate) frames: Vec<Vec<Bytes>>,
@@ -72,18 +73,10 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    fn new() -> Self {
-        Outgoing {
-            frames: Vec::new(),
-            next: Next::Serve,
-            bytes: 0,
-        }
-    }
-
-    fn add(&mut self, asked: &RequestIdentity, settled: Settled, metrics: &ConnectionMetrics, now: Instant) {
+    fn add(&mut self, asked: &RequestIdentity, settled: Answer, metrics: &ConnectionMetrics, now: Instant) {
         let mut response_bytes = 0;
         match settled {
-            Settled::Response(response) => match encode(asked, &response) {
+            Answer::Response(response) => match encode(asked, &response) {
                 Ok(writer) => {
                     if !writer.error_codes().is_empty() {
                         metrics.refused(asked, writer.error_codes(), now);
@@ -94,8 +87,9 @@ impl Outgoing {
                 }
                 Err(error) => self.next = Next::Fail(error),
             },
-            Settled::Nothing => {}
-            Settled::Close => self.next = Next::Close,
+            Answer::Nothing => {}
+            Answer::Close => self.next = Next::Close,
+            Answer::Later(_) => unreachable!("a deferred answer is polled until it is settled"),
         }
         if !matches!(self.next, Next::Serve) {
             // This is the error that a client reports for a closed connection.
@@ -109,13 +103,6 @@ impl Outgoing {
             && self.frames.len() < ANSWERS_PER_WRITE_MAX
             && self.bytes < BYTES_PER_WRITE_MAX
     }
-}
-
-/// A completed answer.
-enum Settled {
-    Response(Box<Response>),
-    Nothing,
-    Close,
 }
 
 struct PendingResponse {
@@ -133,21 +120,13 @@ enum Weight {
 }
 
 impl PendingResponse {
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Settled> {
-        loop {
-            match std::mem::replace(&mut self.answer, Answer::Nothing) {
-                Answer::Response(response) => return Poll::Ready(Settled::Response(response)),
-                Answer::Nothing => return Poll::Ready(Settled::Nothing),
-                Answer::Close => return Poll::Ready(Settled::Close),
-                Answer::Later(mut later) => match later.as_mut().poll(context) {
-                    Poll::Ready(answer) => self.answer = answer,
-                    Poll::Pending => {
-                        self.answer = Answer::Later(later);
-                        return Poll::Pending;
-                    }
-                },
-            }
+    /// Resolves to an answer that is not deferred.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Answer> {
+        while let Answer::Later(later) = &mut self.answer {
+            let answer = ready!(later.as_mut().poll(context));
+            self.answer = answer;
         }
+        Poll::Ready(std::mem::replace(&mut self.answer, Answer::Nothing))
     }
 }
 
@@ -190,7 +169,7 @@ impl Answers {
 
     fn poll_ready(&mut self, context: &mut Context<'_>, metrics: &ConnectionMetrics) -> Poll<Outgoing> {
         let owed = self.owed.len();
-        let (mut outgoing, mut now) = (Outgoing::new(), None);
+        let (mut outgoing, mut now) = (Outgoing::default(), None);
         while outgoing.takes_more()
             && let Some(first) = self.owed.front_mut()
             && let Poll::Ready(settled) = first.poll(context)

@@ -146,17 +146,15 @@ impl<N: Dispatch> Connection<N> {
             Ok(()) => debug!(%listener, %client, "connection ended"),
             Err(ConnectionError::Frame(FrameError::Io(error))) => debug!(%listener, %client, %error, "connection lost"),
             Err(ConnectionError::Idle) => debug!(%listener, %client, "connection idle"),
-            Err(error @ ConnectionError::Encode(_)) => {
-                let cause = std::error::Error::source(&error)
-                    .map(ToString::to_string)
-                    .unwrap_or_default();
-                warn!(%listener, %client, %error, %cause, "the response cannot be encoded");
-            }
             Err(error) => {
                 let cause = std::error::Error::source(&error)
                     .map(ToString::to_string)
                     .unwrap_or_default();
-                debug!(%listener, %client, %error, %cause, "connection closed after an error");
+                if matches!(error, ConnectionError::Encode(_)) {
+                    warn!(%listener, %client, %error, %cause, "the response cannot be encoded");
+                } else {
+                    debug!(%listener, %client, %error, %cause, "connection closed after an error");
+                }
             }
         }
     }

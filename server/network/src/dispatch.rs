@@ -10,8 +10,6 @@ use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
 use security::{Authorizer, CallContext};
 
-static OPEN: Authorizer = Authorizer::OPEN;
-
 /// The information about a request other than its body.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
@@ -71,7 +69,7 @@ pub trait Dispatch: Send + Sync + 'static {
     fn api_versions(&self) -> &[ApiVersionRange];
 
     fn authorizer(&self) -> &Authorizer {
-        &OPEN
+        const { &Authorizer::OPEN }
     }
 
     /// For the authorizer, which judges topics by their names.

@@ -180,34 +180,21 @@ pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
     wait_max: Duration,
 ) -> io::Result<()> {
     let lengths: Vec<[u8; LENGTH_BYTES]> = frames.iter().map(|pieces| length_of(pieces.as_ref())).collect();
-    let mut queue: Vec<&[u8]> = Vec::with_capacity(2 * frames.len());
+    let mut slices = Vec::with_capacity(2 * frames.len());
     for (length, pieces) in lengths.iter().zip(frames) {
-        queue.push(length);
-        queue.extend(
-            pieces
-                .as_ref()
-                .iter()
-                .map(Bytes::as_ref)
-                .filter(|piece| !piece.is_empty()),
-        );
+        slices.push(IoSlice::new(length));
+        let pieces = pieces.as_ref().iter().filter(|piece| !piece.is_empty());
+        slices.extend(pieces.map(|piece| IoSlice::new(piece)));
     }
-    let mut first = 0;
-    while first < queue.len() {
-        let last = queue.len().min(first + WRITE_SLICES_MAX);
-        let slices: Vec<IoSlice<'_>> = queue[first..last].iter().map(|piece| IoSlice::new(piece)).collect();
-        let write = within(wait_max, stream.write_vectored(&slices)).await;
-        let mut written = write.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    let mut rest = slices.as_mut_slice();
+    while !rest.is_empty() {
+        let count = rest.len().min(WRITE_SLICES_MAX);
+        let write = within(wait_max, stream.write_vectored(&rest[..count])).await;
+        let written = write.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        while written > 0 {
-            let taken = written.min(queue[first].len());
-            queue[first] = &queue[first][taken..];
-            written -= taken;
-            if queue[first].is_empty() {
-                first += 1;
-            }
-        }
+        IoSlice::advance_slices(&mut rest, written);
     }
     Ok(())
 }

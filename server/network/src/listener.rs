@@ -127,25 +127,19 @@ impl Listener {
 
     /// Serves connections until `stop` becomes true, then closes them. Pending produce responses are sent first.
     pub async fn serve<N: Dispatch>(self, node: Arc<N>, stop: watch::Receiver<bool>) {
-        let Listener {
-            metrics,
-            sockets,
-            limits,
-            admission,
-        } = self;
         let mut acceptors = JoinSet::new();
-        for socket in sockets {
+        for socket in self.sockets {
             acceptors.spawn(accept(
                 socket,
-                metrics.clone(),
-                limits.clone(),
+                self.metrics.clone(),
+                self.limits.clone(),
                 node.clone(),
-                admission.clone(),
+                self.admission.clone(),
                 stop.clone(),
             ));
         }
         while acceptors.join_next().await.is_some() {}
-        info!(listener = %metrics.name(), "listener stopped");
+        info!(listener = %self.metrics.name(), "listener stopped");
     }
 }
 

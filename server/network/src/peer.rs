@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -91,7 +91,7 @@ pub struct Peer {
     client_id: Text,
     versions: BTreeMap<ApiKey, RangeInclusive<i16>>,
     outgoing: mpsc::Sender<Outgoing>,
-    correlation: Mutex<i32>,
+    correlation: AtomicI32,
     received: Arc<AtomicUsize>,
 }
 
@@ -113,7 +113,7 @@ impl Peer {
             client_id,
             versions: BTreeMap::new(),
             outgoing,
-            correlation: Mutex::new(0),
+            correlation: AtomicI32::new(1),
             received,
         };
         let request = ApiVersionsRequest {
@@ -204,7 +204,7 @@ impl Peer {
 
     async fn exchange(&self, request: Request, version: i16) -> Result<Response, CallError> {
         let api_key = request.api_key();
-        let correlation_id = self.next_correlation_id();
+        let correlation_id = self.correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let pieces = self
             .encode(&request, version, correlation_id)
             .map_err(|source| CallError::Encode { api_key, source })?;
@@ -226,15 +226,6 @@ impl Peer {
             return Err(disconnected());
         }
         Response::decode(api_key, version, &mut reader).map_err(decode)
-    }
-
-    fn next_correlation_id(&self) -> i32 {
-        let mut next = self
-            .correlation
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        *next = next.wrapping_add(1) & i32::MAX;
-        *next
     }
 
     fn encode(&self, request: &Request, version: i16, correlation_id: i32) -> Result<Vec<Bytes>, EncodeError> {
