@@ -36,8 +36,6 @@ const OFFSETS_BY_NAME_VERSION_MAX: i16 = 9;
 /// unresponsive connection.
 const LIMIT_SLACK: Duration = Duration::from_millis(100);
 
-static OPEN: Authorizer = Authorizer::OPEN;
-
 /// Client settings.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -157,7 +155,10 @@ impl Client {
     /// That of the node in which this client runs. Outside a node, the cluster judges the connection instead.
     #[must_use]
     pub fn authorizer(&self) -> &Authorizer {
-        self.inner.local.as_ref().map_or(&OPEN, |local| local.node.authorizer())
+        match &self.inner.local {
+            Some(local) => local.node.authorizer(),
+            None => const { &Authorizer::OPEN },
+        }
     }
 
     /// # Errors

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::record_batch::Record;
-use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use model::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -238,7 +238,7 @@ impl Driver {
         }
     }
 
-    /// Runs until a fatal error occurs or the reader is dropped.
+    /// Runs until a fatal error occurs. Dropping the reader aborts the task.
     async fn read_on(&mut self) -> Result<(), Error> {
         loop {
             self.wait_for_room().await;
@@ -248,11 +248,7 @@ impl Driver {
             };
             let Ok((batch, answers)) = done else { return Ok(()) };
             match answers {
-                Ok(answers) => {
-                    if !self.hand_out(batch, answers).await? {
-                        return Ok(());
-                    }
-                }
+                Ok(answers) => self.hand_out(batch, answers).await?,
                 Err(error) if error.is_retriable() => {
                     for partition in batch.keys() {
                         self.client
@@ -280,7 +276,8 @@ impl Driver {
                 Ok(leader) => {
                     by_leader.entry(leader).or_default().insert(partition, reading);
                 }
-                Err(error) if is_transient(&error) => {
+                // An unknown topic is fatal for readers.
+                Err(error) if error.is_retriable() && !error.is_unknown_topic() => {
                     leaderless.insert(partition, reading);
                 }
                 Err(error) => return Err(error),
@@ -330,9 +327,8 @@ impl Driver {
         });
     }
 
-    /// Queues the results for the reader. Returns false if the reader was dropped. A fatal error is reported after the
-    /// records of the other partitions.
-    async fn hand_out(&mut self, mut batch: Batch, answers: Answers) -> Result<bool, Error> {
+    /// Queues the results for the reader. A fatal error is reported after the records of the other partitions.
+    async fn hand_out(&mut self, mut batch: Batch, answers: Answers) -> Result<(), Error> {
         let mut resting = Batch::new();
         let mut failed = None;
         for (partition, answer) in answers {
@@ -343,7 +339,6 @@ impl Driver {
                 refused if refuses_position(&refused) => {
                     self.reset(&partition, reading, &refused).await.map(|reading| {
                         resting.insert(partition, reading);
-                        true
                     })
                 }
                 Ok(answer) => self.hand_out_one(partition, reading, &answer).await,
@@ -351,15 +346,11 @@ impl Driver {
                     self.client
                         .invalidate_route(&Target::LeaderOf(partition.clone()), &error);
                     resting.insert(partition, reading);
-                    Ok(true)
+                    Ok(())
                 }
                 Err(error) => Err(error),
             };
-            match handed_out {
-                Ok(true) => {}
-                Ok(false) => return Ok(false),
-                Err(error) => failed = failed.or(Some(error)),
-            }
+            failed = failed.or(handed_out.err());
         }
         if let Some(error) = failed {
             return Err(error);
@@ -369,17 +360,16 @@ impl Driver {
         if !resting.is_empty() {
             self.rest(resting);
         }
-        Ok(!self.chunks.is_closed())
+        Ok(())
     }
 
-    /// Queues the records of one partition. Returns false if the reader was dropped.
+    /// Queues the records of one partition.
     async fn hand_out_one(
         &mut self,
         partition: TopicPartition,
-        reading: ReadState,
+        mut reading: ReadState,
         answer: &PartitionAnswer,
-    ) -> Result<bool, Error> {
-        let mut reading = reading;
+    ) -> Result<(), Error> {
         let end = reading.end.max(answer.end);
         let mut decoding = answer.decoding(reading.position, self.options.isolation);
         while !decoding.is_over() {
@@ -389,8 +379,8 @@ impl Driver {
             part.epoch = epoch;
             let is_at_end = part.next >= end;
             let has_news = !part.records.is_empty() || (is_at_end && !reading.was_at_end);
-            if has_news && !self.hand_out_part(&partition, part, end).await {
-                return Ok(false);
+            if has_news {
+                self.hand_out_part(&partition, part, end).await;
             }
             reading = ReadState {
                 position: decoding.position(),
@@ -400,11 +390,11 @@ impl Driver {
             };
         }
         self.idle.insert(partition, reading);
-        Ok(true)
+        Ok(())
     }
 
-    /// Splits records into chunks and queues them. Returns false if the reader was dropped.
-    async fn hand_out_part(&self, partition: &TopicPartition, part: Decoded, end: Offset) -> bool {
+    /// Splits records into chunks and queues them.
+    async fn hand_out_part(&self, partition: &TopicPartition, part: Decoded, end: Offset) {
         let records_max = self.options.records_max.max(1);
         let Decoded {
             records: mut rest,
@@ -421,23 +411,22 @@ impl Driver {
                 epoch,
                 end,
             };
-            if !self.send(chunk).await {
-                return false;
-            }
+            self.send(chunk).await;
             if after.is_empty() {
-                return true;
+                return;
             }
             rest = after;
         }
     }
 
-    /// Queues a chunk once there is space. Returns false if the reader was dropped.
-    async fn send(&self, chunk: Chunk) -> bool {
+    /// Queues a chunk once there is space.
+    async fn send(&self, chunk: Chunk) {
         let size_bytes = u32::try_from(chunk.size_bytes()).unwrap_or(u32::MAX);
         let room = self.room.clone();
         let room = room.acquire_many_owned(size_bytes.min(WAITING_BYTES_MAX)).await;
         let room = room.expect("the semaphore is never closed");
-        self.chunks.send((Ok(chunk), Some(room))).await.is_ok()
+        // This fails only if the reader is dropped, which aborts the task.
+        let _ = self.chunks.send((Ok(chunk), Some(room))).await;
     }
 
     /// Decides where to go on after the leader has refused the position.
@@ -470,13 +459,4 @@ impl Driver {
         );
         Ok(ReadState::at(start))
     }
-}
-
-/// Whether to retry. An unknown topic is fatal for readers.
-fn is_transient(error: &Error) -> bool {
-    error.is_retriable()
-        && !matches!(
-            error.code(),
-            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
-        )
 }
