@@ -12,9 +12,10 @@ use bytes::Bytes;
 use model::record_batch::{DecompressionLimit, records};
 use model::{ErrorCode, Offset, TopicId, TopicPartition};
 use protocol::ApiKey;
-use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use protocol::messages::produce_request::PartitionProduceData;
 
 use crate::admin::answer_of;
+use crate::producer::produce_request;
 use crate::retry::Retry;
 use crate::{CallContext, Client, Error, FetchLimits, Start, Target};
 
@@ -22,7 +23,6 @@ use crate::{CallContext, Client, Error, FetchLimits, Start, Target};
 const EXPECTED_OFFSET_TAG: u32 = 0x4d53;
 /// The leader's answer if the partition ends at another offset.
 pub const CONFLICT: ErrorCode = ErrorCode::OffsetOutOfRange;
-const ACKS_ALL: i16 = -1;
 
 /// One batch for one partition.
 #[derive(Clone, Debug)]
@@ -99,20 +99,8 @@ impl Client {
         };
         let offset = Bytes::copy_from_slice(&batch.offset.get().to_be_bytes());
         data.unknown_tagged_fields.push(EXPECTED_OFFSET_TAG, offset);
-        let request = ProduceRequest {
-            acks: ACKS_ALL,
-            timeout_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
-            topic_data: vec![TopicProduceData {
-                name: partition.topic.as_str().into(),
-                topic_id: batch.topic_id,
-                partition_data: vec![data],
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let response = self
-            .call(context, Target::LeaderOf(partition.clone()), request.into())
-            .await?;
+        let request = produce_request(&partition.topic, batch.topic_id, data, wait);
+        let response = self.call(context, Target::LeaderOf(partition.clone()), request).await?;
         let response = answer_of!(response, Produce);
         let mut rows = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let row = rows

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use model::record_batch::{DecompressionLimit, Record};
 use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
+use protocol::ApiKey;
 use tokio::time::Instant;
 
 use crate::Boxed;
@@ -212,7 +213,7 @@ impl Client {
         let limits = FetchLimits { wait, ..limits.clone() };
         let answers = self.fetch_from(context, target, vec![wanted], limits).await?;
         let answer = answers.into_iter().find(|(of, _)| *of == partition);
-        let (_, answer) = answer.ok_or_else(|| fetch::lacking(&partition))?;
+        let (_, answer) = answer.ok_or_else(|| Error::lacking(ApiKey::Fetch, format!("partition {partition}")))?;
         answer.inspect_err(|error| self.invalidate_route(&Target::LeaderOf(partition), error))
     }
 

@@ -39,6 +39,8 @@ use delivery::Identities;
 use lane::{Collector, Lane, Pending, Ticket};
 use partitioner::Sticky;
 
+pub(crate) use delivery::produce_request;
+
 /// The overhead of a record in queues and in a batch.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 /// The unit of buffer accounting.

@@ -14,11 +14,13 @@ use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic
 use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use protocol::{ApiKey, Request, Response, Text};
+use protocol::{ApiKey, Request, Text};
 use security::Operation;
 use tokio::time::Instant;
 
 use crate::Boxed;
+use crate::admin::answer_of;
+use crate::topic_rows::ids_from;
 use crate::{CallContext, Client, Error};
 
 /// The maximum number of cached topics. The oldest entry is evicted first.
@@ -163,12 +165,10 @@ impl Routing {
         (is_current && self.is_fresh(since)).then_some(topic)
     }
 
-    fn learn_brokers(&self, brokers: Brokers) -> Arc<Brokers> {
-        let brokers = Arc::new(brokers);
+    fn learn_brokers(&self, brokers: Brokers) {
         let mut known = self.known();
         known.addresses = brokers.nodes.values().map(Node::address).collect();
-        known.brokers = Some((brokers.clone(), Instant::now()));
-        brokers
+        known.brokers = Some((Arc::new(brokers), Instant::now()));
     }
 
     fn learn_topic(&self, topic: Topic) -> Arc<Topic> {
@@ -276,9 +276,7 @@ impl Client {
                 ..Default::default()
             };
             let response = self.ask_any(context, Request::from(request)).await?;
-            let Response::Metadata(response) = response else {
-                return Err(unexpected(ApiKey::Metadata));
-            };
+            let response = answer_of!(response, Metadata);
             Error::check(response.error_code, None, || "requesting metadata".to_owned())?;
             self.routing().learn_brokers(Brokers {
                 nodes: response
@@ -395,9 +393,7 @@ impl Client {
             ..Default::default()
         };
         let response = self.ask_any(context, Request::from(request)).await?;
-        let Response::FindCoordinator(response) = response else {
-            return Err(unexpected(ApiKey::FindCoordinator));
-        };
+        let response = answer_of!(response, FindCoordinator);
         let row = response.coordinators.iter().find(|row| row.key == key);
         let lacking = || Error::lacking(ApiKey::FindCoordinator, format!("the coordinator of group {group}"));
         let row = row.ok_or_else(lacking)?;
@@ -445,12 +441,8 @@ fn partition_from(row: &MetadataResponsePartition) -> Option<Partition> {
         index: PartitionIndex::from_wire(row.partition_index)?,
         leader: BrokerId::from_wire(row.leader_id),
         leader_epoch: LeaderEpoch::from_wire(row.leader_epoch),
-        replicas: broker_ids(&row.replica_nodes),
-        in_sync_replicas: broker_ids(&row.isr_nodes),
-        offline_replicas: broker_ids(&row.offline_replicas),
+        replicas: ids_from(&row.replica_nodes),
+        in_sync_replicas: ids_from(&row.isr_nodes),
+        offline_replicas: ids_from(&row.offline_replicas),
     })
-}
-
-fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
-    ids.iter().copied().filter_map(BrokerId::from_wire).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use protocol::Text;
 
 /// Groups the rows of a request by topic, sorted by name. The rows of a topic keep their order.
@@ -28,4 +28,8 @@ pub(crate) fn with_partitions<'a, R>(
 /// The valid partitions among the indexes of one topic.
 pub(crate) fn partitions_from(topic: &str, indexes: &[i32]) -> impl Iterator<Item = TopicPartition> {
     with_partitions(topic, indexes, |index| *index).map(|(partition, _)| partition)
+}
+
+pub(crate) fn ids_from(ids: &[i32]) -> Vec<BrokerId> {
+    ids.iter().copied().filter_map(BrokerId::from_wire).collect()
 }

@@ -2,6 +2,7 @@
 
 use model::BrokerId;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use protocol::messages::describe_cluster_response::DescribeClusterResponse;
 
 use super::answer_of;
 use super::probe::node_from;
@@ -21,19 +22,31 @@ impl Client {
     /// # Errors
     /// An error from the broker or from [`Client::call`].
     pub async fn describe_cluster(&self, context: &CallContext) -> Result<Cluster, Error> {
-        let request = DescribeClusterRequest::default();
+        let response = self.ask_cluster(context, false).await?;
+        let mut brokers: Vec<Node> = response.brokers.iter().filter_map(node_from).collect();
+        brokers.sort_by_key(|node| node.id);
+        Ok(Cluster {
+            id: response.cluster_id.to_string(),
+            controller: BrokerId::from_wire(response.controller_id),
+            brokers,
+        })
+    }
+
+    pub(super) async fn ask_cluster(
+        &self,
+        context: &CallContext,
+        include_fenced_brokers: bool,
+    ) -> Result<DescribeClusterResponse, Error> {
+        let request = DescribeClusterRequest {
+            include_fenced_brokers,
+            ..Default::default()
+        };
         self.administer(context, Target::AnyBroker, request, |response| {
             let response = answer_of!(response, DescribeCluster);
             Error::check(response.error_code, response.error_message.as_deref(), || {
                 "describing the cluster".to_owned()
             })?;
-            let mut brokers: Vec<Node> = response.brokers.iter().filter_map(node_from).collect();
-            brokers.sort_by_key(|node| node.id);
-            Ok(Cluster {
-                id: response.cluster_id.to_string(),
-                controller: BrokerId::from_wire(response.controller_id),
-                brokers,
-            })
+            Ok(response)
         })
         .await
     }

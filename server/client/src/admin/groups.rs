@@ -245,6 +245,17 @@ impl Client {
             member_id: Text::from(member_id),
             ..Default::default()
         };
+        let what = format!("removing member {member_id} from group {id}");
+        self.leave_group(context, id, member, &what).await
+    }
+
+    pub(crate) async fn leave_group(
+        &self,
+        context: &CallContext,
+        id: &GroupId,
+        member: MemberIdentity,
+        what: &str,
+    ) -> Result<(), Error> {
         let request = LeaveGroupRequest {
             group_id: Text::from(id.as_str()),
             members: vec![member],
@@ -252,12 +263,9 @@ impl Client {
         };
         self.administer(context, Target::CoordinatorOf(id.clone()), request, |response| {
             let response = answer_of!(response, LeaveGroup);
-            let what = || format!("removing member {member_id} from group {id}");
-            Error::check(response.error_code, None, what)?;
-            response
-                .members
-                .iter()
-                .try_for_each(|row| Error::check(row.error_code, None, what))
+            let check = |code| Error::check(code, None, || what.to_owned());
+            check(response.error_code)?;
+            response.members.iter().try_for_each(|row| check(row.error_code))
         })
         .await
     }

@@ -12,9 +12,10 @@ use protocol::messages::list_partition_reassignments_request::ListPartitionReass
 
 use super::answer_of;
 use super::plan::{Destination, Move};
-use super::probe::{ids_from, partition_from};
+use super::probe::partition_from;
 use super::state::{ClusterState, Selection, except, refusal};
 use crate::retry::Retry;
+use crate::topic_rows::ids_from;
 use crate::{CallContext, Client, Error, Target};
 
 /// The controller takes at most 10,000 changes in one request.

@@ -144,7 +144,3 @@ pub(super) fn partition_from(topic: &str, index: i32) -> Option<TopicPartition> 
         partition: PartitionIndex::from_wire(index)?,
     })
 }
-
-pub(super) fn ids_from(ids: &[i32]) -> Vec<BrokerId> {
-    ids.iter().copied().filter_map(BrokerId::from_wire).collect()
-}

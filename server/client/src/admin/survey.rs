@@ -9,7 +9,6 @@ use bytes::Bytes;
 use model::{BrokerId, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
 use network::CallError;
 use protocol::Response;
-use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use protocol::messages::describe_topic_partitions_request::{DescribeTopicPartitionsRequest, TopicRequest};
@@ -22,11 +21,12 @@ use super::configs::ConfigResource;
 use super::health::ClusterFault;
 use super::moves::moves_from;
 use super::plan::Move;
-use super::probe::{Values, ids_from, node_from, partition_from, values_from, values_request};
+use super::probe::{Values, node_from, partition_from, values_from, values_request};
 use super::state::{BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, ReplicaLog, except};
 use super::throttles::THROTTLED_REPLICAS;
 use super::voters::{quorum_from, quorum_request};
 use crate::call::Route;
+use crate::topic_rows::ids_from;
 use crate::{CallContext, Client, Error, Target};
 
 pub(super) const CORDONED: &str = "cordoned.log.dirs";
@@ -121,14 +121,27 @@ impl Client {
     }
 
     async fn all_brokers(&self, context: &CallContext) -> Result<ClusterState, Error> {
-        match self.registered_brokers(context, true).await {
+        let response = match self.ask_cluster(context, true).await {
             // Kafka lists fenced brokers only since 4.0.
             Err(Error::Call {
                 source: CallError::Encode { .. },
                 ..
-            }) => self.registered_brokers(context, false).await,
-            found => found,
-        }
+            }) => self.ask_cluster(context, false).await?,
+            found => found?,
+        };
+        let brokers = response.brokers.iter().filter_map(|row| {
+            let broker = BrokerState {
+                node: node_from(row)?,
+                fenced: row.is_fenced,
+                directories: None,
+            };
+            Some((broker.node.id, broker))
+        });
+        Ok(ClusterState {
+            id: response.cluster_id.to_string(),
+            brokers: brokers.gather(),
+            ..ClusterState::default()
+        })
     }
 
     async fn add_partitions_to(&self, state: &mut ClusterState, context: &CallContext) -> Result<(), Error> {
@@ -158,40 +171,6 @@ impl Client {
             }));
         }
         Ok(())
-    }
-
-    async fn registered_brokers(
-        &self,
-        context: &CallContext,
-        include_fenced_brokers: bool,
-    ) -> Result<ClusterState, Error> {
-        let request = DescribeClusterRequest {
-            include_fenced_brokers,
-            ..Default::default()
-        };
-        self.administer(context, Target::AnyBroker, request, |response| {
-            let response = answer_of!(response, DescribeCluster);
-            Error::check(response.error_code, response.error_message.as_deref(), || {
-                "describing the cluster".to_owned()
-            })?;
-            let brokers = response.brokers.iter().filter_map(|row| {
-                let node = node_from(row)?;
-                Some((
-                    node.id,
-                    BrokerState {
-                        node,
-                        fenced: row.is_fenced,
-                        directories: None,
-                    },
-                ))
-            });
-            Ok(ClusterState {
-                id: response.cluster_id.to_string(),
-                brokers: brokers.gather(),
-                ..ClusterState::default()
-            })
-        })
-        .await
     }
 
     async fn broker_reports(&self, context: &CallContext, state: &ClusterState) -> Vec<BrokerReport> {

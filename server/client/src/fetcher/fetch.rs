@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition};
+use model::{Arrivals, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, PartitionData};
-use protocol::{ApiKey, Request, Response, Text};
+use protocol::{Request, Text};
 
 use super::{FetchLimits, Isolation};
-use crate::routing::unexpected;
+use crate::admin::answer_of;
+use crate::clock::wire_millis;
 use crate::{CallContext, Client, Error, Target, Topic};
 
 /// The replica id that identifies a consumer.
@@ -41,10 +42,6 @@ pub(super) struct PartitionAnswer {
     pub(super) diverging: Option<(LeaderEpoch, Offset)>,
 }
 
-pub(super) fn lacking(partition: &TopicPartition) -> Error {
-    Error::lacking(ApiKey::Fetch, format!("partition {partition}"))
-}
-
 impl Client {
     /// Fetches the partitions from `target`. Returns one result per partition, in any order.
     pub(super) async fn fetch_from(
@@ -58,18 +55,12 @@ impl Client {
         for name in names(&wanted) {
             topics.push(self.topic(context, &name).await?);
         }
-        let FetchLimits {
-            wait,
-            bytes_max,
-            isolation,
-            ..
-        } = limits;
         let mut request = FetchRequest {
             replica_id: NO_REPLICA,
-            max_wait_ms: wire_i32(usize::try_from(wait.as_millis()).unwrap_or(usize::MAX)),
+            max_wait_ms: wire_millis(limits.wait),
             min_bytes: 1,
-            max_bytes: wire_i32(bytes_max),
-            isolation_level: isolation.wire(),
+            max_bytes: wire_i32(limits.bytes_max),
+            isolation_level: limits.isolation.wire(),
             session_id: NO_SESSION_ID,
             session_epoch: NO_SESSION_EPOCH,
             topics: topics.iter().map(|topic| fetch_topic(topic, &wanted)).collect(),
@@ -79,11 +70,9 @@ impl Client {
             request.unknown_tagged_fields.push(Arrivals::TAG, Bytes::new());
         }
         let response = self.call(context, target, Request::from(request)).await?;
-        let Response::Fetch(response) = response else {
-            return Err(unexpected(ApiKey::Fetch));
-        };
+        let response = answer_of!(response, Fetch);
         Error::check(response.error_code, None, || "fetching".to_owned())?;
-        Ok(answers(response, &topics, isolation))
+        Ok(answers(response, &topics, limits.isolation))
     }
 }
 
@@ -144,9 +133,7 @@ fn is_of(row: &FetchableTopicResponse, topic: &Topic) -> bool {
 }
 
 fn partition_answer(of: &TopicPartition, row: PartitionData, isolation: Isolation) -> Result<PartitionAnswer, Error> {
-    if row.error_code != ErrorCode::None.code() {
-        return Err(Error::refused(row.error_code, None, format!("fetching from {of}")));
-    }
+    Error::check(row.error_code, None, || format!("fetching from {of}"))?;
     let end = match isolation {
         Isolation::ReadUncommitted => row.high_watermark,
         Isolation::ReadCommitted => row.last_stable_offset,

@@ -9,12 +9,13 @@ use protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestP
 use protocol::messages::join_group_response::JoinGroupResponse;
 use protocol::messages::offset_commit_request::OffsetCommitRequest;
 use protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
-use protocol::{ApiKey, Response, Text};
+use protocol::{ApiKey, Text};
 
 use super::assignor::{Assignor, Subscription};
 use super::{GroupMemberOptions, wire};
+use crate::admin::answer_of;
+use crate::clock::wire_millis;
 use crate::retry::retrying;
-use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target};
 
 /// The protocol type of consumer groups.
@@ -60,9 +61,7 @@ impl Membership {
         let response = client
             .call_within(context, target.clone(), request.into(), wait)
             .await?;
-        let Response::Heartbeat(response) = response else {
-            return Err(unexpected(ApiKey::Heartbeat));
-        };
+        let response = answer_of!(response, Heartbeat);
         Error::check(response.error_code, None, || {
             format!("sending a heartbeat to group {}", self.group)
         })
@@ -134,9 +133,7 @@ async fn join_group(
     let response = client
         .call_within(context, target.clone(), request.into(), wait)
         .await?;
-    let Response::JoinGroup(response) = response else {
-        return Err(unexpected(ApiKey::JoinGroup));
-    };
+    let response = answer_of!(response, JoinGroup);
     if response.error_code != ErrorCode::MemberIdRequired.code() {
         Error::check(response.error_code, None, || format!("joining group {}", options.group))
             .inspect_err(|error| client.invalidate_route(&target, error))?;
@@ -223,15 +220,9 @@ async fn sync_group(
     let response = client
         .call_within(context, target.clone(), request.into(), wait)
         .await?;
-    let Response::SyncGroup(response) = response else {
-        return Err(unexpected(ApiKey::SyncGroup));
-    };
+    let response = answer_of!(response, SyncGroup);
     Error::check(response.error_code, None, || format!("joining group {}", options.group))
         .inspect_err(|error| client.invalidate_route(&target, error))?;
     wire::assigned_partitions(&response.assignment)
         .ok_or_else(|| Error::lacking(ApiKey::SyncGroup, "a valid assignment"))
-}
-
-fn wire_millis(duration: Duration) -> i32 {
-    i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }

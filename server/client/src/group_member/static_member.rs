@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use model::{ErrorCode, TopicName};
 use protocol::Text;
-use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
+use protocol::messages::leave_group_request::MemberIdentity;
 
 use super::GroupMemberOptions;
 use super::membership::{self, Membership};
-use crate::admin::answer_of;
-use crate::{CallContext, Client, Error, Target};
+use crate::{CallContext, Client, Error};
 
 /// A member that replaces any earlier member with its instance id. Its methods are cancel safe.
 pub struct StaticMember {
@@ -70,22 +69,8 @@ impl StaticMember {
             group_instance_id: self.options.instance_id.as_ref().map(Text::from),
             ..Default::default()
         };
-        let request = LeaveGroupRequest {
-            group_id: Text::from(group.as_str()),
-            members: vec![member],
-            ..Default::default()
-        };
-        let target = Target::CoordinatorOf(group.clone());
-        let removed = self.client.administer(&self.context, target, request, |response| {
-            let response = answer_of!(response, LeaveGroup);
-            let mut codes = response
-                .members
-                .iter()
-                .map(|row| row.error_code)
-                .chain([response.error_code]);
-            codes.try_for_each(|code| Error::check(code, None, || format!("leaving group {group}")))
-        });
-        match removed.await {
+        let what = format!("leaving group {group}");
+        match self.client.leave_group(&self.context, group, member, &what).await {
             Err(error) if is_no_member(&error) => Ok(()),
             removed => removed,
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchError, BatchOptions, BatchProducer};
-use model::{ErrorCode, Gather, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
+use model::{ErrorCode, Gather, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName};
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
@@ -15,6 +15,8 @@ use tokio::time::{Instant, timeout};
 
 use super::lane::{Lane, Pending, ProducerPosition};
 use super::{Acknowledged, Inner, RecordError};
+use crate::admin::answer_of;
+use crate::clock::wire_millis;
 use crate::retry::Retry;
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target};
@@ -75,9 +77,7 @@ async fn init_producer_id(client: &Client, context: &CallContext) -> Result<Iden
         ..Default::default()
     };
     let response = client.call(context, Target::AnyBroker, Request::from(request)).await?;
-    let Response::InitProducerId(response) = response else {
-        return Err(unexpected(ApiKey::InitProducerId));
-    };
+    let response = answer_of!(response, InitProducerId);
     Error::check(response.error_code, None, || "requesting a producer id".to_owned())?;
     match (
         ProducerId::from_wire(response.producer_id),
@@ -411,22 +411,9 @@ async fn attempt(
         records: Some(records),
         ..Default::default()
     };
-    let data = TopicProduceData {
-        name: Text::from(lane.partition.topic.as_str()),
-        topic_id: topic.id,
-        partition_data: vec![partition],
-        ..Default::default()
-    };
-    let request = ProduceRequest {
-        acks: ACKS_ALL,
-        timeout_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
-        topic_data: vec![data],
-        ..Default::default()
-    };
+    let request = produce_request(&lane.partition.topic, topic.id, partition, wait);
     let target = Target::LeaderOf(lane.partition.clone());
-    let response = client
-        .call_within(context, target.clone(), Request::from(request), wait)
-        .await?;
+    let response = client.call_within(context, target.clone(), request, wait).await?;
     let Response::Produce(response) = response else {
         return Err(unexpected(ApiKey::Produce).into());
     };
@@ -445,6 +432,22 @@ async fn attempt(
     );
     client.invalidate_route(&target, &error);
     Err(refused(error, &row))
+}
+
+/// A request for one partition that waits for all in-sync replicas.
+pub(crate) fn produce_request(name: &TopicName, id: TopicId, data: PartitionProduceData, wait: Duration) -> Request {
+    let topic = TopicProduceData {
+        name: Text::from(name.as_str()),
+        topic_id: id,
+        partition_data: vec![data],
+        ..Default::default()
+    };
+    Request::from(ProduceRequest {
+        acks: ACKS_ALL,
+        timeout_ms: wire_millis(wait),
+        topic_data: vec![topic],
+        ..Default::default()
+    })
 }
 
 /// The topic configuration key behind an error that a smaller batch can avoid.
