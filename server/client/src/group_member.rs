@@ -180,18 +180,11 @@ impl GroupMember {
                 self.epochs
                     .extend(chunk.epoch.map(|epoch| (chunk.partition.clone(), epoch)));
             }
-            let Chunk {
-                partition,
-                records,
-                next,
-                end,
-                ..
-            } = chunk;
             return Ok(GroupEvent::Records {
-                partition,
-                records,
-                next,
-                end,
+                partition: chunk.partition,
+                records: chunk.records,
+                next: chunk.next,
+                end: chunk.end,
             });
         }
     }

@@ -165,10 +165,6 @@ pub enum ConfigChange {
     Set(String, String),
     /// Reverts the key to its default.
     Unset(String),
-    /// Adds to a list.
-    Append(String, String),
-    /// Removes entries from a list.
-    Subtract(String, String),
 }
 
 impl ConfigChange {
@@ -176,8 +172,6 @@ impl ConfigChange {
         let (name, config_operation, value) = match self {
             ConfigChange::Set(name, value) => (name, 0, Some(value)),
             ConfigChange::Unset(name) => (name, 1, None),
-            ConfigChange::Append(name, value) => (name, 2, Some(value)),
-            ConfigChange::Subtract(name, value) => (name, 3, Some(value)),
         };
         AlterableConfig {
             name: Text::from(name),
@@ -220,7 +214,7 @@ impl Client {
             let row = response
                 .results
                 .first()
-                .ok_or_else(|| lacking(ApiKey::DescribeConfigs, resource))?;
+                .ok_or_else(|| Error::lacking(ApiKey::DescribeConfigs, resource.shown()))?;
             Error::check(row.error_code, row.error_message.as_deref(), || {
                 format!("describing the configuration of {}", resource.shown())
             })?;
@@ -283,17 +277,13 @@ impl Client {
             let row = response
                 .responses
                 .first()
-                .ok_or_else(|| lacking(ApiKey::IncrementalAlterConfigs, resource))?;
+                .ok_or_else(|| Error::lacking(ApiKey::IncrementalAlterConfigs, resource.shown()))?;
             Error::check(row.error_code, row.error_message.as_deref(), || {
                 format!("changing the configuration of {}", resource.shown())
             })
         })
         .await
     }
-}
-
-fn lacking(api_key: ApiKey, resource: &ConfigResource) -> Error {
-    Error::lacking(api_key, resource.shown())
 }
 
 fn entry(row: &DescribeConfigsResourceResult) -> ConfigEntry {

@@ -17,7 +17,7 @@ use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRe
 use protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use protocol::{ApiKey, Text};
 
-use super::{OffsetSpec, answer_of};
+use super::{ListedOffsets, OffsetSpec, answer_of};
 use crate::group_member::assigned_partitions;
 use crate::retry::retrying;
 use crate::topic_rows::{by_topic, partitions_from, with_partitions};
@@ -157,20 +157,15 @@ impl Client {
             }
         }
         others.retain(|it| !found.contains(it));
-        let mut bounds = Vec::new();
-        for spec in [OffsetSpec::Earliest, OffsetSpec::Latest]
-            .into_iter()
-            .filter(|_| !others.is_empty())
-        {
-            let specs = others.iter().map(|it| (it.clone(), spec)).gather();
-            bounds.push(self.list_available_offsets(context, &specs, Isolation::default()).await);
-        }
-        let bound = |side: usize, name: &TopicPartition| Some(bounds[side].get(name)?.as_ref().ok()?.as_ref()?.offset);
-        found.extend(
-            others
-                .into_iter()
-                .filter(|it| bound(0, it).is_none() || bound(0, it) != bound(1, it)),
-        );
+        let bounds = |spec| {
+            let specs: BTreeMap<_, _> = others.iter().map(|it| (it.clone(), spec)).gather();
+            async move { self.list_available_offsets(context, &specs, Isolation::default()).await }
+        };
+        let (starts, ends) = (bounds(OffsetSpec::Earliest).await, bounds(OffsetSpec::Latest).await);
+        let offset =
+            |listed: &ListedOffsets, name: &TopicPartition| Some(listed.get(name)?.as_ref().ok()?.as_ref()?.offset);
+        others.retain(|it| offset(&starts, it).is_none() || offset(&starts, it) != offset(&ends, it));
+        found.extend(others);
         Ok(found)
     }
 
@@ -326,12 +321,10 @@ impl Client {
                         format!("setting the offset of group {id} in {partition}")
                     });
                     // The coordinator repeats a group-level error for each partition.
-                    if let Err(error) = &outcome
-                        && super::is_transient(error)
-                    {
-                        return Err(outcome.expect_err("checked above"));
-                    }
-                    outcomes.insert(partition, outcome);
+                    match outcome {
+                        Err(error) if super::is_transient(&error) => return Err(error),
+                        outcome => outcomes.insert(partition, outcome),
+                    };
                 }
             }
             Ok(outcomes)

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer_of;
+use super::state::refusal;
 use crate::topic_rows::{by_topic, with_partitions};
 use crate::{CallContext, Client, Error, Isolation, Target};
 
@@ -150,11 +151,7 @@ impl Client {
             listed.entry(partition.clone()).or_insert_with(|| {
                 self.routing().forget_topic(&partition.topic);
                 let what = format!("looking up an offset of {partition}");
-                Err(Error::refused(
-                    ErrorCode::RequestTimedOut.code(),
-                    Some("its leader does not answer"),
-                    what,
-                ))
+                Err(refusal(ErrorCode::RequestTimedOut, what, "its leader does not answer"))
             });
         }
     }

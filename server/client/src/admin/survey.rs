@@ -10,7 +10,6 @@ use model::{BrokerId, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicParti
 use network::CallError;
 use protocol::Response;
 use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
-use protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use protocol::messages::describe_topic_partitions_request::{DescribeTopicPartitionsRequest, TopicRequest};
 use protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use protocol::messages::metadata_request::MetadataRequest;
@@ -43,21 +42,8 @@ const NODE_KEYS: [&str; 5] = [
 struct BrokerReport {
     id: BrokerId,
     settings: Option<NodeSettings>,
-    directories: Option<Vec<DescribeLogDirsResult>>,
-    faults: Vec<ClusterFault>,
-}
-
-/// Without a controller, nothing removes a stopped broker from the in-sync sets.
-fn discount_stopped_replicas(state: &mut ClusterState) {
-    let running: Vec<BrokerId> = state
-        .brokers
-        .keys()
-        .copied()
-        .filter(|id| state.is_running(*id))
-        .collect();
-    for partition in state.partitions.values_mut() {
-        partition.in_sync.retain(|id| running.contains(id));
-    }
+    /// The response to DescribeLogDirs.
+    answer: Option<Response>,
 }
 
 impl Client {
@@ -82,11 +68,14 @@ impl Client {
         (state.quorum, state.settings) = (quorum, settings);
         add_moves(&mut state, moves.and_then(|it| moves_from(it).ok()).unwrap_or_default());
         add_reports(&mut state, reports);
+        let running = BTreeSet::from_iter(state.brokers.keys().copied().filter(|id| state.is_running(*id)));
         if state.quorum.is_none() {
-            discount_stopped_replicas(&mut state);
+            // Without a controller, nothing removes a stopped broker from the in-sync sets.
+            for partition in state.partitions.values_mut() {
+                partition.in_sync.retain(|id| running.contains(id));
+            }
             configs.extend(self.configs_of_lagging(context, &entry, &state).await);
         }
-        let running = BTreeSet::from_iter(state.brokers.keys().copied().filter(|id| state.is_running(*id)));
         for (name, partition) in &mut state.partitions {
             if let Some(values) = configs.get(name.topic.as_str()) {
                 partition.min_in_sync = values.get(MIN_IN_SYNC).and_then(|text| text.parse().ok());
@@ -188,20 +177,7 @@ impl Client {
                     client.node_settings(&context, &route, id),
                     client.probe(&context, &route, request.into())
                 );
-                let (directories, faults) = match answer {
-                    Some(Response::DescribeLogDirs(response)) => {
-                        let faults = response.unknown_tagged_fields.get(ClusterFault::TAG);
-                        let faults = faults.and_then(|bytes| ClusterFault::decode(id, bytes));
-                        (Some(response.results), faults.unwrap_or_default())
-                    }
-                    _ => (None, Vec::new()),
-                };
-                BrokerReport {
-                    id,
-                    settings,
-                    directories,
-                    faults,
-                }
+                BrokerReport { id, settings, answer }
             });
         }
         asked.join_all().await
@@ -333,26 +309,22 @@ fn add_moves(state: &mut ClusterState, moves: Vec<Move>) {
 
 fn add_reports(state: &mut ClusterState, reports: Vec<BrokerReport>) {
     let count = |value: i64| u64::try_from(value).ok();
-    for BrokerReport {
-        id,
-        settings,
-        directories,
-        faults,
-    } in reports
-    {
-        state.reported_faults.extend(faults);
+    for BrokerReport { id, settings, answer } in reports {
         state.settings.extend(settings.map(|settings| (id, settings)));
-        let (Some(directories), Some(broker)) = (directories, state.brokers.get_mut(&id)) else {
+        let (Some(Response::DescribeLogDirs(response)), Some(broker)) = (answer, state.brokers.get_mut(&id)) else {
             continue;
         };
-        let described = directories.iter().map(|row| LogDirectory {
+        let faults = response.unknown_tagged_fields.get(ClusterFault::TAG);
+        let faults = faults.and_then(|bytes| ClusterFault::decode(id, bytes));
+        state.reported_faults.extend(faults.unwrap_or_default());
+        let described = response.results.iter().map(|row| LogDirectory {
             path: row.log_dir.to_string(),
             offline: row.error_code != 0,
             total_bytes: count(row.total_bytes),
             usable_bytes: count(row.usable_bytes),
         });
         broker.directories = Some(described.collect());
-        for topic in directories.iter().flat_map(|row| &row.topics) {
+        for topic in response.results.iter().flat_map(|row| &row.topics) {
             for row in topic.partitions.iter().filter(|row| !row.is_future_key) {
                 let name = partition_from(&topic.name, row.partition_index);
                 if let Some(partition) = name.and_then(|name| state.partitions.get_mut(&name)) {

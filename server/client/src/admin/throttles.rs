@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{BrokerId, Gather, TopicName};
 
-use super::configs::{ConfigChange, ConfigResource};
+use super::configs::{CONFIG_TEXT_BYTES_MAX, ConfigChange, ConfigResource};
 use super::plan::Move;
 use super::probe::{values_from, values_request};
 use super::state::{ClusterState, except};
@@ -20,8 +20,6 @@ const RATES: [&str; 2] = [
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
 ];
-/// The longest configuration value. A longer list becomes `*`.
-const LIST_BYTES_MAX: usize = 32_767;
 
 impl Client {
     pub(super) async fn set_throttles(
@@ -100,7 +98,8 @@ fn unset(keys: [&str; 2]) -> [ConfigChange; 2] {
     keys.map(|key| ConfigChange::Unset(key.to_owned()))
 }
 
-/// The sending and the receiving replicas of each topic in `moves`, including those of its earlier moves.
+/// The sending and the receiving replicas of each topic in `moves`, including those of its earlier moves. A list
+/// that is too long for a configuration value becomes `*`.
 fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicName, [String; 2]> {
     let planned: BTreeMap<_, _> = moves.iter().map(|it| (&it.partition, &it.to)).gather();
     let mut lists: BTreeMap<&TopicName, [Vec<String>; 2]> = moves
@@ -119,7 +118,7 @@ fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicNam
         }
     }
     let text = |entries: Vec<String>| match entries.join(",") {
-        text if text.len() > LIST_BYTES_MAX => "*".to_owned(),
+        text if text.len() > CONFIG_TEXT_BYTES_MAX => "*".to_owned(),
         text => text,
     };
     lists

@@ -1,5 +1,6 @@
 //! Decodes the batches of a Fetch response into records.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -197,29 +198,24 @@ fn take_records(
 
 /// Filters out aborted transactions, each from its first offset to its abort marker (KIP-98).
 struct AbortFilter<'a> {
-    /// By ascending first offset.
+    /// By descending first offset.
     coming: Vec<&'a AbortedTransaction>,
-    next: usize,
     open: BTreeSet<i64>,
 }
 
 impl<'a> AbortFilter<'a> {
     fn new(aborted: &'a [AbortedTransaction]) -> Self {
         let mut coming: Vec<_> = aborted.iter().collect();
-        coming.sort_by_key(|transaction| transaction.first_offset);
+        coming.sort_by_key(|transaction| Reverse(transaction.first_offset));
         AbortFilter {
             coming,
-            next: 0,
             open: BTreeSet::new(),
         }
     }
 
     fn hides(&mut self, header: &model::record_batch::BatchHeader, batch: &Bytes) -> bool {
-        while let Some(transaction) = self.coming.get(self.next)
-            && transaction.first_offset <= header.last_offset().get()
-        {
+        while let Some(transaction) = self.coming.pop_if(|it| it.first_offset <= header.last_offset().get()) {
             self.open.insert(transaction.producer_id);
-            self.next += 1;
         }
         if header.attributes.is_control() {
             if control_type(batch) == Some(ControlType::Abort) {

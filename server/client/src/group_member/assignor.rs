@@ -86,22 +86,17 @@ fn assign_ranges(members: &[&Subscription], partitions: &BTreeMap<TopicName, i32
 }
 
 fn assign_in_turn(members: &[&Subscription], partitions: &BTreeMap<TopicName, i32>, assignment: &mut Assignment) {
-    let mut turn = 0;
+    let mut turns = members.iter().cycle();
     for (topic, count) in partitions {
         if !members.iter().any(|member| member.topics.contains(topic)) {
             continue;
         }
         for index in 0..*count {
-            // At least one member subscribes to the topic, so the loop ends within one round.
-            while !members[turn % members.len()].topics.contains(topic) {
-                turn += 1;
+            // At least one member subscribes to the topic, so the search ends within one round.
+            if let Some(reader) = turns.find(|member| member.topics.contains(topic)) {
+                let assigned = assignment.entry(reader.member_id.clone()).or_default();
+                assigned.extend(partition(topic, index));
             }
-            let reader = members[turn % members.len()];
-            turn += 1;
-            assignment
-                .entry(reader.member_id.clone())
-                .or_default()
-                .extend(partition(topic, index));
         }
     }
 }
