@@ -75,7 +75,7 @@ pub(crate) fn load<S: Shard>(partition: &Partition, shard: S) -> Result<Runner<S
     }
     let (records, pending) = loader.counts();
     if records > 0 || pending > 0 {
-        info!(partition = %partition.index(), records, pending, "groups loaded");
+        info!(topic = %partition.topic(), partition = %partition.index(), records, pending, "coordinator loaded");
     }
     Ok(loader.finish())
 }
