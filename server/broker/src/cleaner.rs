@@ -370,7 +370,7 @@ fn clean(cleaner: &Cleaner, job: &Job) {
 }
 
 fn is_corrupt_at(partition: &Arc<Partition>, offset: Offset) -> bool {
-    let scrubbed = partition.scrub(offset, |_| ControlFlow::Continue(()));
+    let scrubbed = partition.reader().scrub(offset, |_| ControlFlow::Continue(()));
     scrubbed.is_ok() && !partition.damage().is_empty()
 }
 

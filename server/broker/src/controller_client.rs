@@ -4,6 +4,7 @@
 //! this node is the active controller.
 
 use std::future::Future;
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -61,29 +62,12 @@ impl ControllerClient {
     pub fn new(channel: Arc<dyn ControllerChannel>) -> Self {
         ControllerClient(channel)
     }
+}
 
-    /// As [`ControllerChannel::call`].
-    pub(crate) async fn call(&self, request: Request) -> Result<Response, ControllerError> {
-        self.0.call(request).await
-    }
+impl Deref for ControllerClient {
+    type Target = dyn ControllerChannel;
 
-    /// As [`ControllerChannel::committed_end`].
-    pub(crate) fn committed_end(&self) -> Option<Offset> {
-        self.0.committed_end()
-    }
-
-    /// As [`ControllerChannel::committed_image`].
-    pub(crate) fn committed_image(&self) -> Arc<Image> {
-        self.0.committed_image()
-    }
-
-    /// As [`ControllerChannel::kraft_version`].
-    pub(crate) fn kraft_version(&self) -> i16 {
-        self.0.kraft_version()
-    }
-
-    /// As [`ControllerChannel::forward`].
-    pub(crate) async fn forward(&self, request: Request, client: &RequestContext) -> Result<Response, ControllerError> {
-        self.0.forward(request, client).await
+    fn deref(&self) -> &Self::Target {
+        &*self.0
     }
 }

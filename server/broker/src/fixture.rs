@@ -7,7 +7,7 @@ use replication::{PartitionState, Replica};
 use storage::{LogOptions, PartitionLog};
 
 use crate::node::Broker;
-use crate::partitions::{LogDisk, Partition, PartitionParts, Placement, Queues};
+use crate::partitions::{LogDisk, Partition, Placement, Queues};
 pub(crate) use crate::testing::broker;
 
 /// Leads partition 0 of a topic whose log holds what `fill` puts there.
@@ -41,13 +41,7 @@ pub(crate) fn leader(
 ) -> Arc<Partition> {
     let broker = BrokerId::new(1);
     let replica = Replica::open(broker, log, Offset::ZERO).unwrap();
-    let partition = Partition::new(PartitionParts {
-        topic,
-        topic_id,
-        index,
-        replica,
-        queues,
-    });
+    let partition = Partition::new(topic, (topic_id, index), replica, queues);
     let alone = PartitionState {
         leader: Some(broker),
         replicas: vec![broker],

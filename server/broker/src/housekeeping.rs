@@ -95,7 +95,7 @@ async fn keep_retention(broker: Arc<Broker>, future_segments: Arc<AtomicU64>) {
             sleep(ROOM_CHECK_INTERVAL.min(broker.settings().log.retention_check_interval)).await;
         }
         (since, is_first) = (Instant::now(), false);
-        future = match retain_all(&broker, future).await {
+        future = match on_pool(&broker, move |broker| retain_all(broker, &future)).await {
             Some(future) => future,
             // The node is shutting down.
             None => return,
@@ -148,24 +148,20 @@ fn reminds(since: &mut Option<Instant>, is_full: bool, now: Instant) -> bool {
 
 /// Applies retention to all partitions. Returns the counts of segments with future timestamps for comparison with the
 /// next run.
-async fn retain_all(broker: &Arc<Broker>, known: FutureSegments) -> Option<FutureSegments> {
-    let broker = broker.clone();
-    let work = tokio::task::spawn_blocking(move || {
-        let mut future = FutureSegments::new();
-        for partition in broker.partitions().all() {
-            let key = (partition.topic_id(), partition.index());
-            let segments = retain(&broker, &partition);
-            if segments > 0 {
-                future.insert(key, segments);
-            }
-            if segments > known.get(&key).copied().unwrap_or(0) {
-                warn!(topic = %partition.topic(), partition = %partition.index(), segments,
-                    "time-based retention cannot delete segments whose record timestamps are in the future");
-            }
+fn retain_all(broker: &Arc<Broker>, known: &FutureSegments) -> FutureSegments {
+    let mut future = FutureSegments::new();
+    for partition in broker.partitions().all() {
+        let key = (partition.topic_id(), partition.index());
+        let segments = retain(broker, &partition);
+        if segments > 0 {
+            future.insert(key, segments);
         }
-        future
-    });
-    work.await.ok()
+        if segments > known.get(&key).copied().unwrap_or(0) {
+            warn!(topic = %partition.topic(), partition = %partition.index(), segments,
+                "time-based retention cannot delete segments whose record timestamps are in the future");
+        }
+    }
+    future
 }
 
 fn retain(broker: &Arc<Broker>, partition: &Arc<Partition>) -> usize {
@@ -247,10 +243,13 @@ fn write_checkpoints(broker: &Arc<Broker>) {
     }
 }
 
-/// Runs `work` on the blocking pool. Does nothing if the node is shutting down.
-async fn on_pool(broker: &Arc<Broker>, work: impl FnOnce(&Arc<Broker>) + Send + 'static) {
+/// Runs `work` on the blocking pool. Returns `None` if the node is shutting down.
+pub(crate) async fn on_pool<T: Send + 'static>(
+    broker: &Arc<Broker>,
+    work: impl FnOnce(&Arc<Broker>) -> T + Send + 'static,
+) -> Option<T> {
     let broker = broker.clone();
-    let _ = tokio::task::spawn_blocking(move || work(&broker)).await;
+    tokio::task::spawn_blocking(move || work(&broker)).await.ok()
 }
 
 #[cfg(test)]

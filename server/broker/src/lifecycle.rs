@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::Address;
 use metadata::image::TopicImage;
 use metadata::{Image, mark_millstream_broker};
 use model::{ErrorCode, Uuid};
@@ -22,6 +21,7 @@ use tracing::{info, warn};
 
 use crate::election_reports::log_reports;
 use crate::node::Broker;
+use crate::peers;
 
 /// The heartbeat interval until the broker has caught up with the metadata log.
 const CATCH_UP_BEAT: Duration = Duration::from_millis(10);
@@ -141,11 +141,7 @@ async fn check_duplicate(broker: &Broker, waited: Duration) -> Result<(), Regist
             .or(it.endpoints.first())
     });
     let Some(endpoint) = endpoint else { return Ok(()) };
-    let address = Address {
-        host: endpoint.host.to_string(),
-        port: endpoint.port,
-    }
-    .to_string();
+    let address = peers::address(endpoint);
     let connected = timeout(
         DUPLICATE_WAIT_MAX,
         Connector::new(&broker.id().to_string()).peer(&address),

@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use config::{BrokerSettings, TopicSettings};
+use config::BrokerSettings;
 use metadata::Delta;
-use metadata::image::{ConfigResource, ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
+use metadata::image::{ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
 use model::causes::describe;
 use model::{BrokerId, Gather, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};
@@ -199,7 +199,8 @@ impl<'a> Update<'a> {
             else {
                 continue;
             };
-            let settings = settings.get_or_insert_with(|| self.settings_of(topic)).clone();
+            let resolve = || Arc::new(broker.topic_settings(self.image, topic.name.as_str()));
+            let settings = settings.get_or_insert_with(resolve).clone();
             let assigned = Assigned {
                 topic,
                 index,
@@ -225,11 +226,6 @@ impl<'a> Update<'a> {
                 None => opening::look_for_leaderless(self.workers, self.image, &assigned),
             }
         }
-    }
-
-    fn settings_of(&self, topic: &TopicImage) -> Arc<TopicSettings> {
-        let overrides = self.image.configs.of(&ConfigResource::topic(topic.name.as_str()));
-        Arc::new(self.workers.broker.topic_settings(overrides))
     }
 
     /// Opens and starts the visited replicas that are not running. Returns those that fail.

@@ -150,19 +150,16 @@ fn take_turn(mover: &Mover, partition: &Arc<Partition>, moving: &RequestedMove) 
         if !catch_up(mover, partition, moving, (&mut copying, &disk))? {
             return Ok(Turn::Stopped);
         }
-        let now = broker.clock().now();
-        let exchanged = partition.replace_log(|replica| {
-            let directories = broker.directories();
-            let log = directories.exchange(moving, &mut copying, replica, HELD_BYTES_MAX, now)?;
-            Ok((log, ()))
-        });
+        let (directories, now) = (broker.directories(), broker.clock().now());
+        let exchanged =
+            partition.replace_log(|replica| directories.exchange(moving, &mut copying, replica, HELD_BYTES_MAX, now));
         match exchanged {
             None => return Err(MoveError::GivenUp),
             // More records arrived in the meantime.
             Some(Err(MoveError::Exchange(ExchangeError::Copy(CopyError::Behind(_))))) => {}
             Some(Err(error)) => return Err(error),
             Some(Ok(())) => {
-                if let Some(directory) = broker.directories().current_directory(&moving.topic_partition) {
+                if let Some(directory) = directories.current_directory(&moving.topic_partition) {
                     let index = moving.topic_partition.partition;
                     mover.assignments.tell(moving.topic_id, index, directory);
                 }

@@ -1,6 +1,5 @@
 //! The state that handlers and workers share: identity, settings, the view of the cluster and the partitions.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -8,9 +7,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
-use metadata::image::{ConfigResource, texts};
+use metadata::image::{ConfigResource, Image, texts};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
-use protocol::Text;
 use security::Authorizer;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -61,24 +59,15 @@ pub struct Broker {
 
 impl Broker {
     pub(crate) fn new(parts: BrokerParts) -> Arc<Self> {
-        let BrokerParts {
-            cluster_id,
-            clock,
-            static_configs,
-            settings,
-            controller,
-            authorizer,
-            directories,
-        } = parts;
         Arc::new(Broker {
-            id: settings.node_id,
-            cluster_id,
-            clock,
-            static_configs,
-            settings: ArcSwap::from_pointee(settings),
-            controller,
-            authorizer,
-            directories,
+            id: parts.settings.node_id,
+            cluster_id: parts.cluster_id,
+            clock: parts.clock,
+            static_configs: parts.static_configs,
+            settings: ArcSwap::from_pointee(parts.settings),
+            controller: parts.controller,
+            authorizer: parts.authorizer,
+            directories: parts.directories,
             partitions: Partitions::default(),
             faults: Faults::default(),
             lease_end: ArcSwap::default(),
@@ -260,15 +249,15 @@ impl Broker {
             .broker_layers(self.id.to_string().into(), &self.static_configs)
     }
 
-    /// Returns the effective settings of a topic with these overrides.
-    pub(crate) fn topic_settings(&self, overrides: &BTreeMap<Text, Text>) -> TopicSettings {
+    /// Returns the effective settings of a topic in `image`.
+    pub(crate) fn topic_settings(&self, image: &Image, topic: &str) -> TopicSettings {
+        let overrides = image.configs.of(&ConfigResource::topic(topic));
         TopicSettings::resolve(&texts(overrides), &self.settings.load())
     }
 
     /// Schedules files removed from a log of `topic` to be unlinked after its `file.delete.delay.ms`.
     pub(crate) fn unlink_later(&self, topic: &TopicName, files: Vec<PathBuf>) {
-        let image = self.view().image;
-        let settings = self.topic_settings(image.configs.of(&ConfigResource::topic(topic.as_str())));
+        let settings = self.topic_settings(&self.view().image, topic.as_str());
         let due = self.clock.monotonic().plus(settings.file_delete_delay);
         self.directories.unlink_at(due, files);
     }

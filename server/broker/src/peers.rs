@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use config::Address;
+use metadata::image::Endpoint;
 use model::{BrokerId, ErrorCode};
 use network::{CallError, Connector, Peer};
 use protocol::messages::fetch_request::FetchRequest;
@@ -36,13 +37,14 @@ pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Res
     let listener = &settings.listeners.inter_broker_name;
     let endpoint = image.cluster.broker(to).and_then(|it| it.endpoint(listener));
     let endpoint = endpoint.ok_or_else(|| PeerError::NoListener(listener.clone()))?;
-    let address = Address {
-        host: endpoint.host.to_string(),
-        port: endpoint.port,
-    };
     let client_id = format!("broker-{}-{purpose}", broker.id());
-    let connected = timeout(CONNECT_WAIT_MAX, Connector::new(&client_id).peer(&address.to_string())).await;
+    let connected = timeout(CONNECT_WAIT_MAX, Connector::new(&client_id).peer(&address(endpoint))).await;
     Ok(connected.map_err(|_| PeerError::Silent)??)
+}
+
+pub(crate) fn address(endpoint: &Endpoint) -> String {
+    let (host, port) = (endpoint.host.to_string(), endpoint.port);
+    Address { host, port }.to_string()
 }
 
 /// Sends a fetch whose sender is named in `replica_state`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use metadata::Image;
-use metadata::image::{ConfigResource, FeaturesImage};
+use metadata::image::FeaturesImage;
 use model::{BrokerId, PartitionIndex};
 use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 
@@ -63,14 +63,12 @@ impl Layout for Snapshot {
             leader: it.leader,
             leader_epoch: it.leader_epoch,
             replicas: it.replicas.clone(),
-            is_moving: !it.adding_replicas.is_empty() || !it.removing_replicas.is_empty(),
+            is_moving: it.is_reassigning(),
         })
     }
 
     fn limits(&self, topic: &str) -> TopicLimits {
-        let settings = self
-            .broker
-            .topic_settings(self.image.configs.of(&ConfigResource::topic(topic)));
+        let settings = self.broker.topic_settings(&self.image, topic);
         TopicLimits {
             max_message_bytes: settings.max_message_bytes,
             segment_bytes: settings.segment_bytes,

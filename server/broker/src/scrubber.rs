@@ -124,7 +124,8 @@ fn step(scrubber: &Scrubber, partition: &Partition, from: Offset, rate: u64, unp
     if partition.is_offline() {
         return None;
     }
-    let scrubbed = partition.scrub(from.max(partition.ends().log_start_offset), |bytes| {
+    let from = from.max(partition.ends().log_start_offset);
+    let scrubbed = partition.reader().scrub(from, |bytes| {
         *unpaid += bytes;
         if *unpaid < PACE_BYTES {
             return ControlFlow::Continue(());

@@ -9,12 +9,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::image::{ConfigResource, LOST_DIRECTORY};
+use metadata::image::LOST_DIRECTORY;
 use replication::{PartitionKey, PartitionState};
 use tokio::time::sleep;
 use tracing::warn;
 
 use crate::assignments::Assignments;
+use crate::housekeeping::on_pool;
 use crate::node::Broker;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,11 +24,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn withdraw_unwritable(broker: Arc<Broker>, assignments: Arc<Assignments>) {
     loop {
         sleep(CHECK_INTERVAL).await;
-        let broker = broker.clone();
         // A full disk is checked for free space again.
-        let keys = tokio::task::spawn_blocking(move || to_withdraw(&broker))
-            .await
-            .unwrap_or_default();
+        let keys = on_pool(&broker, |broker| to_withdraw(broker)).await.unwrap_or_default();
         if !keys.is_empty() {
             warn!(
                 partitions = keys.len(),
@@ -76,7 +74,7 @@ fn is_dispensable(broker: &Broker, (topic, index): PartitionKey) -> Option<bool>
         .partitions
         .get(&index)
         .filter(|it| it.in_sync_replicas.contains(&broker.id()))?;
-    let settings = broker.topic_settings(image.configs.of(&ConfigResource::topic(topic.name.as_str())));
+    let settings = broker.topic_settings(&image, topic.name.as_str());
     let state = PartitionState::of(partition, settings.min_insync_replicas as usize);
     Some(state.in_sync.len() > state.in_sync_min.max(1))
 }

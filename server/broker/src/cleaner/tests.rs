@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use config::{Configs, TopicSettings};
+use metadata::image::texts;
 use model::LeaderEpoch;
 use model::record_batch::{BatchBuilder, BatchOptions};
 use protocol::Text;
@@ -15,7 +17,8 @@ use crate::settings::log_options;
 /// A compacted partition whose sealed segment has `keys` keys, `rounds` times each.
 fn partition(broker: &Arc<Broker>, topic: &str, keys: u32, rounds: u32) -> Arc<Partition> {
     let overrides = BTreeMap::from([(Text::from("cleanup.policy"), Text::from("compact"))]);
-    let options = log_options(&broker.topic_settings(&overrides), &broker.settings(), 0.0);
+    let settings = TopicSettings::resolve(&texts(&overrides), &broker.settings());
+    let options = log_options(&settings, &broker.settings(), 0.0);
     let now = broker.clock().now();
     let role = storage::AppendAs::Leader {
         epoch: LeaderEpoch::new(0),
@@ -156,7 +159,8 @@ fn progress_says_why_a_log_cannot_be_cleaned_and_is_silent_of_what_is_not_compac
     let progress = cleaner.progress(bad.topic()).remove(&bad.index()).unwrap();
     assert_eq!(progress.backlog, None);
     let plain = partition(&broker, "plain", 10, 8);
-    let options = log_options(&broker.topic_settings(&BTreeMap::new()), &broker.settings(), 0.0);
+    let settings = TopicSettings::resolve(&Configs::new(), &broker.settings());
+    let options = log_options(&settings, &broker.settings(), 0.0);
     plain.reconfigure(options);
     assert!(cleaner.progress(plain.topic()).is_empty());
     assert!(cleaner.progress(&TopicName::new("unknown").unwrap()).is_empty());

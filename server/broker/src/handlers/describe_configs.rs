@@ -112,11 +112,10 @@ fn entries(
     request: &DescribeConfigsRequest,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-    let unknown = || {
-        let message = format!("resource type {} is not supported", resource.resource_type);
-        Refusal::new(ErrorCode::InvalidRequest, message)
+    let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    let Some(kind) = ConfigResourceType::from_wire(resource.resource_type) else {
+        return invalid(&format!("resource type {} is not supported", resource.resource_type));
     };
-    let kind = ConfigResourceType::from_wire(resource.resource_type).ok_or_else(unknown)?;
     let name = &resource.resource_name;
     let own = || {
         texts(view.image.configs.of(&ConfigResource {
@@ -128,8 +127,7 @@ fn entries(
     match kind {
         ConfigResourceType::Topic => {
             check_topic(view, name)?;
-            let overrides: Configs = own();
-            Ok(described(Described::Topic(&overrides)))
+            Ok(described(Described::Topic(&own())))
         }
         ConfigResourceType::Broker if name.is_empty() => Ok(described(Described::BrokerDefaults)),
         ConfigResourceType::Broker => {
@@ -138,19 +136,15 @@ fn entries(
                 let message = format!(
                     "unexpected broker id: use {id} for this broker, or an empty name for the cluster-wide defaults"
                 );
-                return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+                return invalid(&message);
             }
             Ok(described(Described::Broker))
         }
-        ConfigResourceType::Group if name.is_empty() => Err(Refusal::new(
-            ErrorCode::InvalidRequest,
-            "the group name must not be empty",
-        )),
+        ConfigResourceType::Group if name.is_empty() => invalid("the group name must not be empty"),
         ConfigResourceType::Group => Ok(described(Described::Group(&own()))),
-        ConfigResourceType::ClientMetrics if name.is_empty() => Err(Refusal::new(
-            ErrorCode::InvalidRequest,
-            "the client metrics subscription name must not be empty",
-        )),
+        ConfigResourceType::ClientMetrics if name.is_empty() => {
+            invalid("the client metrics subscription name must not be empty")
+        }
         ConfigResourceType::ClientMetrics => Ok(described(Described::ClientMetrics(&own()))),
     }
 }

@@ -38,7 +38,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
         create_offsets_topic(broker).await;
     }
     let view = broker.view();
-    let coordinators = keys
+    let mut coordinators = keys
         .into_iter()
         .map(|key| render(context, &view, request.key_type, key));
     if several {
@@ -47,7 +47,6 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
             ..Default::default()
         });
     }
-    let mut coordinators = coordinators;
     let one = coordinators.next().unwrap_or_default();
     Answer::now(FindCoordinatorResponse {
         error_code: one.error_code,
@@ -80,26 +79,12 @@ fn render(context: &RequestContext, view: &View, key_type: i8, key: Text) -> Coo
 }
 
 fn find(context: &RequestContext, view: &View, key_type: i8, key: &Text) -> Result<(BrokerId, Text, u16), Refusal> {
+    let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     match key_type {
         KEY_TYPE_GROUP => {}
-        KEY_TYPE_TRANSACTION => {
-            return Err(Refusal::new(
-                ErrorCode::InvalidRequest,
-                "transactions are not supported by this broker",
-            ));
-        }
-        KEY_TYPE_SHARE => {
-            return Err(Refusal::new(
-                ErrorCode::InvalidRequest,
-                "share groups are not supported by this broker",
-            ));
-        }
-        _ => {
-            return Err(Refusal::new(
-                ErrorCode::InvalidRequest,
-                format!("unknown coordinator type {key_type}"),
-            ));
-        }
+        KEY_TYPE_TRANSACTION => return invalid("transactions are not supported by this broker"),
+        KEY_TYPE_SHARE => return invalid("share groups are not supported by this broker"),
+        _ => return invalid(&format!("unknown coordinator type {key_type}")),
     }
     let topic = view
         .image

@@ -21,7 +21,6 @@ use protocol::messages::metadata_response::{
 };
 use security::{Operation, Resource};
 
-use crate::errors::Refusal;
 use crate::node::Broker;
 use crate::topic_creation::create_missing_topics;
 use crate::view::View;
@@ -82,11 +81,9 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
                     topics.push(refuse(version, asked, ErrorCode::TopicAuthorizationFailed));
                 }
                 Ok(topic) => topics.push(render_topic(&view, context, topic)),
-                Err((refusal, name)) => {
-                    if refusal.code == ErrorCode::UnknownTopicOrPartition {
-                        missing.extend(name.filter(|it| may(Operation::Create, it.as_str())));
-                    }
-                    topics.push(refuse(version, asked, refusal.code));
+                Err((code, name)) => {
+                    missing.extend(name.filter(|it| may(Operation::Create, it.as_str())));
+                    topics.push(refuse(version, asked, code));
                 }
             }
         }
@@ -139,18 +136,18 @@ fn brokers(view: &View, own: BrokerId, context: &RequestContext) -> Vec<Metadata
 }
 
 /// Finds a requested topic, by id if one is given. The error includes the topic name if the topic could be created.
-fn find<'a>(view: &'a View, asked: &MetadataRequestTopic) -> Result<&'a TopicImage, (Refusal, Option<TopicName>)> {
+fn find<'a>(view: &'a View, asked: &MetadataRequestTopic) -> Result<&'a TopicImage, (ErrorCode, Option<TopicName>)> {
     if !asked.topic_id.is_zero() {
         let found = view.image.topics.by_id(asked.topic_id).map(AsRef::as_ref);
-        return found.ok_or((ErrorCode::UnknownTopicId.into(), None));
+        return found.ok_or((ErrorCode::UnknownTopicId, None));
     }
     let name = asked.name.as_deref().unwrap_or_default();
     if let Some(topic) = view.image.topics.by_name(name) {
         return Ok(topic);
     }
     match TopicName::new(name) {
-        Ok(name) => Err((ErrorCode::UnknownTopicOrPartition.into(), Some(name))),
-        Err(error) => Err((Refusal::new(ErrorCode::InvalidTopicException, error.to_string()), None)),
+        Ok(name) => Err((ErrorCode::UnknownTopicOrPartition, Some(name))),
+        Err(_) => Err((ErrorCode::InvalidTopicException, None)),
     }
 }
 

@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{ErrorCode, LeaderEpoch, Offset};
+use model::{ErrorCode, LeaderEpoch};
 use network::Answer;
 use protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -12,6 +12,7 @@ use protocol::messages::offset_for_leader_epoch_request::{
 use protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
+use storage::EpochEnd;
 
 use crate::errors::Refusal;
 use crate::node::Broker;
@@ -39,13 +40,13 @@ fn find(
     broker: &Arc<Broker>,
     topic: &OffsetForLeaderTopic,
     asked: &OffsetForLeaderPartition,
-) -> Result<Option<(LeaderEpoch, Offset)>, Refusal> {
+) -> Result<Option<EpochEnd>, Refusal> {
     let current = LeaderEpoch::from_wire(asked.current_leader_epoch);
     let partition = broker.leader(TopicKey::Name(&topic.topic), asked.partition, current)?;
-    Ok(LeaderEpoch::from_wire(asked.leader_epoch).and_then(|epoch| partition.end_of_epoch(epoch)))
+    Ok(LeaderEpoch::from_wire(asked.leader_epoch).and_then(|epoch| partition.reader().end_of_epoch(epoch)))
 }
 
-fn render(asked: &OffsetForLeaderPartition, found: Result<Option<(LeaderEpoch, Offset)>, Refusal>) -> EpochEndOffset {
+fn render(asked: &OffsetForLeaderPartition, found: Result<Option<EpochEnd>, Refusal>) -> EpochEndOffset {
     let (code, found) = match found {
         Ok(found) => (ErrorCode::None, found),
         Err(refusal) => (refusal.code, None),
@@ -53,8 +54,8 @@ fn render(asked: &OffsetForLeaderPartition, found: Result<Option<(LeaderEpoch, O
     EpochEndOffset {
         error_code: code.code(),
         partition: asked.partition,
-        leader_epoch: found.map_or(-1, |(epoch, _)| epoch.get()),
-        end_offset: found.map_or(-1, |(_, end)| end.get()),
+        leader_epoch: found.map_or(-1, |end| end.epoch.get()),
+        end_offset: found.map_or(-1, |end| end.end_offset.get()),
         ..Default::default()
     }
 }

@@ -11,7 +11,7 @@ use storage::{LogOptions, PartitionLog};
 use tracing::{error, warn};
 
 use crate::node::Broker;
-use crate::partitions::{LogDirectoriesError, LogDisk, Partition, PartitionParts, Placement};
+use crate::partitions::{LogDirectoriesError, LogDisk, Partition, Placement};
 use crate::settings::{jitter, log_options};
 use crate::workers::Workers;
 
@@ -61,13 +61,14 @@ pub(super) fn open(
         unsynced.min(SYNC_THREADS_MAX),
         |(assigned, log)| {
             let high_watermark = broker.directories().high_watermark_of(&assigned.name());
-            Ok(Partition::new(PartitionParts {
-                topic: assigned.topic.name.clone(),
-                topic_id: assigned.topic.id,
-                index: assigned.index,
-                replica: Replica::open(broker.id(), log?, high_watermark)?,
-                queues: broker.partitions().queues().clone(),
-            }))
+            let replica = Replica::open(broker.id(), log?, high_watermark)?;
+            let (topic, queues) = (assigned.topic, broker.partitions().queues().clone());
+            Ok(Partition::new(
+                topic.name.clone(),
+                (topic.id, assigned.index),
+                replica,
+                queues,
+            ))
         },
     )
 }
@@ -127,16 +128,8 @@ fn placement(broker: &Broker, partition: &PartitionImage) -> Placement {
 /// Locates the log of a leaderless local partition. Its directory may be offline, or the log may be in another
 /// directory.
 pub(super) fn look_for_leaderless(workers: &Workers, image: &Image, leaderless: &Assigned<'_>) {
-    let (
-        broker,
-        &Assigned {
-            topic,
-            index,
-            partition,
-            ..
-        },
-    ) = (&workers.broker, leaderless);
-    let assigned = partition.directory_of(broker.id());
+    let (broker, topic, index) = (&workers.broker, leaderless.topic, leaderless.index);
+    let assigned = leaderless.partition.directory_of(broker.id());
     if !broker.directories().has_only(assigned) {
         match broker.directories().directory_of(&leaderless.name(), topic.id) {
             Ok(Some(found)) if found != assigned => workers.assignments.add(topic.id, index, found),

@@ -274,11 +274,7 @@ impl LogDirectories {
     #[must_use]
     pub fn ids(&self) -> Vec<Uuid> {
         let state = self.lock();
-        let mut ids: Vec<Uuid> = state
-            .directories
-            .iter()
-            .filter_map(|it| it.log_directory.properties().directory_id)
-            .collect();
+        let mut ids: Vec<Uuid> = state.directories.iter().filter_map(Directory::id).collect();
         ids.sort_unstable();
         ids
     }
@@ -379,11 +375,11 @@ impl LogDirectories {
 
     /// Removes all partitions of a deleted topic from the checkpoints at once. Removing them one by one would rewrite
     /// the checkpoint files for each partition.
-    pub(crate) fn forget(&self, locations: &[TopicPartition], topic_id: TopicId) -> Result<(), LogDirectoriesError> {
+    pub(crate) fn forget(&self, partitions: &[TopicPartition], topic_id: TopicId) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
         for directory in state.directories.iter_mut().filter(|it| it.is_writable()) {
-            let mut theirs = Vec::with_capacity(locations.len());
-            for topic_partition in locations {
+            let mut theirs = Vec::with_capacity(partitions.len());
+            for topic_partition in partitions {
                 if directory.log_directory.topic_id_of(topic_partition)? == Some(topic_id) {
                     theirs.push(topic_partition.clone());
                 }

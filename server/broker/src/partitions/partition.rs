@@ -120,24 +120,13 @@ pub(crate) struct Partition {
     cleaning_state: Mutex<CleaningState>,
 }
 
-/// The dependencies of a partition.
-pub(crate) struct PartitionParts {
-    pub(crate) topic: TopicName,
-    pub(crate) topic_id: Uuid,
-    pub(crate) index: PartitionIndex,
-    pub(crate) replica: Replica<LogDisk>,
-    pub(crate) queues: Arc<Queues>,
-}
-
 impl Partition {
-    pub(crate) fn new(parts: PartitionParts) -> Arc<Self> {
-        let PartitionParts {
-            topic,
-            topic_id,
-            index,
-            replica,
-            queues,
-        } = parts;
+    pub(crate) fn new(
+        topic: TopicName,
+        (topic_id, index): PartitionKey,
+        replica: Replica<LogDisk>,
+        queues: Arc<Queues>,
+    ) -> Arc<Self> {
         Arc::new(Partition {
             internal: crate::internal_topics::is_internal(&topic),
             topic,
@@ -221,11 +210,6 @@ impl Partition {
     /// Returns the offset of the next record.
     pub(crate) fn log_end_offset(&self) -> Offset {
         self.current_log.load().reader.log_end_offset()
-    }
-
-    /// Returns the offset below which all records are durable.
-    pub(crate) fn recovery_point(&self) -> Offset {
-        self.current_log.load().reader.synced_offset()
     }
 
     /// Locks the cleaner's state. Hold this lock only briefly, and take no other lock while holding it.
@@ -412,19 +396,18 @@ impl Partition {
 
     /// Replaces the log with the one that `change` returns. No append or sync runs in the meantime. Returns `None` if
     /// the partition is closed.
-    pub(crate) fn replace_log<T, E>(
+    pub(crate) fn replace_log<E>(
         self: &Arc<Self>,
-        change: impl FnOnce(&mut Replica<LogDisk>) -> Result<(PartitionLog<LogDisk>, T), E>,
-    ) -> Option<Result<T, E>> {
+        change: impl FnOnce(&mut Replica<LogDisk>) -> Result<PartitionLog<LogDisk>, E>,
+    ) -> Option<Result<(), E>> {
         let mut state = self.lock_after_sync();
         if self.closed.load(Ordering::Acquire) {
             return None;
         }
         let State { replica, effects, .. } = &mut *state;
-        let changed = change(replica).map(|(log, outcome)| {
+        let changed = change(replica).map(|log| {
             replica.replace_log(log, effects);
             self.current_log.store(Arc::new(CurrentLog::of(replica)));
-            outcome
         });
         if replica.log().is_offline() {
             replica.go_offline(ErrorCode::KafkaStorageError, effects);

@@ -21,7 +21,7 @@ impl LogDirectories {
             let Some(at) = at.filter(|at| state.directories[*at].is_writable()) else {
                 continue;
             };
-            let (recovery_point, ends) = (partition.recovery_point(), partition.ends());
+            let (recovery_point, ends) = (partition.reader().synced_offset(), partition.ends());
             let directory = &mut state.directories[at].log_directory;
             directory.set_recovery_point(&topic_partition, recovery_point);
             directory.set_log_start(&topic_partition, ends.log_start_offset);
@@ -49,9 +49,7 @@ impl LogDirectories {
     /// Checkpoints a new log start offset immediately, so that deleted records do not reappear after a crash.
     pub(crate) fn write_log_start(&self, partition: &Partition, start: Offset) -> Result<(), LogDirectoriesError> {
         let topic_partition = partition.topic_partition();
-        let mut state = self.lock();
-        if let Some(at) = state.locations.get(&topic_partition).copied() {
-            let directory = &mut state.directories[at].log_directory;
+        if let Some(directory) = self.lock().home(&topic_partition) {
             directory.set_log_start(&topic_partition, start);
             directory.write_log_starts()?;
         }
@@ -60,9 +58,7 @@ impl LogDirectories {
 
     /// Returns the last checkpointed offset up to which a compacted log is clean.
     pub(crate) fn cleaned_to(&self, topic_partition: &TopicPartition) -> Option<Offset> {
-        let state = self.lock();
-        let at = state.locations.get(topic_partition)?;
-        state.directories[*at].log_directory.cleaned_to(topic_partition)
+        self.lock().home(topic_partition)?.cleaned_to(topic_partition)
     }
 
     pub(crate) fn write_cleaned_to(
@@ -70,9 +66,7 @@ impl LogDirectories {
         topic_partition: &TopicPartition,
         offset: Offset,
     ) -> Result<(), LogDirectoriesError> {
-        let mut state = self.lock();
-        if let Some(at) = state.locations.get(topic_partition).copied() {
-            let directory = &mut state.directories[at].log_directory;
+        if let Some(directory) = self.lock().home(topic_partition) {
             directory.set_cleaned_to(topic_partition, offset);
             directory.write_cleaned_to()?;
         }
@@ -82,13 +76,7 @@ impl LogDirectories {
     /// Writes only the checkpoint of this partition's directory, so that a failure of another does not stop its cleaning.
     pub(crate) fn write_high_watermark(&self, partition: &Partition) -> Result<(), LogDirectoriesError> {
         let (mut state, topic_partition) = (self.lock(), partition.topic_partition());
-        if let Some(at) = state
-            .locations
-            .get(&topic_partition)
-            .copied()
-            .filter(|_| !partition.is_deleted())
-        {
-            let directory = &mut state.directories[at].log_directory;
+        if let Some(directory) = state.home(&topic_partition).filter(|_| !partition.is_deleted()) {
             directory.set_high_watermark(&topic_partition, partition.ends().high_watermark);
             directory.write_high_watermarks()?;
         }
@@ -97,18 +85,13 @@ impl LogDirectories {
 
     /// Returns the checkpointed high watermark of an open log.
     pub(crate) fn high_watermark_of(&self, topic_partition: &TopicPartition) -> Offset {
-        let state = self.lock();
-        let at = state.locations.get(topic_partition);
-        at.map_or(Offset::ZERO, |at| {
-            state.directories[*at].log_directory.high_watermark_of(topic_partition)
-        })
+        let mut state = self.lock();
+        let directory = state.home(topic_partition);
+        directory.map_or(Offset::ZERO, |it| it.high_watermark_of(topic_partition))
     }
 
     pub(crate) fn in_sync_epoch_of(&self, topic_partition: &TopicPartition) -> Option<LeaderEpoch> {
-        let state = self.lock();
-        state.directories[*state.locations.get(topic_partition)?]
-            .log_directory
-            .in_sync_epoch_of(topic_partition)
+        self.lock().home(topic_partition)?.in_sync_epoch_of(topic_partition)
     }
 
     /// Checkpoints the leader epochs in which open logs are in sync, before their replicas act on them. A replica goes on
@@ -154,14 +137,8 @@ impl LogDirectories {
         let mut locked = None;
         move |end| {
             let (state, topic_partition) = (locked.get_or_insert_with(|| self.lock()), partition.topic_partition());
-            let at = state
-                .locations
-                .get(&topic_partition)
-                .copied()
-                .ok_or(io::ErrorKind::NotFound)?;
-            state.directories[at]
-                .log_directory
-                .lower_checkpoints(&topic_partition, end)
+            let directory = state.home(&topic_partition).ok_or(io::ErrorKind::NotFound)?;
+            directory.lower_checkpoints(&topic_partition, end)
         }
     }
 }

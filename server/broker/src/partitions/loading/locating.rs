@@ -10,6 +10,12 @@ use tracing::warn;
 use super::{Directory, LogDirectoriesError, LogDisk, Placement, State, Stray, shown, unique};
 
 impl State {
+    /// Returns the directory of a log that has been opened.
+    pub(super) fn home(&mut self, topic_partition: &TopicPartition) -> Option<&mut LogDirectory<LogDisk>> {
+        let at = *self.locations.get(topic_partition)?;
+        Some(&mut self.directories[at].log_directory)
+    }
+
     /// Returns the log directories that contain this partition with this topic id.
     pub(super) fn holders(
         &self,

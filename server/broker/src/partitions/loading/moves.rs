@@ -149,6 +149,11 @@ impl Moves {
             .find(|wanted| wanted.topic_partition == *topic_partition)
     }
 
+    fn is_wanted(&self, moving: &RequestedMove) -> bool {
+        self.find(&moving.topic_partition)
+            .is_some_and(|it| it.unique == moving.unique)
+    }
+
     /// Cancels the partition's move, if there is one.
     pub(super) fn abandon(&mut self, topic_partition: &TopicPartition) {
         if let Some(at) = self
@@ -255,15 +260,14 @@ impl LogDirectories {
     /// other copies are kept until their logs are opened.
     pub(crate) fn abandon_leftovers(&self, image: &Image, broker: BrokerId) {
         let mut state = self.lock();
-        let leftover = std::mem::take(&mut state.moves.leftover);
-        let (kept, gone): (Vec<_>, Vec<_>) = leftover.into_iter().partition(|(_, topic_partition, _)| {
-            let topic = image.topics.by_name(topic_partition.topic.as_str());
-            let partition = topic.and_then(|topic| topic.partitions.get(&topic_partition.partition));
-            partition.is_some_and(|partition| partition.replicas.contains(&broker))
+        let Moves {
+            leftover, abandoned, ..
+        } = &mut state.moves;
+        let gone = leftover.extract_if(.., |(_, it, _)| {
+            let partition = image.topics.partition(it.topic.as_str(), it.partition);
+            !partition.is_some_and(|partition| partition.replicas.contains(&broker))
         });
-        state.moves.leftover = kept;
-        let abandoned = gone.into_iter().map(|(at, _, path)| (at, path));
-        state.moves.abandoned.extend(abandoned);
+        abandoned.extend(gone.map(|(at, _, path)| (at, path)));
     }
 
     /// Deletes cancelled copies. Only the mover may call this.
@@ -297,11 +301,7 @@ impl LogDirectories {
     }
 
     pub(crate) fn is_wanted(&self, moving: &RequestedMove) -> bool {
-        let state = self.lock();
-        state
-            .moves
-            .find(&moving.topic_partition)
-            .is_some_and(|it| it.unique == moving.unique)
+        self.lock().moves.is_wanted(moving)
     }
 
     /// Cancels the move.
@@ -348,16 +348,8 @@ impl LogDirectories {
         now: Timestamp,
     ) -> Result<PartitionLog<LogDisk>, MoveError> {
         let mut state = self.lock();
-        let is_wanted = state
-            .moves
-            .find(&moving.topic_partition)
-            .is_some_and(|it| it.unique == moving.unique);
-        let from = state
-            .locations
-            .get(&moving.topic_partition)
-            .copied()
-            .filter(|_| is_wanted);
-        let (Some(from), to) = (from, moving.to) else {
+        let from = state.locations.get(&moving.topic_partition).copied();
+        let (Some(from), to) = (from.filter(|_| state.moves.is_wanted(moving)), moving.to) else {
             return Err(MoveError::GivenUp);
         };
         if !state.directories[from].is_writable() || !state.directories[to].is_writable() {
@@ -388,25 +380,18 @@ impl LogDirectories {
 
     /// Schedules the source directories of moves for deletion once the controller has recorded the new locations.
     pub(crate) fn release_move_sources(&self, image: &Image, broker: BrokerId, now: Monotonic) {
-        let mut state = self.lock();
-        if state.moves.left.is_empty() {
-            return;
-        }
-        let due = self.due(now);
-        let (released, kept) = std::mem::take(&mut state.moves.left).into_iter().partition(|left| {
+        let state = &mut *self.lock();
+        let released = state.moves.left.extract_if(.., |left| {
             let topic = image.topics.by_id(left.topic_id);
             let partition = topic.and_then(|topic| topic.partitions.get(&left.topic_partition.partition));
             let known = partition.map(|partition| partition.directory_of(broker));
             let current_directory = state.locations.get(&left.topic_partition);
             known.is_none_or(|known| current_directory.is_some_and(|at| state.directories[*at].id() == Some(known)))
         });
-        state.moves.left = kept;
-        let released: Vec<MoveSource> = released;
-        let pending_deletions = released.into_iter().map(|left| {
-            let (directory, path) = (left.directory, left.path);
-            (due, PendingDeletion::Folder { directory, path })
-        });
-        state.pending_deletions.extend(pending_deletions);
+        for MoveSource { directory, path, .. } in released {
+            let deletion = PendingDeletion::Folder { directory, path };
+            state.pending_deletions.push((self.due(now), deletion));
+        }
     }
 }
 

@@ -1,13 +1,13 @@
 //! Reads of a partition's records and offsets. They take no lock and stop at the high watermark.
 
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use model::record_batch::DecompressionLimit;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::{FetchPosition, Fetched, LogEnds, WaiterId};
-use storage::{DamagedRange, EpochEnd, ReadError, ReadRequest, Scrubbed, Wait};
+use storage::{DamagedRange, EpochEnd, ReadError, ReadRequest, Wait};
 use tokio::sync::Notify;
 
 use super::{Committed, Partition, State, Waiting};
@@ -81,7 +81,7 @@ impl Partition {
                 on_disk: false,
                 has_more: read.next_offset < range.end,
             }),
-            Err(storage::ReadError::WouldBlock) => Ok(Slice {
+            Err(ReadError::WouldBlock) => Ok(Slice {
                 on_disk: true,
                 ..Slice::empty(Some(ends))
             }),
@@ -96,15 +96,6 @@ impl Partition {
 
     pub(crate) fn reader(&self) -> storage::LogReader<crate::partitions::LogDisk> {
         self.current_log.load().reader.clone()
-    }
-
-    /// As [`LogReader::scrub`].
-    pub(crate) fn scrub(
-        &self,
-        from: Offset,
-        pace: impl FnMut(usize) -> ControlFlow<()>,
-    ) -> Result<Option<Scrubbed>, ReadError> {
-        self.current_log.load().reader.scrub(from, pace)
     }
 
     /// As [`replication::Replica::latest_offset`].
@@ -123,31 +114,18 @@ impl Partition {
 
     /// Finds the first committed record with a timestamp of `time` or later.
     pub(crate) fn offset_at(&self, time: Timestamp) -> Result<Option<FoundOffset>, Refusal> {
-        let found =
-            self.current_log
-                .load()
-                .reader
-                .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
+        let found = self
+            .reader()
+            .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
         Ok(self.committed(found))
     }
 
     /// Finds the first committed record with the largest timestamp.
     pub(crate) fn offset_of_greatest_time(&self) -> Result<Option<FoundOffset>, Refusal> {
         let found = self
-            .current_log
-            .load()
-            .reader
+            .reader()
             .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)?;
         Ok(self.committed(found))
-    }
-
-    /// Returns the highest known epoch that is not above `epoch`, and its end offset.
-    pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.current_log
-            .load()
-            .reader
-            .end_of_epoch(epoch)
-            .map(|end| (end.epoch, end.end_offset))
     }
 
     /// Returns the last point that this log shares with a reader whose record before `offset` had `last_epoch`, or `None`

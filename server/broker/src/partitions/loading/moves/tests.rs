@@ -81,10 +81,7 @@ fn relocate(directories: &LogDirectories, partition: &Arc<Partition>) -> Result<
     let mut copying = partition.with_replica(|it| Copying::begin(it.log(), disk, moving.future.clone()));
     while copying.step(100).unwrap().behind > 0 {}
     let now = Timestamp::from_millis(1);
-    let moved = partition.replace_log(|replica| {
-        let log = directories.exchange(&moving, &mut copying, replica, 1 << 20, now)?;
-        Ok((log, ()))
-    });
+    let moved = partition.replace_log(|replica| directories.exchange(&moving, &mut copying, replica, 1 << 20, now));
     moved.unwrap()
 }
 
