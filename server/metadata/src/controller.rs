@@ -192,11 +192,6 @@ impl Controller {
         self.replay.image()
     }
 
-    #[must_use]
-    pub fn options(&self) -> &ControllerOptions {
-        &self.options
-    }
-
     /// Encodes and verifies records at the current `metadata.version`.
     ///
     /// # Errors

@@ -13,14 +13,10 @@ use crate::image::{ConfigResource, ConfigResourceType, Image, ReplayError};
 pub struct Delta {
     pub features: bool,
     pub brokers: BTreeSet<BrokerId>,
-    pub controllers: BTreeSet<BrokerId>,
     pub topics: BTreeMap<TopicId, TopicDelta>,
     pub configs: BTreeSet<ConfigResource>,
-    pub producer_ids: bool,
-    pub client_quotas: bool,
-    pub acls: bool,
-    pub scram_credentials: bool,
-    pub delegation_tokens: bool,
+    /// Controller registrations, producer ids, client quotas or security metadata.
+    pub others: bool,
 }
 
 /// The changes to one topic.
@@ -50,19 +46,13 @@ impl Delta {
         Delta {
             features: true,
             brokers: image.cluster.brokers.keys().copied().collect(),
-            controllers: image.cluster.controllers.keys().copied().collect(),
             topics: topics.collect(),
             configs: image.configs.iter().map(|(resource, _)| resource.clone()).collect(),
-            producer_ids: image.next_producer_id.is_some(),
-            client_quotas: true,
-            acls: true,
-            scram_credentials: true,
-            delegation_tokens: true,
+            others: true,
         }
     }
 
-    /// What differs between two images, for a node that replaces its state with a snapshot. The three kinds of
-    /// security metadata are compared as one.
+    /// What differs between two images, for a node that replaces its state with a snapshot.
     #[must_use]
     pub fn between(old: &Image, new: &Image) -> Delta {
         let mut topics = BTreeMap::new();
@@ -86,21 +76,18 @@ impl Delta {
             .iter()
             .chain(new.configs.iter())
             .map(|(resource, _)| resource);
-        let security = old.security != new.security;
         Delta {
             features: old.features != new.features,
             brokers: differing(&old.cluster.brokers, &new.cluster.brokers),
-            controllers: differing(&old.cluster.controllers, &new.cluster.controllers),
             topics,
             configs: resources
                 .filter(|it| old.configs.of(it) != new.configs.of(it))
                 .cloned()
                 .collect(),
-            producer_ids: old.next_producer_id != new.next_producer_id,
-            client_quotas: old.client_quotas != new.client_quotas,
-            acls: security,
-            scram_credentials: security,
-            delegation_tokens: security,
+            others: old.cluster.controllers != new.cluster.controllers
+                || old.next_producer_id != new.next_producer_id
+                || old.client_quotas != new.client_quotas
+                || old.security != new.security,
         }
     }
 
@@ -114,7 +101,6 @@ impl Delta {
     pub fn absorb(&mut self, later: Delta) {
         self.features |= later.features;
         self.brokers.extend(later.brokers);
-        self.controllers.extend(later.controllers);
         for (id, topic) in later.topics {
             match self.topics.entry(id) {
                 Entry::Vacant(entry) => {
@@ -131,11 +117,7 @@ impl Delta {
             }
         }
         self.configs.extend(later.configs);
-        self.producer_ids |= later.producer_ids;
-        self.client_quotas |= later.client_quotas;
-        self.acls |= later.acls;
-        self.scram_credentials |= later.scram_credentials;
-        self.delegation_tokens |= later.delegation_tokens;
+        self.others |= later.others;
     }
 
     /// Notes what `record` is about to change in `image`.
@@ -146,12 +128,6 @@ impl Delta {
             MetadataRecord::BrokerRegistrationChange(record) => self.note_broker(record.broker_id),
             MetadataRecord::FenceBroker(record) => self.note_broker(record.id),
             MetadataRecord::UnfenceBroker(record) => self.note_broker(record.id),
-            MetadataRecord::RegisterController(record) => {
-                self.controllers.extend(BrokerId::from_wire(record.controller_id));
-            }
-            MetadataRecord::UnregisterController(record) => {
-                self.controllers.extend(BrokerId::from_wire(record.controller_id));
-            }
             MetadataRecord::Topic(record) => self.note_creation(record.topic_id, &record.name),
             MetadataRecord::Partition(record) => {
                 self.note_partition(record.topic_id, record.partition_id, image);
@@ -170,15 +146,16 @@ impl Delta {
                 );
             }
             MetadataRecord::FeatureLevel(_) => self.features = true,
-            MetadataRecord::ProducerIds(_) => self.producer_ids = true,
-            MetadataRecord::ClientQuota(_) => self.client_quotas = true,
-            MetadataRecord::AccessControlEntry(_) | MetadataRecord::RemoveAccessControlEntry(_) => self.acls = true,
-            MetadataRecord::UserScramCredential(_) | MetadataRecord::RemoveUserScramCredential(_) => {
-                self.scram_credentials = true;
-            }
-            MetadataRecord::DelegationToken(_) | MetadataRecord::RemoveDelegationToken(_) => {
-                self.delegation_tokens = true;
-            }
+            MetadataRecord::RegisterController(_)
+            | MetadataRecord::UnregisterController(_)
+            | MetadataRecord::ProducerIds(_)
+            | MetadataRecord::ClientQuota(_)
+            | MetadataRecord::AccessControlEntry(_)
+            | MetadataRecord::RemoveAccessControlEntry(_)
+            | MetadataRecord::UserScramCredential(_)
+            | MetadataRecord::RemoveUserScramCredential(_)
+            | MetadataRecord::DelegationToken(_)
+            | MetadataRecord::RemoveDelegationToken(_) => self.others = true,
             MetadataRecord::NoOp(_)
             | MetadataRecord::ZkMigrationState(_)
             | MetadataRecord::BeginTransaction(_)

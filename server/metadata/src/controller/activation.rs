@@ -2,12 +2,11 @@
 //! transaction.
 
 use protocol::internal_records::metadata::{
-    AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, FeatureLevelRecord,
-    MetadataRecord,
+    AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
 };
 
 use super::{Controller, Outcome};
-use crate::image::{ConfigResourceType, FeaturesImage};
+use crate::image::{ConfigResource, FeaturesImage};
 
 /// The name of the bootstrap transaction, as in Kafka.
 const BOOTSTRAP: &str = "Bootstrap records";
@@ -66,13 +65,8 @@ impl Controller {
             _ => false,
         });
         if has_elr {
-            let config = ConfigRecord {
-                resource_type: ConfigResourceType::Broker.wire(),
-                name: MIN_IN_SYNC_REPLICAS.into(),
-                value: Some(self.options.min_in_sync_replicas.to_string().into()),
-                ..ConfigRecord::default()
-            };
-            records.push(config.into());
+            let value = self.options.min_in_sync_replicas.to_string();
+            records.push(ConfigResource::all_brokers().record(MIN_IN_SYNC_REPLICAS.into(), Some(value.into())));
         }
         records.push(EndTransactionRecord::default().into());
         records

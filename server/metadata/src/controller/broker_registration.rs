@@ -13,10 +13,9 @@ use protocol::messages::broker_registration_response::BrokerRegistrationResponse
 use protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use protocol::messages::unregister_broker_response::UnregisterBrokerResponse;
 
-use super::features::is_millstream_broker;
 use super::partition_change::ReplicaLog;
 use super::{Controller, OpContext, Outcome, Refusal};
-use crate::image::{BrokerRegistration, SupportedRange};
+use crate::image::BrokerRegistration;
 
 /// A third of the default session timeout. A broker with the default interval has missed a heartbeat by then.
 const SILENCE: Duration = Duration::from_secs(3);
@@ -63,7 +62,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));
         }
         self.check_directories(id, &request.log_dirs)?;
-        self.check_supports_features(&supported(request), is_millstream_broker(request))?;
+        self.check_supports_features(request)?;
         let mut record = registration_record(request);
         let mut records = Vec::new();
         match same {
@@ -186,15 +185,6 @@ impl Controller {
         }
         Ok(())
     }
-}
-
-fn supported(request: &BrokerRegistrationRequest) -> Vec<SupportedRange> {
-    let range = |feature: &protocol::messages::broker_registration_request::Feature| SupportedRange {
-        feature: feature.name.clone(),
-        least: feature.min_supported_version,
-        greatest: feature.max_supported_version,
-    };
-    request.features.iter().map(range).collect()
 }
 
 fn registration_record(request: &BrokerRegistrationRequest) -> RegisterBrokerRecord {

@@ -6,7 +6,7 @@
 use config::{Change, Operation, Target, alter};
 use model::ErrorCode;
 use protocol::Text;
-use protocol::internal_records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
+use protocol::internal_records::metadata::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, IncrementalAlterConfigsRequest};
 use protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
@@ -97,7 +97,7 @@ impl Controller {
             }
             self.check_eligible_leader_replicas(&resource, &name, value.is_some())?;
             check_cleanup_policy(&resource, &name, value.as_deref())?;
-            records.push(config_record(&resource, name, value));
+            records.push(resource.record(name.into(), value.map(Text::from)));
         }
         if self.image().features.has_eligible_leader_replicas()
             && let Some(clear) = clear_eligible(&resource, &records)
@@ -181,17 +181,6 @@ impl Controller {
         };
         Err(Refusal::new(ErrorCode::InvalidConfig, message))
     }
-}
-
-pub(super) fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> MetadataRecord {
-    ConfigRecord {
-        resource_type: resource.kind.wire(),
-        resource_name: resource.name.clone(),
-        name: name.into(),
-        value: value.map(Into::into),
-        ..ConfigRecord::default()
-    }
-    .into()
 }
 
 /// Changing `min.insync.replicas` invalidates the eligible leader replicas, so this clears them for one topic or for

@@ -6,7 +6,7 @@ use protocol::messages::broker_registration_request::BrokerRegistrationRequest;
 
 use super::{Controller, Refusal};
 use crate::MetadataVersion;
-use crate::image::{FeaturesImage, SupportedRange};
+use crate::image::FeaturesImage;
 
 /// The tagged field that marks a Millstream broker's registration. Kafka numbers its own tags from 0 and ignores others.
 const MILLSTREAM_TAG: u32 = 0x4d53;
@@ -19,14 +19,13 @@ pub fn mark_millstream_broker(request: &mut BrokerRegistrationRequest) {
     }
 }
 
-pub(super) fn is_millstream_broker(request: &BrokerRegistrationRequest) -> bool {
+fn is_millstream_broker(request: &BrokerRegistrationRequest) -> bool {
     request.unknown_tagged_fields.get(MILLSTREAM_TAG).is_some()
 }
 
 impl Controller {
     /// The finalized level of any feature, `kraft.version` included.
-    #[must_use]
-    pub fn finalized_level(&self, feature: &str) -> i16 {
+    fn finalized_level(&self, feature: &str) -> i16 {
         if feature == FeaturesImage::KRAFT {
             self.options.kraft_version
         } else {
@@ -35,7 +34,7 @@ impl Controller {
     }
 
     /// Features at a level above 0, `kraft.version` included.
-    pub fn finalized_features(&self) -> impl Iterator<Item = (&str, i16)> {
+    fn finalized_features(&self) -> impl Iterator<Item = (&str, i16)> {
         let kraft = (FeaturesImage::KRAFT, self.options.kraft_version);
         let others = self.image().features.iter().map(|(name, level)| (&**name, level));
         others.chain((kraft.1 > 0).then_some(kraft))
@@ -44,24 +43,19 @@ impl Controller {
     /// # Errors
     /// If the node does not support a finalized level. An unlisted feature supports only level 0. A Millstream
     /// broker is checked only for `metadata.version`.
-    pub(super) fn check_supports_features(
-        &self,
-        supported: &[SupportedRange],
-        is_millstream: bool,
-    ) -> Result<(), Refusal> {
-        if !supported
-            .iter()
-            .any(|range| &*range.feature == MetadataVersion::FEATURE)
-        {
+    pub(super) fn check_supports_features(&self, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+        let is_listed = |feature: &str| request.features.iter().any(|it| &*it.name == feature);
+        if !is_listed(MetadataVersion::FEATURE) {
             let message = "Request features do not contain 'metadata.version'";
             return Err(Refusal::new(ErrorCode::InvalidRegistration, message));
         }
+        let is_millstream = is_millstream_broker(request);
         let is_checked = |feature: &str| !is_millstream || feature == MetadataVersion::FEATURE;
-        for range in supported.iter().filter(|range| is_checked(&range.feature)) {
-            self.check_range(&range.feature, range.least, range.greatest)?;
+        for range in request.features.iter().filter(|range| is_checked(&range.name)) {
+            self.check_range(&range.name, range.min_supported_version, range.max_supported_version)?;
         }
         for (feature, _) in self.finalized_features() {
-            if is_checked(feature) && !supported.iter().any(|range| &*range.feature == feature) {
+            if is_checked(feature) && !is_listed(feature) {
                 self.check_range(feature, 0, 0)?;
             }
         }

@@ -34,22 +34,17 @@ impl Controller {
                     Some(known) if !seen.insert((known.id, proposal.partition_index)) => Err(ErrorCode::InvalidRequest),
                     Some(known) => self.alter_one((broker, version), known, proposal, defaults),
                 };
-                let (error_code, partition) = match decided {
-                    Err(code) => (code, PartitionImage::default()),
+                match decided {
                     Ok((next, record)) => {
-                        let moved = next.leader != Some(broker);
                         outcome.records.push(record.into());
-                        (
-                            if moved {
-                                ErrorCode::NewLeaderElected
-                            } else {
-                                ErrorCode::None
-                            },
-                            next,
-                        )
+                        accepted(proposal.partition_index, broker, &next)
                     }
-                };
-                answer(proposal.partition_index, error_code, &partition)
+                    Err(code) => response::PartitionData {
+                        partition_index: proposal.partition_index,
+                        error_code: code.code(),
+                        ..Default::default()
+                    },
+                }
             });
             let partitions = partitions.collect();
             outcome.response.topics.push(response::TopicData {
@@ -150,21 +145,19 @@ fn check_epochs(
     }
 }
 
-fn answer(partition_index: i32, error_code: ErrorCode, partition: &PartitionImage) -> response::PartitionData {
-    let data = response::PartitionData {
-        partition_index,
-        error_code: error_code.code(),
-        ..Default::default()
+fn accepted(partition_index: i32, proposer: BrokerId, partition: &PartitionImage) -> response::PartitionData {
+    let code = match partition.leader == Some(proposer) {
+        true => ErrorCode::None,
+        false => ErrorCode::NewLeaderElected,
     };
-    if !matches!(error_code, ErrorCode::None | ErrorCode::NewLeaderElected) {
-        return data;
-    }
     response::PartitionData {
+        partition_index,
+        error_code: code.code(),
         leader_id: partition.leader.map_or(-1, BrokerId::get),
         leader_epoch: partition.leader_epoch.get(),
         isr: wire_ids(&partition.in_sync_replicas),
         leader_recovery_state: partition.leader_recovery_state.wire(),
         partition_epoch: partition.partition_epoch.get(),
-        ..data
+        ..Default::default()
     }
 }

@@ -10,7 +10,6 @@ use model::ErrorCode;
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
-use super::configs::config_record;
 use super::{Controller, Refusal};
 use crate::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
 
@@ -164,7 +163,7 @@ impl Controller {
                 continue;
             }
             for (name, value) in internal.configs_to_set(&layers, |name| stored.contains_key(name)) {
-                records.push(config_record(&resource, name.to_owned(), Some(value)));
+                records.push(resource.record(name.into(), Some(value.into())));
             }
         }
         records

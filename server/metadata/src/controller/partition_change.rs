@@ -21,8 +21,7 @@ use protocol::internal_records::metadata::{MetadataRecord, PartitionChangeRecord
 use super::Controller;
 use super::config_layers::ElectionSettings;
 use super::log_comparison::{Answer, Candidate, Comparison, ReportedLogs, compare};
-use crate::MetadataVersion;
-use crate::image::{BrokerRegistration, Image, LeaderRecoveryState, PartitionImage, TopicImage, wire_ids};
+use crate::image::{Image, LeaderRecoveryState, PartitionImage, TopicImage, wire_ids};
 
 /// A change to one partition that is being decided.
 pub(super) struct PartitionChange<'a> {
@@ -154,9 +153,7 @@ impl PartitionChange<'_> {
         let (cluster, next) = (&self.image.cluster, &mut self.next);
         let directory = |id: &BrokerId| match next.replicas.contains(id) {
             true => next.directory_of(*id),
-            false => cluster
-                .broker(*id)
-                .map_or(DirectoryId::ONE, BrokerRegistration::default_directory),
+            false => cluster.default_directory(*id),
         };
         next.directories = replicas.iter().map(directory).collect();
         next.in_sync_replicas.retain(|id| replicas.contains(id));
@@ -338,11 +335,7 @@ impl PartitionChange<'_> {
         let (current, next) = (self.current, &self.next);
         let changed = |field: Field| (field(current) != field(next)).then(|| wire_ids(field(next)));
         let shrinks = |field: Field| field(current).iter().any(|id| !field(next).contains(id));
-        let version = self
-            .image
-            .features
-            .metadata_version()
-            .unwrap_or(MetadataVersion::LATEST);
+        let version = self.image.features.metadata_version_or_latest();
         let mut record = PartitionChangeRecord {
             partition_id: self.index.get(),
             topic_id: self.topic_id,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId};
+use model::{BrokerId, ErrorCode, PartitionIndex, TopicId};
 use protocol::internal_records::metadata::{MetadataRecord, PartitionRecord};
 use protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
 use protocol::messages::create_partitions_response::{CreatePartitionsResponse, CreatePartitionsTopicResult};
@@ -219,15 +219,10 @@ impl Controller {
     fn partition_record(&self, topic_id: TopicId, index: PartitionIndex, replicas: Vec<BrokerId>) -> PartitionRecord {
         let cluster = &self.image().cluster;
         let active: Vec<BrokerId> = replicas.iter().copied().filter(|id| cluster.is_active(*id)).collect();
-        let directory = |id: &BrokerId| {
-            cluster
-                .broker(*id)
-                .map_or(DirectoryId::ONE, |broker| broker.default_directory())
-        };
         PartitionRecord {
             partition_id: index.get(),
             topic_id,
-            directories: replicas.iter().map(directory).collect(),
+            directories: replicas.iter().map(|id| cluster.default_directory(*id)).collect(),
             replicas: wire_ids(&replicas),
             leader: active.first().map_or(-1, |leader| leader.get()),
             isr: wire_ids(&active),

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use config::{ConfigEntry, Configs, Described, check_topic, describe};
 use model::{BrokerId, ErrorCode, TopicName, TopicNameError};
-use protocol::internal_records::metadata::{ConfigRecord, MetadataRecord, TopicRecord};
+use protocol::internal_records::metadata::{MetadataRecord, TopicRecord};
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse};
 
 use super::partition_creation::placed;
 use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
-use crate::image::ConfigResourceType;
+use crate::image::ConfigResource;
 use crate::placement::UsableBroker;
 
 /// The name reserved for the metadata log.
@@ -113,15 +113,10 @@ impl Controller {
             ..TopicRecord::default()
         };
         let mut records = vec![MetadataRecord::from(record)];
-        records.extend(topic.configs.iter().map(|config| {
-            MetadataRecord::from(ConfigRecord {
-                resource_type: ConfigResourceType::Topic.wire(),
-                resource_name: topic.name.clone(),
-                name: config.name.clone(),
-                value: config.value.clone(),
-                ..ConfigRecord::default()
-            })
-        }));
+        let resource = ConfigResource::topic(&topic.name);
+        for config in &topic.configs {
+            records.push(resource.record(config.name.clone(), config.value.clone()));
+        }
         records.extend(partitions);
         Ok(NewTopic { records, result })
     }

@@ -86,27 +86,18 @@ impl Controller {
     fn find(&self, topic: &DeleteTopicState, is_repeated: bool) -> Result<(Text, TopicId), Refusal> {
         let invalid = |message: &str| Refusal::new(ErrorCode::InvalidRequest, message);
         let topics = &self.image().topics;
-        match (&topic.name, topic.topic_id.is_zero()) {
+        let known = match (&topic.name, topic.topic_id.is_zero()) {
             (Some(_), false) => Err(invalid("You may not specify both topic name and topic id.")),
             (None, true) => Err(invalid("Neither topic name nor id were specified.")),
-            (Some(name), true) => {
-                if is_repeated {
-                    return Err(invalid("Duplicate topic name."));
-                }
-                let known = topics.by_name(name);
-                known
-                    .map(|known| (name.clone(), known.id))
-                    .ok_or(Refusal::bare(ErrorCode::UnknownTopicOrPartition))
-            }
-            (None, false) => {
-                if is_repeated {
-                    return Err(invalid("Duplicate topic id."));
-                }
-                let known = topics.by_id(topic.topic_id);
-                known
-                    .map(|known| (known.name.as_str().into(), known.id))
-                    .ok_or(Refusal::bare(ErrorCode::UnknownTopicId))
-            }
-        }
+            (Some(_), true) if is_repeated => Err(invalid("Duplicate topic name.")),
+            (None, false) if is_repeated => Err(invalid("Duplicate topic id.")),
+            (Some(name), true) => topics
+                .by_name(name)
+                .ok_or(Refusal::bare(ErrorCode::UnknownTopicOrPartition)),
+            (None, false) => topics
+                .by_id(topic.topic_id)
+                .ok_or(Refusal::bare(ErrorCode::UnknownTopicId)),
+        }?;
+        Ok((known.name.as_str().into(), known.id))
     }
 }

@@ -19,11 +19,6 @@ impl ClientQuotasImage {
         self.quotas.iter()
     }
 
-    #[must_use]
-    pub fn of(&self, entity: &QuotaEntity) -> Option<&BTreeMap<Text, f64>> {
-        self.quotas.get(entity)
-    }
-
     pub(super) fn set(&mut self, record: &ClientQuotaRecord) {
         let entity = entity(record);
         if !record.remove {

@@ -92,16 +92,6 @@ impl BrokerRegistration {
         self.endpoints.iter().find(|endpoint| &*endpoint.name == listener)
     }
 
-    /// The directory of a new replica: the broker's only directory, otherwise unassigned.
-    #[must_use]
-    pub fn default_directory(&self) -> DirectoryId {
-        match self.directories.as_slice() {
-            [] => Uuid::ZERO,
-            [only] => *only,
-            _ => Uuid::ONE,
-        }
-    }
-
     /// Whether `directory` is online. Unassigned and migrating directories count as online (KIP-858).
     #[must_use]
     pub fn has_online_directory(&self, directory: DirectoryId) -> bool {
@@ -214,6 +204,15 @@ impl ClusterImage {
     pub fn has_online_directory(&self, id: BrokerId, directory: DirectoryId) -> bool {
         self.broker(id)
             .is_some_and(|broker| broker.has_online_directory(directory))
+    }
+
+    /// The directory of a new replica: the broker's only directory, otherwise unassigned.
+    pub(crate) fn default_directory(&self, id: BrokerId) -> DirectoryId {
+        match self.broker(id).map(|broker| broker.directories.as_slice()) {
+            Some([]) => Uuid::ZERO,
+            Some([only]) => *only,
+            _ => Uuid::ONE,
+        }
     }
 
     pub(super) fn register_broker(&mut self, record: &RegisterBrokerRecord) -> Result<(), ReplayError> {

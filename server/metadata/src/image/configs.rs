@@ -1,12 +1,11 @@
 //! Dynamic configuration as stored in the metadata log: unparsed strings by resource and key.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use config::{BrokerConfigs, Configs};
 use model::{Gather, TopicName};
 use protocol::Text;
-use protocol::internal_records::metadata::ConfigRecord;
+use protocol::internal_records::metadata::{ConfigRecord, MetadataRecord};
 
 use super::ReplayError;
 
@@ -70,11 +69,16 @@ impl ConfigResource {
     pub fn all_brokers() -> Self {
         ConfigResource::broker(Text::new())
     }
-}
 
-impl fmt::Display for ConfigResource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {:?}", self.kind, self.name)
+    /// The record that sets a key of this resource, or deletes it.
+    pub(crate) fn record(&self, name: Text, value: Option<Text>) -> MetadataRecord {
+        MetadataRecord::from(ConfigRecord {
+            resource_type: self.kind.wire(),
+            resource_name: self.name.clone(),
+            name,
+            value,
+            ..ConfigRecord::default()
+        })
     }
 }
 

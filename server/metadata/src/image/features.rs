@@ -66,6 +66,12 @@ impl FeaturesImage {
         MetadataVersion::from_level(self.level(MetadataVersion::FEATURE))
     }
 
+    /// The level at which records are written.
+    #[must_use]
+    pub fn metadata_version_or_latest(&self) -> MetadataVersion {
+        self.metadata_version().unwrap_or(MetadataVersion::LATEST)
+    }
+
     #[must_use]
     pub fn has_eligible_leader_replicas(&self) -> bool {
         self.level(Self::ELIGIBLE_LEADER_REPLICAS) > 0

@@ -1,7 +1,7 @@
 //! Converts an image to records, in the order in which Kafka 4.4.0 writes its snapshots.
 
 use protocol::internal_records::metadata::{
-    ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
+    ClientQuotaRecord, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
     client_quota_record::EntityData,
 };
 
@@ -67,16 +67,9 @@ impl Image {
 
     fn config_records(&self) -> impl Iterator<Item = MetadataRecord> + '_ {
         self.configs.iter().flat_map(|(resource, values)| {
-            values.iter().map(|(name, value)| {
-                ConfigRecord {
-                    resource_type: resource.kind.wire(),
-                    resource_name: resource.name.clone(),
-                    name: name.clone(),
-                    value: Some(value.clone()),
-                    ..ConfigRecord::default()
-                }
-                .into()
-            })
+            values
+                .iter()
+                .map(|(name, value)| resource.record(name.clone(), Some(value.clone())))
         })
     }
 
@@ -113,19 +106,10 @@ impl Image {
     }
 
     fn security_records(&self) -> impl Iterator<Item = MetadataRecord> + '_ {
-        let acls = self.security.acls.values().cloned().map(MetadataRecord::from);
-        let credentials = self
-            .security
-            .scram_credentials
-            .values()
-            .cloned()
-            .map(MetadataRecord::from);
-        let tokens = self
-            .security
-            .delegation_tokens
-            .values()
-            .cloned()
-            .map(MetadataRecord::from);
+        let security = &self.security;
+        let acls = security.acls.values().cloned().map(MetadataRecord::from);
+        let credentials = security.scram_credentials.values().cloned().map(MetadataRecord::from);
+        let tokens = security.delegation_tokens.values().cloned().map(MetadataRecord::from);
         acls.chain(credentials).chain(tokens)
     }
 }

@@ -3,7 +3,6 @@
 use super::configs::{APPEND, DELETE, SET, SUBTRACT, alter};
 use super::reassignment::reassign;
 use super::*;
-use crate::controller::configs::config_record;
 
 const POLICY: &str = "cleanup.policy";
 const COMPACTED: [(&str, usize); 4] = [
@@ -61,8 +60,8 @@ fn activation_repairs_a_stored_cleanup_policy_and_keeps_the_partitions() {
         let expected = configs(&cluster, name);
         for policy in [None, Some("delete"), Some("compact,delete")] {
             let stored = |key: &String| {
-                let value = policy.filter(|_| key == POLICY).map(str::to_owned);
-                config_record(&ConfigResource::topic(name), key.clone(), value)
+                let value = policy.filter(|_| key == POLICY).map(Into::into);
+                ConfigResource::topic(name).record(key.into(), value)
             };
             cluster.append(Outcome {
                 records: expected.keys().map(stored).collect(),
