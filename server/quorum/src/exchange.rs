@@ -235,7 +235,8 @@ impl<D: Disk> Exchange<D> {
             voters: &plan.voters,
             now,
         };
-        snapshot_file::write(&self.disk, &directory, &frame, plan.records(), plan.metadata_version())?;
+        let version = plan.image.features.metadata_version_or_latest();
+        snapshot_file::write(&self.disk, &directory, &frame, plan.records(), version)?;
         let state = QuorumState {
             epoch: plan.epoch,
             ..QuorumState::default()

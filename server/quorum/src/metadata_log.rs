@@ -29,7 +29,7 @@ use protocol::internal_records::control::ControlRecord;
 use protocol::internal_records::metadata::MetadataRecord;
 pub use raft::METADATA_TOPIC;
 use raft::{Identity, Log, QuorumState, QuorumStateError, ReplicaKey, SnapshotId, VoterHistory, VoterSet};
-use storage::disk::{Disk, is_full, read_small_file, replace_file};
+use storage::disk::{Disk, is_full, read_file_if_there, replace_file};
 use storage::{
     AppendAs, DamagedRange, LogOptions, Offsets, Origin, PartitionLog, RECOVERY_POINT_CHECKPOINT, Read, ReadError,
     ReadRequest, Start, SyncDone, SyncHandle, Wait, read_checkpoint, write_checkpoint,
@@ -326,18 +326,16 @@ impl<D: Disk> MetadataLog<D> {
     /// may have held a vote for another node.
     fn read_quorum_state(&self) -> Result<QuorumState, MetadataLogError> {
         let path = self.directory.join(QUORUM_STATE);
-        match read_small_file(&self.disk, &path, QUORUM_STATE_BYTES_MAX) {
-            Ok(bytes) => match QuorumState::parse(&String::from_utf8_lossy(&bytes)) {
-                Err(error @ QuorumStateError::Version(_)) => Err(error.into()),
-                Err(error) if self.voters().len() > 1 => Err(error.into()),
-                Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "quorum-state is corrupt; rebuilding it");
-                    Ok(QuorumState::default())
-                }
-                Ok(state) => Ok(state),
-            },
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(QuorumState::default()),
-            Err(error) => Err(MetadataLogError::io("cannot read quorum-state")(error)),
+        let bytes = read_file_if_there(&self.disk, &path, QUORUM_STATE_BYTES_MAX);
+        let Some(bytes) = bytes.map_err(MetadataLogError::io("cannot read quorum-state"))? else {
+            return Ok(QuorumState::default());
+        };
+        match QuorumState::parse(&String::from_utf8_lossy(&bytes)) {
+            Err(error) if self.voters().len() <= 1 && !matches!(error, QuorumStateError::Version(_)) => {
+                tracing::warn!(path = %path.display(), %error, "quorum-state is corrupt; rebuilding it");
+                Ok(QuorumState::default())
+            }
+            parsed => Ok(parsed?),
         }
     }
 
@@ -386,18 +384,12 @@ impl<D: Disk> MetadataLog<D> {
     ) -> Result<Offset, MetadataLogError> {
         let offset = self.log.log_end_offset();
         let mut batch = BatchBuilder::new(BatchOptions::default());
-        let mut fill = || {
-            for record in records {
-                batch.append(now, None, Some(&record.bytes), &[])?;
-            }
-            Ok(())
-        };
-        let bytes = fill().and_then(|()| batch.build());
-        self.append(
-            bytes.map_err(|error| MetadataLogError::Batch { offset, error })?,
-            epoch,
-            now,
-        )
+        let filled = records
+            .iter()
+            .try_for_each(|record| batch.append(now, None, Some(&record.bytes), &[]));
+        let bytes = filled.and_then(|()| batch.build());
+        let bytes = bytes.map_err(|error| MetadataLogError::Batch { offset, error })?;
+        self.append(bytes, epoch, now)
     }
 
     fn append(&mut self, batch: Bytes, epoch: ControllerEpoch, now: Timestamp) -> Result<Offset, MetadataLogError> {
@@ -490,14 +482,11 @@ fn log_options(options: MetadataLogOptions) -> LogOptions {
 
 pub(crate) fn write_partition_metadata<D: Disk>(disk: &D, directory: &Path) -> io::Result<()> {
     let path = directory.join(PARTITION_METADATA);
-    match read_small_file(disk, &path, QUORUM_STATE_BYTES_MAX) {
-        Ok(_) => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let text = format!("version: 0\ntopic_id: {}", Uuid::ONE);
-            replace_file(disk, &path, text.as_bytes())
-        }
-        Err(error) => Err(error),
+    if read_file_if_there(disk, &path, QUORUM_STATE_BYTES_MAX)?.is_some() {
+        return Ok(());
     }
+    let text = format!("version: 0\ntopic_id: {}", Uuid::ONE);
+    replace_file(disk, &path, text.as_bytes())
 }
 
 fn recovery_point<D: Disk>(disk: &D, directory: &Path) -> Result<Offset, MetadataLogError> {

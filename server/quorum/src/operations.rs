@@ -13,12 +13,6 @@ pub(crate) struct Operation {
     pub(crate) is_between_nodes: bool,
 }
 
-pub(crate) struct Input<'a> {
-    pub(crate) request: &'a Request,
-    pub(crate) version: i16,
-    pub(crate) context: OpContext<'a>,
-}
-
 pub(crate) const OPERATIONS: &[Operation] = &[
     from_nodes(ApiKey::BrokerRegistration, 0..=4),
     from_nodes(ApiKey::BrokerHeartbeat, 0..=2),
@@ -51,9 +45,13 @@ const fn from_clients(api_key: ApiKey, versions: RangeInclusive<i16>) -> Operati
     }
 }
 
-pub(crate) fn decide(controller: &mut Controller, input: &mut Input<'_>) -> Result<Outcome<Response>, Refusal> {
-    let (context, version) = (&mut input.context, input.version);
-    match input.request {
+pub(crate) fn decide(
+    controller: &mut Controller,
+    request: &Request,
+    version: i16,
+    context: &mut OpContext<'_>,
+) -> Result<Outcome<Response>, Refusal> {
+    match request {
         Request::BrokerRegistration(it) => controller.register_broker(it, context).map(general),
         Request::BrokerHeartbeat(it) => controller.broker_heartbeat(it, context).map(general),
         Request::ControllerRegistration(it) => controller.register_controller(it).map(general),

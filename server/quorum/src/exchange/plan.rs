@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use config::{KeySupport, Scope, lookup};
-use metadata::MetadataVersion;
 use metadata::image::{ConfigResource, ConfigResourceType, Image};
 use model::{BrokerId, ControllerEpoch, DirectoryId, LeaderEpoch, TopicPartition, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;
@@ -159,14 +158,11 @@ pub fn plan(source: &Source<'_>, direction: Direction) -> Result<Plan, Refusal> 
         Direction::Export => notices_of_export(image, &mut notices),
     }
     notices_of_files(source, &mut notices);
-    let voter = Voter {
-        key: ReplicaKey {
-            id: node_id,
-            directory: directory_id,
-        },
-        endpoints: endpoints(metadata, node_id)?,
-        kraft_versions: (KRaftVersion::Static.level(), KRaftVersion::Dynamic.level()),
+    let key = ReplicaKey {
+        id: node_id,
+        directory: directory_id,
     };
+    let voter = Voter::new(key, endpoints(metadata, node_id)?);
     Ok(Plan {
         cluster_id,
         node_id,
@@ -197,15 +193,6 @@ impl Plan {
             MetadataRecord::Config(config) => keep_own || !config.name.starts_with(OWN_KEYS),
             _ => true,
         })
-    }
-
-    /// Returns the metadata.version used to write the records.
-    #[must_use]
-    pub fn metadata_version(&self) -> MetadataVersion {
-        self.image
-            .features
-            .metadata_version()
-            .unwrap_or(MetadataVersion::LATEST)
     }
 
     #[must_use]
@@ -363,20 +350,16 @@ fn endpoints(metadata: &SourceMetadata, node_id: BrokerId) -> Result<Vec<VoterEn
     if let Some(endpoints) = voter.filter(|endpoints| !endpoints.is_empty()) {
         return Ok(endpoints);
     }
-    let registered = metadata
-        .image
-        .cluster
-        .controllers
-        .get(&node_id)
+    let registered = metadata.image.cluster.controllers.get(&node_id);
+    let registered = registered
+        .filter(|it| !it.endpoints.is_empty())
         .ok_or(Refusal::NoEndpoint)?;
     let endpoints = registered.endpoints.iter().map(|endpoint| VoterEndpoint {
         name: endpoint.name.clone(),
         host: endpoint.host.clone(),
         port: endpoint.port,
     });
-    Some(endpoints.collect::<Vec<_>>())
-        .filter(|endpoints| !endpoints.is_empty())
-        .ok_or(Refusal::NoEndpoint)
+    Ok(endpoints.collect())
 }
 
 /// Adds notices for data that this version keeps but does not use.

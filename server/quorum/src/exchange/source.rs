@@ -7,8 +7,8 @@ use bytes::Bytes;
 use metadata::{Image, Replay};
 use model::record_batch::Batches;
 use model::{ControllerEpoch, Offset, Uuid};
-use raft::{KRaftVersion, QuorumState, ReplicaKey, SnapshotId, Voter, VoterHistory, VoterSet};
-use storage::disk::{Disk, read_small_file};
+use raft::{KRaftVersion, QuorumState, ReplicaKey, Voter, VoterHistory, VoterSet};
+use storage::disk::{Disk, read_file_if_there};
 use storage::inspect::{BatchFile, ReadBatchError, Step};
 
 use crate::metadata_log::{
@@ -42,14 +42,17 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         entries => entries.map_err(io("cannot list the metadata log directory"))?,
     };
     let newest = snapshot_file::among(&entries).last().copied();
-    let text = match read_small_file(disk, &directory.join(QUORUM_STATE), QUORUM_STATE_BYTES_MAX) {
-        Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(io("cannot read quorum-state")(error)),
-    };
+    let bytes = read_file_if_there(disk, &directory.join(QUORUM_STATE), QUORUM_STATE_BYTES_MAX);
+    let bytes = bytes.map_err(io("cannot read quorum-state"))?;
+    let text = bytes.as_deref().map(String::from_utf8_lossy);
     let quorum_state = text.as_deref().map(QuorumState::parse).transpose()?.unwrap_or_default();
-    let mut loaded = take_snapshot(disk, &directory, newest)?;
-    let from = loaded.replay.image().end_offset;
+    let mut loaded = Loaded::default();
+    if let Some(id) = newest {
+        let contents = snapshot_file::read(disk, &directory, id)?;
+        loaded.replay = replay_snapshot(id, &contents)?;
+        loaded.history = VoterHistory::new(contents.quorum);
+    }
+    let snapshot_end = loaded.replay.image().end_offset;
     let mut logs: Vec<&str> = entries
         .iter()
         .map(|entry| entry.name.as_str())
@@ -57,9 +60,8 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         .collect();
     // File names hold the base offset padded to twenty digits, so they sort by offset.
     logs.sort_unstable();
-    let mut position = Position { next: None, from };
     for name in logs {
-        read_log(disk, &directory.join(name), &mut position, &mut loaded)?;
+        read_log(disk, &directory.join(name), snapshot_end, &mut loaded)?;
     }
     let image = loaded.replay.settled();
     let static_voters = text
@@ -69,13 +71,9 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
         .unwrap_or_default();
     let voters = match loaded.history.voters_at(Offset::MAX) {
         Some(voters) => voters.clone(),
-        None => VoterSet::new(static_voters.into_iter().map(|id| Voter {
-            key: ReplicaKey {
-                id,
-                directory: Uuid::ZERO,
-            },
-            endpoints: Vec::new(),
-            kraft_versions: (KRaftVersion::Static.level(), KRaftVersion::Dynamic.level()),
+        None => VoterSet::new(static_voters.into_iter().map(|id| {
+            let directory = Uuid::ZERO;
+            Voter::new(ReplicaKey { id, directory }, Vec::new())
         })),
     };
     Ok(SourceMetadata {
@@ -91,72 +89,41 @@ pub(super) fn read<D: Disk>(disk: &D, log_directory: &Path) -> Result<SourceMeta
 struct Loaded {
     replay: Replay,
     history: VoterHistory,
-}
-
-fn take_snapshot<D: Disk>(disk: &D, directory: &Path, newest: Option<SnapshotId>) -> Result<Loaded, MetadataLogError> {
-    let Some(id) = newest else { return Ok(Loaded::default()) };
-    let contents = snapshot_file::read(disk, directory, id)?;
-    Ok(Loaded {
-        replay: replay_snapshot(id, &contents)?,
-        history: VoterHistory::new(contents.quorum),
-    })
-}
-
-/// How far the log has been read.
-struct Position {
     /// The next expected offset, or `None` before the first segment.
     next: Option<Offset>,
-    /// The snapshot covers all records below this offset.
-    from: Offset,
 }
 
-fn read_log<D: Disk>(
-    disk: &D,
-    path: &Path,
-    position: &mut Position,
-    loaded: &mut Loaded,
-) -> Result<(), MetadataLogError> {
-    let io = MetadataLogError::io;
-    let file = BatchFile::open(disk, path).map_err(io("cannot open a segment of the metadata log"))?;
-    if position.next.is_none() && file.base_offset() > position.from {
+/// Reads one segment. The snapshot covers all records below `snapshot_end`.
+fn read_log<D: Disk>(disk: &D, path: &Path, snapshot_end: Offset, loaded: &mut Loaded) -> Result<(), MetadataLogError> {
+    let file =
+        BatchFile::open(disk, path).map_err(MetadataLogError::io("cannot open a segment of the metadata log"))?;
+    if loaded.next.is_none() && file.base_offset() > snapshot_end {
         return Err(MetadataLogError::Gap {
             log_start: file.base_offset(),
-            snapshot_end: position.from,
+            snapshot_end,
         });
     }
-    position.next.get_or_insert(file.base_offset());
+    loaded.next.get_or_insert(file.base_offset());
     file.walk(0, |step| {
-        let next = position.next.unwrap_or_default();
+        let next = loaded.next.unwrap_or_default();
+        let damaged = |to| Walk(MetadataLogError::Damaged { from: next, to });
         let batch = match step {
             Step::Batch(batch) if batch.is_sound && batch.header.first_offset() == next => batch,
-            Step::Batch(batch) => {
-                return Err(Walk(MetadataLogError::Damaged {
-                    from: next,
-                    to: batch.header.next_offset(),
-                }));
-            }
-            Step::Unreadable(_) => {
-                return Err(Walk(MetadataLogError::Damaged {
-                    from: next,
-                    to: next.plus(1),
-                }));
-            }
+            Step::Batch(batch) => return Err(damaged(batch.header.next_offset())),
+            Step::Unreadable(_) => return Err(damaged(next.plus(1))),
         };
         let bytes: Bytes = file.read(&batch).map_err(|error| match error {
-            ReadBatchError::Io(error) => Walk(io("cannot read the metadata log")(error)),
-            ReadBatchError::TooLarge { .. } => Walk(MetadataLogError::Damaged {
-                from: next,
-                to: batch.header.next_offset(),
-            }),
+            ReadBatchError::Io(error) => Walk::from(error),
+            ReadBatchError::TooLarge { .. } => damaged(batch.header.next_offset()),
         })?;
         for one in Batches::new(&bytes) {
             let one = one.map_err(|error| Walk(MetadataLogError::Batch { offset: next, error }))?;
-            if one.header.next_offset() > position.from {
+            if one.header.next_offset() > snapshot_end {
                 note_voters(&bytes, &one, &mut loaded.history).map_err(Walk)?;
                 replay_batch(&bytes, &one, &mut loaded.replay).map_err(Walk)?;
             }
         }
-        position.next = Some(batch.header.next_offset());
+        loaded.next = Some(batch.header.next_offset());
         Ok(true)
     })
     .map_err(|Walk(error)| error)

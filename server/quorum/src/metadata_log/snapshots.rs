@@ -3,7 +3,7 @@
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 
-use metadata::{Image, MetadataVersion, Replay};
+use metadata::{Image, Replay};
 use model::{Offset, Timestamp};
 use raft::{KRaftVersion, QuorumRecords, SnapshotId, VoterHistory, VoterSet};
 use storage::disk::{Disk, File, OpenMode};
@@ -181,11 +181,7 @@ impl<D: Disk> SnapshotJob<D> {
             voters: &voters,
             now: self.now,
         };
-        let version = self
-            .image
-            .features
-            .metadata_version()
-            .unwrap_or(MetadataVersion::LATEST);
+        let version = self.image.features.metadata_version_or_latest();
         let size_bytes = snapshot_file::write(&self.disk, &self.directory, &frame, self.image.records(), version)?;
         Ok(WrittenSnapshot { id, size_bytes })
     }

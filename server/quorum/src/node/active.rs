@@ -19,7 +19,7 @@ use super::output::{NodeError, Output};
 use super::unwritten::{Batch, Records, Unwritten, split};
 use crate::metadata_log::{MetadataLog, MetadataLogError};
 use crate::moment::Moment;
-use crate::operations::{Input, decide, refused};
+use crate::operations::{decide, refused};
 use crate::options::NodeOptions;
 
 /// The maximum number of operations that wait for their commit. Further ones are refused.
@@ -102,15 +102,11 @@ impl Active {
                 message,
             }));
         }
-        let mut input = Input {
-            request: &call.request,
-            version: call.version,
-            context: OpContext {
-                now: now.monotonic,
-                entropy,
-            },
+        let mut context = OpContext {
+            now: now.monotonic,
+            entropy,
         };
-        let decided = decide(&mut self.controller, &mut input);
+        let decided = decide(&mut self.controller, &call.request, call.version, &mut context);
         let response = match decided.and_then(|it| self.append(it.records, now).map(|()| it.response)) {
             Ok(response) => Some(response),
             Err(refusal) => refused(&call.request, call.version, &refusal),

@@ -13,10 +13,7 @@ pub(crate) fn read_response(response: Response) -> Option<Reply> {
         Response::Vote(response) if response.error_code != 0 => bare(response.error_code),
         Response::Vote(response) => {
             let partition = response.topics.first()?.partitions.first()?;
-            let nodes = response
-                .node_endpoints
-                .iter()
-                .map(|it| (it.node_id, &it.host, it.port.into()));
+            let nodes = response.node_endpoints.iter().map(|it| (it.node_id, &it.host, it.port));
             let leader = hint(partition.leader_id, partition.leader_epoch, nodes);
             let body = if partition.vote_granted {
                 Body::Granted
@@ -28,20 +25,14 @@ pub(crate) fn read_response(response: Response) -> Option<Reply> {
         Response::BeginQuorumEpoch(response) if response.error_code != 0 => bare(response.error_code),
         Response::BeginQuorumEpoch(response) => {
             let partition = response.topics.first()?.partitions.first()?;
-            let nodes = response
-                .node_endpoints
-                .iter()
-                .map(|it| (it.node_id, &it.host, it.port.into()));
+            let nodes = response.node_endpoints.iter().map(|it| (it.node_id, &it.host, it.port));
             let leader = hint(partition.leader_id, partition.leader_epoch, nodes);
             reply(partition.error_code, leader, Body::None)
         }
         Response::EndQuorumEpoch(response) if response.error_code != 0 => bare(response.error_code),
         Response::EndQuorumEpoch(response) => {
             let partition = response.topics.first()?.partitions.first()?;
-            let nodes = response
-                .node_endpoints
-                .iter()
-                .map(|it| (it.node_id, &it.host, it.port.into()));
+            let nodes = response.node_endpoints.iter().map(|it| (it.node_id, &it.host, it.port));
             let leader = hint(partition.leader_id, partition.leader_epoch, nodes);
             reply(partition.error_code, leader, Body::None)
         }
@@ -69,7 +60,11 @@ fn bare(code: i16) -> Option<Reply> {
     reply(code, None, Body::None)
 }
 
-fn hint<'a>(id: i32, epoch: i32, mut nodes: impl Iterator<Item = (i32, &'a Text, i32)>) -> Option<LeaderHint> {
+fn hint<'a>(
+    id: i32,
+    epoch: i32,
+    mut nodes: impl Iterator<Item = (i32, &'a Text, impl TryInto<u16>)>,
+) -> Option<LeaderHint> {
     let address = nodes.find(|(node, ..)| *node == id).and_then(|(_, host, port)| {
         Some(Address {
             host: host.clone(),
@@ -133,10 +128,7 @@ fn fetch_snapshot(response: &FetchSnapshotResponse) -> Option<Reply> {
         Body::None
     };
     let leader = &partition.current_leader;
-    let nodes = response
-        .node_endpoints
-        .iter()
-        .map(|it| (it.node_id, &it.host, it.port.into()));
+    let nodes = response.node_endpoints.iter().map(|it| (it.node_id, &it.host, it.port));
     reply(
         partition.error_code,
         hint(leader.leader_id, leader.leader_epoch, nodes),

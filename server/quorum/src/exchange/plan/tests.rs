@@ -1,6 +1,6 @@
 //! Tests of the plans and errors for different sources.
 
-use metadata::Replay;
+use metadata::{MetadataVersion, Replay};
 use model::{Offset, PartitionIndex, ProducerId, Timestamp, TopicName};
 use protocol::internal_records::metadata::{
     AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, PartitionRecord,
