@@ -8,6 +8,7 @@
 //! fence "k" ──► | flags key value | …                        No leaf is empty.
 //! ```
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -17,6 +18,8 @@ use smallvec::SmallVec;
 const LEAF_BYTES: usize = if cfg!(test) { 32 } else { 2_048 };
 /// A leaf's entry in the index, whose nodes can be half empty.
 const LEAF_OVERHEAD_BYTES: usize = 2 * size_of::<(Fence, Leaf)>();
+/// About the square root of the entries in a leaf.
+const SEARCH_STEP: usize = if cfg!(test) { 2 } else { 8 };
 const HAS_VALUE: u8 = 1;
 const IS_NEW: u8 = 2;
 const IS_STORED: u8 = 4;
@@ -220,7 +223,7 @@ pub(super) struct Leaf {
 
 #[derive(Clone, Copy)]
 struct Slot {
-    /// The place of the entry's flags.
+    /// The position of the entry's flags.
     start: u32,
     key_bytes: u32,
 }
@@ -269,15 +272,28 @@ impl Leaf {
         (key, change)
     }
 
+    /// The leaves of a large state are not in the CPU's cache. A binary search would wait for one miss after the other, but the CPU
+    /// runs ahead of a loop with fixed steps, and so overlaps them.
     fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        self.slots.binary_search_by(|slot| self.key(*slot).cmp(key))
+        let order = |at: usize| Some(compare(self.key(*self.slots.get(at)?), key));
+        let mut at = 0;
+        for step in [SEARCH_STEP, 1] {
+            while order(at + step - 1) == Some(Ordering::Less) {
+                at += step;
+            }
+        }
+        if order(at) == Some(Ordering::Equal) {
+            Ok(at)
+        } else {
+            Err(at)
+        }
     }
 
     fn count_below(&self, key: &[u8]) -> usize {
         self.search(key).unwrap_or_else(|at| at)
     }
 
-    /// Puts `item` or nothing at the place that a search has found.
+    /// Puts `item` or nothing at the position that a search has found.
     fn splice(&mut self, found: Result<usize, usize>, item: Option<Item<'_>>) {
         let (at, after) = found.map_or_else(|at| (at, at), |at| (at, at + 1));
         let (start, old_end, old_length) = (self.start(at), self.start(after), self.bytes.len());
@@ -288,7 +304,7 @@ impl Leaf {
             self.bytes.resize(old_length.max(new_length), 0);
             self.bytes.copy_within(old_end..old_length, new_end);
             self.bytes.truncate(new_length);
-            let shift = place(new_end).wrapping_sub(place(old_end));
+            let shift = narrow(new_end).wrapping_sub(narrow(old_end));
             for slot in &mut self.slots[after..] {
                 slot.start = slot.start.wrapping_add(shift);
             }
@@ -323,7 +339,7 @@ impl Leaf {
             bytes: self.bytes.split_off(start),
             slots: self.slots.split_off(at),
         };
-        upper.slots.iter_mut().for_each(|slot| slot.start -= place(start));
+        upper.slots.iter_mut().for_each(|slot| slot.start -= narrow(start));
         self.bytes.shrink_to_fit();
         self.slots.shrink_to_fit();
         upper
@@ -333,13 +349,23 @@ impl Leaf {
 impl Slot {
     fn new(start: usize, key: &[u8]) -> Self {
         Slot {
-            start: place(start),
-            key_bytes: place(key.len()),
+            start: narrow(start),
+            key_bytes: narrow(key.len()),
         }
     }
 }
 
-fn place(bytes: usize) -> u32 {
+/// Most keys differ in their first bytes, and then need no call to `memcmp`.
+#[inline]
+fn compare(one: &[u8], other: &[u8]) -> Ordering {
+    let head = |key: &[u8]| key.first_chunk().copied().map(u128::from_be_bytes);
+    match head(one).zip(head(other)) {
+        Some((one, other)) if one != other => one.cmp(&other),
+        _ => one.cmp(other),
+    }
+}
+
+fn narrow(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("the writes of a call are bounded")
 }
 
