@@ -21,7 +21,7 @@ impl<'a, T> Table<'a, T> {
     #[must_use]
     pub fn column<C: ToString>(mut self, heading: &str, value: impl Fn(&'a T) -> C) -> Self {
         let mut cells = vec![heading.to_owned()];
-        cells.extend(self.rows.iter().map(|row| value(row).to_string()));
+        cells.extend(self.rows.iter().map(|row| printable(&value(row).to_string())));
         self.columns.push(cells);
         self
     }
@@ -43,6 +43,18 @@ impl<'a, T> Table<'a, T> {
         }
         joined(lines.iter().map(|line| line.trim_end()), "\n") + "\n"
     }
+}
+
+/// Escapes control characters. A client chooses names such as its group's, and a terminal would obey them.
+pub(crate) fn printable(text: &str) -> String {
+    let shown = |it: char| {
+        if it.is_control() {
+            it.escape_default().to_string()
+        } else {
+            it.to_string()
+        }
+    };
+    text.chars().map(shown).collect()
 }
 
 /// The value, or a dash if there is none.
@@ -127,6 +139,12 @@ mod tests {
             table.render(),
             "TOPIC           PARTITIONS\na               1\ngrüße-und-mehr  12\n"
         );
+    }
+
+    #[test]
+    fn a_cell_cannot_control_the_terminal() {
+        let table = Table::of(&["a\x1b[2J\nb"]).column("GROUP", |row| *row);
+        assert_eq!(table.render(), "GROUP\na\\u{1b}[2J\\nb\n");
     }
 
     #[test]

@@ -123,7 +123,7 @@ fn line(entry: &Value) -> String {
     for field in items(&entry["fields"]) {
         line.push_str(&format!(" {}={}", text(field, "name"), text(field, "value")));
     }
-    line.replace('\n', "\\n").replace('\r', "\\r")
+    crate::output::printable(&line)
 }
 
 /// Parses server-sent events into name and data.
