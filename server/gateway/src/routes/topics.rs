@@ -169,7 +169,8 @@ fn summary(topic: &Topic) -> TopicSummary {
         id: topic.id.to_string(),
         internal: topic.internal || is_own_topic(&topic.name),
         partitions: topic.partitions.len(),
-        replication_factor: topic.partitions.first().map_or(0, |first| first.replicas.len()),
+        // A partition has more replicas while it moves.
+        replication_factor: topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0),
     }
 }
 
