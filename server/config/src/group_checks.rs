@@ -302,17 +302,12 @@ pub(crate) fn check_client_metrics(configs: &Configs) -> Result<(), AlterError> 
             )));
         };
         match (name.as_str(), key.parse(text)?) {
-            ("interval.ms", value) => {
-                if !value
-                    .number()
-                    .is_some_and(|interval| PUSH_INTERVAL_MS.contains(&interval))
-                {
-                    return Err(AlterError::Request(format!(
-                        "Invalid value {text} for interval.ms, interval must be between {} and {} (1 hour)",
-                        PUSH_INTERVAL_MS.start(),
-                        PUSH_INTERVAL_MS.end()
-                    )));
-                }
+            ("interval.ms", value) if !value.number().is_some_and(|it| PUSH_INTERVAL_MS.contains(&it)) => {
+                return Err(AlterError::Request(format!(
+                    "Invalid value {text} for interval.ms, interval must be between {} and {} (1 hour)",
+                    PUSH_INTERVAL_MS.start(),
+                    PUSH_INTERVAL_MS.end()
+                )));
             }
             ("match", Value::List(entries)) => check_patterns(&entries)?,
             _ => {}

@@ -285,7 +285,12 @@ impl Tally {
             numbers.extend([distance_ms, path.len() as u64]);
             numbers.extend(path.bytes().map(u64::from));
         }
-        numbers.extend([self.settings[MODULE], upgraded_at, self.has_closed_all.into(), self.has_found_partner.into()]);
+        numbers.extend([
+            self.settings[MODULE],
+            upgraded_at,
+            self.has_closed_all.into(),
+            self.has_found_partner.into(),
+        ]);
         numbers
     }
 
@@ -356,7 +361,8 @@ impl Tally {
             let distance_ms = (distance_ms > 0).then_some(distance_ms);
             *field = (length > 0).then_some(TimeField { path, distance_ms });
         }
-        (tally.settings[MODULE], tally.changed_at_ms[MODULE]) = (numbers.next().unwrap_or(0), numbers.next().and_then(time));
+        (tally.settings[MODULE], tally.changed_at_ms[MODULE]) =
+            (numbers.next().unwrap_or(0), numbers.next().and_then(time));
         tally.has_closed_all = numbers.next() == Some(1);
         tally.has_found_partner = numbers.next() != Some(0);
         Some(tally)

@@ -20,36 +20,36 @@
 mod aligned;
 mod busy_keys;
 mod cache;
+mod commit;
 mod counters;
 mod delay;
-mod fire;
-mod merge_tree;
-mod recent_lookups;
-mod setback;
-mod commit;
 mod effect;
 mod entries;
 mod entry_format;
+mod fire;
 mod idle;
 mod late_keys;
 mod merge;
+mod merge_tree;
 mod operator;
 mod options;
 mod outcome;
+mod recent_lookups;
 mod restore;
 mod schedule;
+mod setback;
 mod step;
 mod stepwise;
 mod transform;
 mod work;
 
 pub use counters::{Calls, Counters};
-pub use setback::QueryError;
 pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
 pub use merge::TOMBSTONE_RUN_MAX;
 pub use operator::Plugin;
 pub use options::{InvalidTimestamps, Limits, TaskOptions};
 pub use restore::{Restoration, RestoreError};
+pub use setback::QueryError;
 
 use std::ops::Range;
 
@@ -63,8 +63,8 @@ use crate::definition::Definition;
 use crate::rejections::Rejections;
 use crate::store::{Store, StoreError};
 use operator::{Core, Operator};
-use step::Step;
 use setback::Halt;
+use step::Step;
 
 /// Whether the task accepts rows.
 #[derive(Clone, Debug, PartialEq, Eq)]

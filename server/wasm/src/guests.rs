@@ -15,21 +15,27 @@ impl Module for CompiledPlugin {
 
     fn partitioner(&self, settings: InstanceSettings) -> Result<Box<dyn Partitioner>, ModuleError> {
         match self.indices.clone() {
-            Indices::Partitioner(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| it.load(store, at))?)),
+            Indices::Partitioner(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| {
+                it.load(store, at)
+            })?)),
             _ => Err(self.unlike("partitioner")),
         }
     }
 
     fn serde(&self, settings: InstanceSettings) -> Result<Box<dyn Serde>, ModuleError> {
         match self.indices.clone() {
-            Indices::Serde(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| it.load(store, at))?)),
+            Indices::Serde(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| {
+                it.load(store, at)
+            })?)),
             _ => Err(self.unlike("serde")),
         }
     }
 
     fn validator(&self, settings: InstanceSettings) -> Result<Box<dyn Validator>, ModuleError> {
         match self.indices.clone() {
-            Indices::Validator(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| it.load(store, at))?)),
+            Indices::Validator(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| {
+                it.load(store, at)
+            })?)),
             _ => Err(self.unlike("validator")),
         }
     }
@@ -47,8 +53,12 @@ impl Module for CompiledPlugin {
     fn transform(&self, mut settings: InstanceSettings) -> Result<Box<dyn Transform>, ModuleError> {
         settings.task.stores.clone_from(&self.info.descriptor.stores);
         match self.indices.clone() {
-            Indices::Transform(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| it.load(store, at))?)),
-            Indices::Processor(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| it.load(store, at))?)),
+            Indices::Transform(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| {
+                it.load(store, at)
+            })?)),
+            Indices::Processor(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| {
+                it.load(store, at)
+            })?)),
             _ => Err(self.unlike("transform")),
         }
     }

@@ -32,8 +32,7 @@ impl Transform for Instance<processing::Guest> {
             output: None,
         };
         let fired: Vec<_> = timers.iter().map(fired).collect();
-        let answer = self
-            .call_with_output(purpose, output, |store, guest| guest.call_on_timers(store, &fired))?;
+        let answer = self.call_with_output(purpose, output, |store, guest| guest.call_on_timers(store, &fired))?;
         answer.map_err(failure)
     }
 }
@@ -86,8 +85,7 @@ impl Transform for Instance<transforming::Guest> {
             state: Some(state.clone()),
             ..CallSettings::of_rows(rows)
         };
-        let (answer, _) = self
-            .call(purpose, |store, guest| guest.call_transform(store, source, &messages))?;
+        let (answer, _) = self.call(purpose, |store, guest| guest.call_transform(store, source, &messages))?;
         let answers = answer.map_err(failure)?;
         if answers.len() != rows.len() {
             return Err(ColumnsError::Length {

@@ -84,7 +84,9 @@ impl ProcessorStatus {
                 "{output} has message.timestamp.type=LogAppendTime, so the copies lose their event times. A new topic needs CreateTime."
             ),
             Mixture::Latest => {
-                format!("It has started over at the end of its input, and {output} still has values of the earlier run.")
+                format!(
+                    "It has started over at the end of its input, and {output} still has values of the earlier run."
+                )
             }
             Mixture::Deleted => format!("{output} was deleted, and lacks the results from before."),
             Mixture::Runs => {

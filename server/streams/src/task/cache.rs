@@ -48,7 +48,7 @@ pub(super) struct PaneId {
 pub(super) enum Touched {
     /// The call did not have the pane yet.
     First(PaneId),
-    /// The pane's place in the call.
+    /// The pane's index in the call.
     Again(u32),
 }
 
@@ -83,7 +83,7 @@ impl Cache {
     }
 
     /// Finds a pane for the current call, and loads it from the store if necessary. A pane that is new to the call gets
-    /// the next place in it.
+    /// the next index in it.
     pub(super) fn touch(
         &mut self,
         start: Timestamp,
@@ -112,9 +112,9 @@ impl Cache {
             }
         };
         let pane = window.get_mut(index);
-        if let Some(place) = pane.last_touch().checked_sub(self.first_touch) {
-            let place = u32::try_from(place).expect("the folds of a call are bounded");
-            return Ok(Touched::Again(place));
+        if let Some(index) = pane.last_touch().checked_sub(self.first_touch) {
+            let index = u32::try_from(index).expect("the folds of a call are bounded");
+            return Ok(Touched::Again(index));
         }
         pane.touch(self.next_touch);
         self.next_touch += 1;

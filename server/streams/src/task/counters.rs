@@ -34,4 +34,3 @@ pub struct Calls {
     pub guest_calls: u64,
     pub traps: u64,
 }
-

@@ -11,8 +11,8 @@ use plugin::operation::TimeSource;
 
 use super::TaskOptions;
 use super::operator::Operator;
-use super::step::Step;
 use super::setback::Halt;
+use super::step::Step;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Idle {

@@ -14,9 +14,9 @@ use plugin::Batch;
 use plugin::operation::TimeSource;
 
 use super::operator::{Core, Operator};
+use super::setback::Halt;
 use super::step::Step;
 use super::work;
-use super::setback::Halt;
 use crate::definition::Definition;
 
 /// A batch should not end with a tombstone that lacks an event time while its input has more rows, unless it ends with this

@@ -14,8 +14,8 @@ use plugin::time_fields::TimeField;
 use plugin::{Batch, Header, Keys, Rejection, Row};
 
 use super::operator::Core;
-use super::step::Step;
 use super::setback::Setback;
+use super::step::Step;
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, TaskOptions};
 use crate::definition::Definition;
 use crate::emit::{WINDOW_PARTIAL, window_header_bytes};

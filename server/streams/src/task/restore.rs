@@ -7,6 +7,7 @@ use model::Offset;
 use plugin::tally::{Tally, TaskPartition};
 
 use super::aligned::Aggregation;
+use super::busy_keys::BusyKeys;
 use super::cache::Cache;
 use super::commit::Uncommitted;
 use super::entries::Entries;
@@ -15,7 +16,6 @@ use super::idle::Idle;
 use super::operator::{Core, Operator, Plugin};
 use super::schedule::Schedule;
 use super::stepwise::Stepwise;
-use super::busy_keys::BusyKeys;
 use super::transform::Transforming;
 use super::{Calls, Task, TaskOptions, TaskState};
 use crate::changelog::{ChangelogError, ChangelogKey, ChangelogRecord, ENTRY, PaneState, Progress, TaskEpoch};

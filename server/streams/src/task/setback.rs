@@ -98,4 +98,3 @@ impl From<Setback> for QueryError {
         StoreError(reason.into()).into()
     }
 }
-

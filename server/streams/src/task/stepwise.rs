@@ -31,8 +31,8 @@ use super::entry_format::{Key, Parts, Stored, Table};
 use super::operator::{Core, Operator, Plugin};
 use super::outcome::Outcome;
 use super::schedule::Action;
-use super::step::Step;
 use super::setback::{Halt, Setback};
+use super::step::Step;
 use super::work::Remedy;
 use crate::changelog::ChangelogError;
 use crate::definition::Definition;
@@ -108,7 +108,7 @@ trait Pattern: Send + Sync {
     }
 
     /// The window and the event time of an entry, from the rest of its key and its stored time.
-    fn place(&self, _rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
+    fn window_and_time(&self, _rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
         Ok((None, time))
     }
 }
@@ -318,7 +318,7 @@ impl Operator for Stepwise {
             .entries
             .page(table, query, |mut parts, Stored { time, value, .. }| {
                 let key = parts.bytes()?;
-                let (window, time) = self.pattern.place(parts, time)?;
+                let (window, time) = self.pattern.window_and_time(parts, time)?;
                 let timestamp = Some(Timestamp::from_millis(time));
                 Ok(Some(StateEntry {
                     key,
@@ -334,9 +334,7 @@ impl Operator for Stepwise {
 
     fn render(&mut self, page: &mut StatePage) -> Result<(), CallError> {
         match &mut self.plugin {
-            Plugin::Aggregator(aggregator) => {
-                super::fire::render(aggregator.as_mut(), self.core.options.outputs, page)
-            }
+            Plugin::Aggregator(aggregator) => super::fire::render(aggregator.as_mut(), self.core.options.outputs, page),
             _ => Ok(()),
         }
     }

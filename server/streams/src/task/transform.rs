@@ -15,8 +15,8 @@ use plugin::{Batch, CallError, Output, OutputBounds, OutputRow, Row, Transform};
 
 use super::operator::{Core, Operator};
 use super::outcome::{Outcome, header_bytes, headers, reasons};
-use super::step::Step;
 use super::setback::{Halt, Setback};
+use super::step::Step;
 use super::work::Remedy;
 use super::{DeadLetter, DeadLetterSource, QueryError, ResultRow};
 use crate::store::StoreError;

@@ -9,8 +9,8 @@ use std::ops::Range;
 use model::Offset;
 use plugin::{Batch, Trap, TrapKind};
 
-use super::setback::{Halt, Setback};
 use super::operator::{Core, Operator};
+use super::setback::{Halt, Setback};
 use super::step::Step;
 
 /// What to do after a setback.

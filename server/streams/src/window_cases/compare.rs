@@ -132,8 +132,8 @@ fn match_up<T: std::fmt::Debug>(
     let mut left: Vec<&T> = ours.iter().collect();
     for want in wanted {
         match left.iter().position(|our| same(want, our)) {
-            Some(place) => {
-                left.remove(place);
+            Some(index) => {
+                left.remove(index);
             }
             None => lines.push(format!("- {what}: {want:?}")),
         }

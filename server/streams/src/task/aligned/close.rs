@@ -12,8 +12,8 @@ use super::Aggregation;
 use super::firing::{DuePane, DuePanes};
 use crate::changelog::{PaneEncoder, pane_after, pane_bound, pane_record_bytes};
 use crate::store::StoreError;
-use crate::task::step::Step;
 use crate::task::setback::Halt;
+use crate::task::step::Step;
 
 /// The memory of a tombstone in the store's buffer, apart from its record.
 const BUFFERED_TOMBSTONE_BYTES: usize = 96;

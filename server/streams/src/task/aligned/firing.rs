@@ -11,12 +11,12 @@ use super::stored::StoredPane;
 use crate::changelog::{PaneState, pane_record_bytes};
 use crate::emit::{Emit, update_reason};
 use crate::task::cache::{CachedPane, Flag};
+use crate::task::fire::fire;
 use crate::task::outcome::result_size_bytes;
-use crate::task::step::Step;
 use crate::task::setback::Halt;
+use crate::task::step::Step;
 use crate::task::{DeadLetter, DeadLetterSource, Limits, ResultRow, TaskOptions};
 use crate::window::Windows;
-use crate::task::fire::fire;
 
 /// A pane that is to be closed or to emit an update.
 pub(super) struct DuePane {
@@ -205,4 +205,3 @@ impl Aggregation {
         });
     }
 }
-

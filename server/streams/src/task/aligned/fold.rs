@@ -8,9 +8,9 @@ use plugin::{Batch, CallError, Row};
 
 use super::Aggregation;
 use super::close::Advance;
-use crate::task::fire::fire;
 use super::panes::{Change, KeyedRow, Panes};
 use crate::changelog::pane_record_bytes;
+use crate::task::fire::fire;
 use crate::task::outcome::{Assigned, Outcome, reasons};
 use crate::task::setback::Setback;
 use crate::task::{DeadLetterSource, Refused};

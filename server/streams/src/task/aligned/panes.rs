@@ -13,8 +13,8 @@ use crate::window::Windows;
 /// One row in one pane.
 struct Fold {
     row: u32,
-    /// The pane's place in the call.
-    place: u32,
+    /// The pane's index in the call.
+    index: u32,
     event_time: Timestamp,
     /// Stream time after the row.
     stream_time: Timestamp,
@@ -88,18 +88,18 @@ impl Panes {
         cache: &mut Cache,
         store: &dyn Store,
     ) -> Result<(), StoreError> {
-        let place = match cache.touch(start, (row.key, row.hash), store)? {
-            Touched::Again(place) => place,
+        let index = match cache.touch(start, (row.key, row.hash), store)? {
+            Touched::Again(index) => index,
             Touched::First(id) => {
                 self.size_bytes += cache.get(id).state().map_or(0, |state| state.accumulator.len());
                 self.panes.push((id, 0));
                 u32::try_from(self.panes.len() - 1).expect("the folds of a call are bounded")
             }
         };
-        self.panes[place as usize].1 += 1;
+        self.panes[index as usize].1 += 1;
         self.folds.push(Fold {
             row: row.index,
-            place,
+            index,
             event_time: row.event_time,
             stream_time: row.stream_time,
         });
@@ -116,8 +116,8 @@ impl Panes {
         let mut next = self.first_indexes(|rows| rows);
         let mut rows = vec![0; self.folds.len()];
         for fold in &self.folds {
-            rows[next[fold.place as usize]] = fold.row;
-            next[fold.place as usize] += 1;
+            rows[next[fold.index as usize]] = fold.row;
+            next[fold.index as usize] += 1;
         }
         rows
     }
@@ -151,17 +151,17 @@ impl Panes {
         let mut changes: Vec<Option<Change>> = vec![None; self.panes.len()];
         let (mut firings, mut causes) = (Vec::new(), Vec::new());
         for fold in &self.folds {
-            let place = fold.place as usize;
-            let (id, accumulator) = (self.panes[place].0, next[place]);
-            next[place] += usize::from(each);
+            let index = fold.index as usize;
+            let (id, accumulator) = (self.panes[index].0, next[index]);
+            next[index] += usize::from(each);
             if is_rejected(fold.row as usize) {
                 continue;
             }
-            let before = changes[place].as_ref().map(|change| change.timestamp);
+            let before = changes[index].as_ref().map(|change| change.timestamp);
             let before = before.or_else(|| Some(cache.get(id).state()?.timestamp));
             let timestamp = before.map_or(fold.event_time, |before| before.max(fold.event_time));
             let offset = || batch.row(fold.row as usize).offset();
-            changes[place] = Some(Change {
+            changes[index] = Some(Change {
                 id,
                 timestamp,
                 updated_by: (self.emit == Emit::Interval).then(offset),

@@ -60,18 +60,18 @@ impl Aggregation {
             .cache
             .panes()
             .filter_map(|(start, pane)| Some(((start, pane.key()), pane.state()?)));
-        let is_wanted = |place: (Timestamp, &[u8])| {
-            query.keys.contains(place.1) && place >= (start, &key[..]) && end.is_none_or(|end| place <= end)
+        let is_wanted = |position: (Timestamp, &[u8])| {
+            query.keys.contains(position.1) && position >= (start, &key[..]) && end.is_none_or(|end| position <= end)
         };
-        let mut panes: Vec<_> = cached.filter(|(place, _)| is_wanted(*place)).collect();
+        let mut panes: Vec<_> = cached.filter(|(position, _)| is_wanted(*position)).collect();
         if panes.len() > wanted {
-            panes.select_nth_unstable_by_key(wanted, |(place, _)| *place);
+            panes.select_nth_unstable_by_key(wanted, |(position, _)| *position);
             panes.truncate(wanted);
         }
         panes.extend(stored.iter().map(|it| ((it.window.start, &it.key[..]), it.state())));
         // The sort is stable, so the cached version of a pane comes first and stays.
-        panes.sort_by_key(|(place, _)| *place);
-        panes.dedup_by_key(|(place, _)| *place);
+        panes.sort_by_key(|(position, _)| *position);
+        panes.dedup_by_key(|(position, _)| *position);
         let (mut page, mut bytes) = (StatePage::default(), 0);
         page.next = end.map(|(start, key)| pane_after(start, key));
         for ((start, key), state) in panes {

@@ -10,8 +10,8 @@ use super::firing::{DuePane, DuePanes};
 use super::stored::pane_end;
 use crate::changelog::pane_after;
 use crate::task::schedule::Action;
-use crate::task::step::Step;
 use crate::task::setback::Halt;
+use crate::task::step::Step;
 
 /// An emission in progress.
 pub(super) enum Emission {

@@ -35,7 +35,7 @@ pub(super) struct Match {
 pub(super) struct Pending {
     /// Each result that needs no plugin, and a placeholder for each that does.
     rows: Vec<ResultRow>,
-    /// The places of windows to fire. The placeholder's value is the accumulator.
+    /// The indexes of windows to fire. The placeholder's value is the accumulator.
     firings: Vec<(usize, FiringReason)>,
     matches: Vec<(usize, Match)>,
     pub size_bytes: usize,
@@ -155,7 +155,7 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Returns each result with the place of its placeholder.
+    /// Returns each result with the index of its placeholder.
     fn fire_windows(
         &mut self,
         rows: &[ResultRow],
@@ -178,7 +178,7 @@ impl Call<'_> {
         Ok(origins.into_iter().map(|origin| due[origin].0).zip(results).collect())
     }
 
-    /// Returns each result with the place of its placeholder.
+    /// Returns each result with the index of its placeholder.
     fn join_matches(&mut self, rows: &[ResultRow], due: &[(usize, Match)]) -> Result<Vec<(usize, ResultRow)>, Setback> {
         let (Plugin::Joiner(joiner), false) = (&mut self.plugin, due.is_empty()) else {
             return Ok(Vec::new());

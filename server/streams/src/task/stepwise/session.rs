@@ -98,7 +98,7 @@ impl Pattern for Session {
         Ok(Some(self.closes_at(time_of(entry)?)))
     }
 
-    fn place(&self, mut rest: Parts<'_>, first: i64) -> Result<(Option<Window>, i64), ChangelogError> {
+    fn window_and_time(&self, mut rest: Parts<'_>, first: i64) -> Result<(Option<Window>, i64), ChangelogError> {
         let last = rest.number()?;
         Ok((Some(window(first, last)), last))
     }

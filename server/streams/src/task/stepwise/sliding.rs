@@ -234,7 +234,7 @@ impl Pattern for Sliding {
         self.merge_page(page, call)
     }
 
-    fn place(&self, mut rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
+    fn window_and_time(&self, mut rest: Parts<'_>, time: i64) -> Result<(Option<Window>, i64), ChangelogError> {
         Ok((Some(self.window(rest.number()?)), time))
     }
 }

@@ -15,13 +15,13 @@ use plugin::Header;
 use plugin::operation::JoinKind;
 
 use super::call::Call;
-use crate::task::delay::DELAY_ERROR_MS;
 use super::results::{Match, Side};
 use super::versions::Versions;
 use super::{Event, Pattern};
 use crate::changelog::ChangelogError;
 use crate::definition::StreamTable;
 use crate::task::DeadLetterSource;
+use crate::task::delay::DELAY_ERROR_MS;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::outcome::headers;
 use crate::task::setback::Setback;

@@ -146,8 +146,12 @@ async fn measure<'a>(
     let uncommitted = partitions.iter().filter(|it| !offsets.contains_key(*it));
     let starts = uncommitted.map(|it| (it.clone(), OffsetSpec::Earliest)).gather();
     let ends = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
-    let mut starts = client.list_available_offsets(context, &starts, Isolation::default()).await;
-    let mut ends = client.list_available_offsets(context, &ends, Isolation::default()).await;
+    let mut starts = client
+        .list_available_offsets(context, &starts, Isolation::default())
+        .await;
+    let mut ends = client
+        .list_available_offsets(context, &ends, Isolation::default())
+        .await;
     let mut lags = Vec::new();
     for partition in partitions {
         let [start, end] = [&mut starts, &mut ends].map(|found| match found.remove(&partition) {

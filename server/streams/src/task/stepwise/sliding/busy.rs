@@ -20,11 +20,11 @@ use crate::definition::Sliding;
 use crate::emit::Emit;
 use crate::store::ScanLimit;
 use crate::task::busy_keys::BusyKey;
-use crate::task::merge_tree::NODE_BYTES;
 use crate::task::entries::{Layers, PAGE_BYTES_MAX};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::stepwise::call::{Call, entry_bytes};
+use crate::task::merge_tree::NODE_BYTES;
 use crate::task::setback::Setback;
+use crate::task::stepwise::call::{Call, entry_bytes};
 
 /// The slices of time per window size in which rows are counted.
 const SLICES: i64 = 8;

@@ -11,9 +11,9 @@ use crate::definition::Sliding;
 use crate::emit::Emit;
 use crate::store::ScanLimit;
 use crate::task::entry_format::{Key, Parts, Stored, Table, time_of};
+use crate::task::setback::Setback;
 use crate::task::stepwise::call::Call;
 use crate::task::stepwise::updates::{Update, changed_range};
-use crate::task::setback::Setback;
 
 /// A call can be full after any window, so a larger page could be read in vain.
 const PAGE: ScanLimit = ScanLimit {
