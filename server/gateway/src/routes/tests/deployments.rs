@@ -329,16 +329,17 @@ async fn an_unchanged_deployment_keeps_its_version_and_writes_nothing() {
     let digest = server.module(AGGREGATOR).await;
     let mut spec = spec(&digest);
     assert_eq!(server.deploy("delays", &spec).await.0, 201);
+    let first_end = server.node.log_end(DEPLOYMENTS_TOPIC);
     let (status, body) = server.deploy("delays", &spec).await;
     assert_eq!(
         (status, &body["version"], server.node.log_end(DEPLOYMENTS_TOPIC)),
-        (200, &1.into(), 1)
+        (200, &1.into(), first_end)
     );
     spec["cache_bytes"] = 100_000.into();
     let (status, body) = server.deploy("delays", &spec).await;
     assert_eq!(
         (status, &body["version"], server.node.log_end(DEPLOYMENTS_TOPIC)),
-        (200, &2.into(), 2)
+        (200, &2.into(), first_end + 1)
     );
     assert_eq!(body["cache_bytes"], 100_000);
     // Tumbling windows advance by their size, with or without `advance_ms`.
