@@ -1,6 +1,6 @@
 //! A sorted map of changes, packed into leaves of a few kilobytes.
 //!
-//! An entry takes 9 bytes apart from its key and value, and a lookup reads one leaf. A tree of separately allocated keys takes
+//! An entry takes 13 bytes apart from its key and value, and a lookup reads one leaf. A tree of separately allocated keys takes
 //! over 100 bytes, and has a cache miss for each comparison.
 //!
 //! ```text
@@ -33,13 +33,8 @@ struct Fence {
 
 impl Fence {
     fn of(key: &[u8]) -> Self {
-        let head = key.first_chunk().copied().unwrap_or_else(|| {
-            let mut padded = [0; size_of::<u128>()];
-            padded[..key.len()].copy_from_slice(key);
-            padded
-        });
         Fence {
-            head: u128::from_be_bytes(head),
+            head: u128::from_be_bytes(padded(key)),
             key: SmallVec::from_slice(key),
         }
     }
@@ -191,11 +186,11 @@ impl Layer {
         if leaf.is_overfull() {
             let upper = leaf.split_off(leaf.len() / 2);
             let (below, above) = (leaf.item(leaf.len() - 1).0, upper.item(0).0);
-            let shared = below.iter().zip(above).take_while(|(one, other)| one == other).count();
-            self.attach(Fence::of(&above[..=shared]), upper);
+            self.attach(Fence::of(&above[..=shared_bytes(below, above)]), upper);
             return self.attach(fence, leaf);
         }
         if leaf.len() > 0 {
+            leaf.set_heads();
             self.size_bytes += fence.key.len() + leaf.size_bytes();
             self.leaves.insert(fence, leaf);
         }
@@ -219,6 +214,8 @@ impl Layer {
 pub(super) struct Leaf {
     bytes: Vec<u8>,
     slots: Vec<Slot>,
+    /// In a layer, all keys begin with the same bytes, at least this many.
+    prefix_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -226,6 +223,8 @@ struct Slot {
     /// The position of the entry's flags.
     start: u32,
     key_bytes: u32,
+    /// The bytes of the key that follow the leaf's prefix. They decide most comparisons without a read of the key.
+    head: u32,
 }
 
 impl Leaf {
@@ -234,7 +233,7 @@ impl Leaf {
     }
 
     pub(super) fn push(&mut self, key: &[u8], change: Change<'_>) {
-        self.slots.push(Slot::new(self.bytes.len(), key));
+        self.slots.push(Slot::new(self.bytes.len(), key, 0));
         self.bytes.push(change.flags());
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(change.value.unwrap_or_default());
@@ -261,6 +260,10 @@ impl Leaf {
         &self.bytes[slot.start as usize + 1..][..slot.key_bytes as usize]
     }
 
+    fn prefix(&self) -> &[u8] {
+        &self.bytes[1..][..self.prefix_bytes]
+    }
+
     fn item(&self, at: usize) -> Item<'_> {
         let (start, key) = (self.start(at), self.key(self.slots[at]));
         let has = |flag: u8| self.bytes[start] & flag != 0;
@@ -275,7 +278,15 @@ impl Leaf {
     /// The leaves of a large state are not in the CPU's cache. A binary search would wait for one miss after the other, but the CPU
     /// runs ahead of a loop with fixed steps, and so overlaps them.
     fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        let order = |at: usize| Some(compare(self.key(*self.slots.get(at)?), key));
+        let prefix = self.prefix();
+        if !key.starts_with(prefix) {
+            return Err(if key < prefix { 0 } else { self.len() });
+        }
+        let head = self.head_of(key);
+        let order = |at: usize| {
+            let slot = self.slots.get(at)?;
+            Some(slot.head.cmp(&head).then_with(|| self.key(*slot).cmp(key)))
+        };
         let mut at = 0;
         for step in [SEARCH_STEP, 1] {
             while order(at + step - 1) == Some(Ordering::Less) {
@@ -289,6 +300,18 @@ impl Leaf {
         }
     }
 
+    /// The leaf must be sorted, and not empty.
+    fn set_heads(&mut self) {
+        self.prefix_bytes = shared_bytes(self.item(0).0, self.item(self.len() - 1).0);
+        for at in 0..self.len() {
+            self.slots[at].head = self.head_of(self.key(self.slots[at]));
+        }
+    }
+
+    fn head_of(&self, key: &[u8]) -> u32 {
+        u32::from_be_bytes(padded(key.get(self.prefix_bytes..).unwrap_or_default()))
+    }
+
     fn count_below(&self, key: &[u8]) -> usize {
         self.search(key).unwrap_or_else(|at| at)
     }
@@ -296,6 +319,9 @@ impl Leaf {
     /// Puts `item` or nothing at the position that a search has found.
     fn splice(&mut self, found: Result<usize, usize>, item: Option<Item<'_>>) {
         let (at, after) = found.map_or_else(|at| (at, at), |at| (at, at + 1));
+        // Only a new first or last key can lack the prefix.
+        let is_outer = found == Err(0) || found == Err(self.len());
+        let lacks_prefix = is_outer && item.is_some_and(|(key, _)| !key.starts_with(self.prefix()));
         let (start, old_end, old_length) = (self.start(at), self.start(after), self.bytes.len());
         let new_end = start + item.map_or(0, |(key, change)| 1 + key.len() + change.value.map_or(0, <[u8]>::len));
         if new_end != old_end {
@@ -316,12 +342,15 @@ impl Leaf {
         if found.is_err() {
             let count = self.len() + 1;
             reserve(&mut self.slots, count);
-            self.slots.insert(at, Slot::new(start, key));
+            self.slots.insert(at, Slot::new(start, key, self.head_of(key)));
         }
         self.bytes[start] = change.flags();
         let (key_part, value_part) = self.bytes[start + 1..new_end].split_at_mut(key.len());
         key_part.copy_from_slice(key);
         value_part.copy_from_slice(change.value.unwrap_or_default());
+        if lacks_prefix {
+            self.set_heads();
+        }
         self.release();
     }
 
@@ -338,6 +367,7 @@ impl Leaf {
         let mut upper = Leaf {
             bytes: self.bytes.split_off(start),
             slots: self.slots.split_off(at),
+            prefix_bytes: self.prefix_bytes,
         };
         upper.slots.iter_mut().for_each(|slot| slot.start -= narrow(start));
         self.bytes.shrink_to_fit();
@@ -347,22 +377,24 @@ impl Leaf {
 }
 
 impl Slot {
-    fn new(start: usize, key: &[u8]) -> Self {
+    fn new(start: usize, key: &[u8], head: u32) -> Self {
         Slot {
             start: narrow(start),
             key_bytes: narrow(key.len()),
+            head,
         }
     }
 }
 
-/// Most keys differ in their first bytes, and then need no call to `memcmp`.
+/// The first bytes, and zeros after a shorter key. Where these differ, they sort like the keys.
 #[inline]
-fn compare(one: &[u8], other: &[u8]) -> Ordering {
-    let head = |key: &[u8]| key.first_chunk().copied().map(u128::from_be_bytes);
-    match head(one).zip(head(other)) {
-        Some((one, other)) if one != other => one.cmp(&other),
-        _ => one.cmp(other),
-    }
+fn padded<const N: usize>(key: &[u8]) -> [u8; N] {
+    let short = || std::array::from_fn(|at| key.get(at).copied().unwrap_or(0));
+    key.first_chunk().copied().unwrap_or_else(short)
+}
+
+fn shared_bytes(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }
 
 fn narrow(bytes: usize) -> u32 {
@@ -381,9 +413,12 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Some keys end around the last byte of a fence's head.
+    /// Some keys end around the last byte of a fence's head or of a slot's.
     fn key() -> impl Strategy<Value = Vec<u8>> {
-        let parts = (prop_oneof![Just(0), Just(15)], prop::collection::vec(0..3u8, 0..4));
+        let parts = (
+            prop_oneof![Just(0), Just(3), Just(15)],
+            prop::collection::vec(0..3u8, 0..4),
+        );
         parts.prop_map(|(zeros, rest)| [vec![0; zeros], rest].concat())
     }
 
