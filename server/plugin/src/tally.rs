@@ -10,7 +10,7 @@
 //! | late in a row, for the three times | for each input: the CRC-32 of each sampled key …, its two outliers + 1, or 0 |
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
-//! | module | module changed at + 1, or 0 | has closed all | has found a partner |
+//! | module | module changed at + 1, or 0 | has closed all | has found a partner | has changed a value |
 //! ```
 
 mod keys;
@@ -95,6 +95,8 @@ pub struct Tally {
     pub has_closed_all: bool,
     /// A key of a table-table join has been in both tables, or may have been.
     pub has_found_partner: bool,
+    /// A key in the table of a stream-table join without a history has had a second value, or was deleted.
+    pub has_changed_value: bool,
     /// By input.
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
@@ -285,12 +287,8 @@ impl Tally {
             numbers.extend([distance_ms, path.len() as u64]);
             numbers.extend(path.bytes().map(u64::from));
         }
-        numbers.extend([
-            self.settings[MODULE],
-            upgraded_at,
-            self.has_closed_all.into(),
-            self.has_found_partner.into(),
-        ]);
+        numbers.extend([self.settings[MODULE], upgraded_at]);
+        numbers.extend([self.has_closed_all, self.has_found_partner, self.has_changed_value].map(u64::from));
         numbers
     }
 
@@ -365,6 +363,7 @@ impl Tally {
             (numbers.next().unwrap_or(0), numbers.next().and_then(time));
         tally.has_closed_all = numbers.next() == Some(1);
         tally.has_found_partner = numbers.next() != Some(0);
+        tally.has_changed_value = numbers.next() == Some(1);
         Some(tally)
     }
 
@@ -496,7 +495,7 @@ mod tests {
         let stored = Vec::from_iter(
             first
                 .chain([8, 9, 0, 0, 0])
-                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1, 0]),
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1, 0, 1]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(

@@ -174,6 +174,17 @@ def a_join_with_a_table_warns_of_time_fields_if_both_sides_have_one():
 
 
 @case
+def a_join_with_a_table_that_has_changed_warns_of_the_time_field_of_its_stream():
+    orders = source()
+    send(orders, ("a", {"at": "2024-05-01T10:00:00Z"}, 3000))
+    for second, expected in (("basic", []), ("gold", ["unused_time_field"]), (None, ["unused_time_field"])):
+        customers = source()
+        send(customers, ("a", "basic", 1000), ("a", second, 2000))
+        with Processor(orders, **join(customers)) as joined:
+            assert [code for code in warnings(joined) if code != "unmatched_records"] == expected
+
+
+@case
 def a_time_field_is_found_in_any_format_and_after_a_large_table():
     orders, customers = source(), source()
     send(customers, *[(str(number), {"since": "2024-01-01"}, 1000) for number in range(300)])

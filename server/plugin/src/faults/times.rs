@@ -75,9 +75,10 @@ impl ProcessorStatus {
                 .iter()
                 .find_map(|task| task.tally.unused_times[side].as_ref())
         });
+        let has_versions = right.is_some() || self.tasks.iter().any(|task| task.tally.has_changed_value);
         let field = match &self.operation().join {
-            // A plain lookup needs no time, unless the table has one too.
-            Some(JoinSpec::StreamTable { history_ms: None, .. }) => right.and(left)?,
+            // A plain lookup needs no time, unless the table changes or has a time too.
+            Some(JoinSpec::StreamTable { history_ms: None, .. }) => left.filter(|_| has_versions)?,
             _ => left.or(right)?,
         };
         let input = self.deployed.deployment.input_at(left.is_none().into());

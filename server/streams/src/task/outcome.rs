@@ -36,6 +36,7 @@ pub(super) struct Outcome {
     behind_ms: u64,
     pub had_harmful_disorder: bool,
     pub has_found_partner: bool,
+    pub has_changed_value: bool,
     unused_time: Option<TimeField>,
     pub results: Vec<ResultRow>,
     /// Set by [`Outcome::check_results`].
@@ -391,6 +392,7 @@ impl Core {
         self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
         self.tally.had_harmful_disorder |= outcome.had_harmful_disorder;
         self.tally.has_found_partner |= outcome.has_found_partner;
+        self.tally.has_changed_value |= outcome.has_changed_value;
         self.stream_time = outcome.stream_time;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;

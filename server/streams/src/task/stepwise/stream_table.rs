@@ -22,6 +22,7 @@ use crate::changelog::ChangelogError;
 use crate::definition::StreamTable;
 use crate::task::DeadLetterSource;
 use crate::task::delay::DELAY_ERROR_MS;
+use crate::task::entries::{Layers, successor};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::outcome::headers;
 use crate::task::setback::Setback;
@@ -53,6 +54,11 @@ impl StreamTable {
         let late = call.outcome.unused.late;
         let is_older =
             self.history_ms.is_none() && call.replaces_later(&entry, event, call.core.delays[1].latest_time)?;
+        if self.history_ms.is_none() && !call.core.tally.has_changed_value {
+            // A read of the store for each new key would slow down the load of a large table.
+            let known = call.entries().last_in(Layers::InMemory, &entry, &successor(&entry))?;
+            call.outcome.has_changed_value |= known.is_some_and(|(_, old)| old.value.as_deref() != event.row.value());
+        }
         match (self.versions(), event.row.shared_value()) {
             (Some(versions), _) => versions.put(key, event, call)?,
             (None, None) => call.entries().remove(&entry),
