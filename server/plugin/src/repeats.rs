@@ -154,21 +154,20 @@ impl Change<'_> {
         }
         let Some(next) = self.next else { return };
         for (_, topic) in next.written_topics() {
-            if let Some(history) = histories.get_mut(topic) {
-                history.abandoned_by = None;
-                // What a new start finds in the topic counts as repeats instead.
-                history
-                    .mixture
-                    .take_if(|_| self.fresh_start.is_some() && next.from != From::Latest);
-            }
+            // Every output has a history, because the topic id beside it reveals a deletion.
+            let history = histories.entry(topic.clone()).or_default();
+            history.abandoned_by = None;
+            // What a new start finds in the topic counts as repeats instead.
+            history
+                .mixture
+                .take_if(|_| self.fresh_start.is_some() && next.from != From::Latest);
         }
         if let Some(offsets) = &self.fresh_start {
             self.start_reading(next, offsets, histories);
         }
-        let mixture = self.mixture(current, next, histories);
-        // Every output has a history, because the topic id beside it reveals a deletion.
-        let known = &mut histories.entry(next.output.clone()).or_default().mixture;
-        *known = mixture.or(*known);
+        if let Some(mixture) = self.mixture(current, next, histories) {
+            histories.entry(next.output.clone()).or_default().mixture = Some(mixture);
+        }
         let inherited = next.inputs().find_map(|input| {
             let repeats = histories.get(input)?.repeats_for(self.name)?;
             Some(downstream(repeats, input, next))
@@ -189,8 +188,9 @@ impl Change<'_> {
         if self.loses_times {
             return Some(Mixture::AppendTime);
         }
-        if self.fresh_start.is_some() {
-            return (next.from == From::Latest && has_earlier_run && keeps_values(next)).then_some(Mixture::Latest);
+        if let Some(offsets) = &self.fresh_start {
+            let has_values = has_earlier_run && offsets.get(&next.output).is_none_or(|it| !it.starts_after(&it.ends));
+            return (next.from == From::Latest && has_values && keeps_values(next)).then_some(Mixture::Latest);
         }
         let has_changed = |before: &Run| self.has_results && before.settings != Run::of(next).settings;
         let Some(current) = current else {

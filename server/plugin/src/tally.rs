@@ -101,7 +101,7 @@ pub struct Tally {
     pub keys: [KeySample; 2],
     /// Whether the task has written nothing since this commit. It commits again before it does.
     pub is_flushed: bool,
-    /// By input: where the task last resumed after a run that ended without a flush. Empty if it never has.
+    /// By input: where the task first resumed after a run that ended without a flush. Empty if it never has.
     pub repeated_from: Vec<i64>,
 }
 

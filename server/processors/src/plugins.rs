@@ -235,7 +235,7 @@ impl Plugins {
         if layout.topic(topic.as_str()).is_some_and(|it| it.id == stored.topic_id) {
             return Some(stored.history);
         }
-        let is_output = self.processors().iter().any(|it| it.deployment.output == *topic);
+        let is_output = self.processors().iter().any(|it| it.deployment.writes_to(topic));
         is_output.then(|| OutputHistory {
             mixture: Some(Mixture::Deleted),
             ..OutputHistory::default()

@@ -277,6 +277,26 @@ def a_deleted_output_and_a_total_that_starts_over_at_the_end_are_a_warning_until
             assert "was deleted" in warnings(totals)["mixed_output"]["detail"]
         assert warnings(replay(totals, output=source())) == {}
         assert "started over" in warnings(replay(totals, **{"from": "latest"}))["mixed_output"]["detail"]
+        assert warnings(replay(totals, output=source(), **{"from": "latest"})) == {}
+
+
+@case
+def a_deleted_extra_output_is_a_warning():
+    events, others, config = source(), source(), {"text": "ERROR", "others": "route"}
+    send(events, ("a", "INFO", 5))
+    with Processor(events, module=upload_example("route-by-text"), config=config, extra_outputs=[others]) as router:
+        assert warnings(router) == {}
+        call("DELETE", f"/api/v1/topics/{others}", ok=204)
+        call("POST", "/api/v1/topics", {"name": others}, ok=201)
+        assert f"{others} was deleted" in warnings(router)["mixed_output"]["detail"]
+
+
+@case
+def a_sliding_sum_skips_tombstones():
+    events, window = source(), {"type": "sliding", "size_ms": 10, "grace_ms": 0}
+    send(events, ("a", 1, 5), ("a", None, 6))
+    with Processor(events, **counting(upload("window-aggregates"), window, config={"aggregate": "sum"})) as sums:
+        assert counts(sums) == {"used": 1, "filtered": 1}
 
 
 @case

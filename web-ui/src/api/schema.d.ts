@@ -2767,7 +2767,7 @@ export interface components {
              */
             rejected: number;
             /**
-             * @description Where the task resumed after its last crash or failover: an offset of the input, and in a join one of the right side.
+             * @description Where the task resumed after its first crash or failover: an offset of the input, and in a join one of the right side.
              *     It may have written the results from there on twice.
              */
             repeated_from?: number[];

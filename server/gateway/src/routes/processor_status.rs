@@ -195,7 +195,7 @@ pub(crate) struct ProcessorTask {
     /// Module calls that trapped (crashed or exceeded a limit) since the task started.
     traps: u64,
     records: ProcessorRecords,
-    /// Where the task resumed after its last crash or failover: an offset of the input, and in a join one of the right side.
+    /// Where the task resumed after its first crash or failover: an offset of the input, and in a join one of the right side.
     /// It may have written the results from there on twice.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     repeated_from: Vec<i64>,

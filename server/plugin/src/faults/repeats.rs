@@ -70,9 +70,15 @@ impl ProcessorStatus {
     }
 
     pub(super) fn mixed_output(&self) -> Option<Fault> {
-        let output = &self.deployed.deployment.output;
-        let (_, history) = self.histories.iter().find(|(topic, _)| topic == output)?;
-        let detail = match history.mixture? {
+        let deployment = &self.deployed.deployment;
+        let (output, mixture) = self.histories.iter().find_map(|(topic, history)| {
+            let is_own = match history.mixture? {
+                Mixture::Deleted => deployment.writes_to(topic) && self.records().read() > 0,
+                _ => *topic == deployment.output,
+            };
+            is_own.then_some((topic, history.mixture?))
+        })?;
+        let detail = match mixture {
             Mixture::Settings => {
                 format!("Its key field or its source of time has changed, and {output} still has the earlier results.")
             }
@@ -88,7 +94,7 @@ impl ProcessorStatus {
                     "It has started over at the end of its input, and {output} still has values of the earlier run."
                 )
             }
-            Mixture::Deleted => format!("{output} was deleted, and lacks the results from before."),
+            Mixture::Deleted => format!("{output} was deleted, and lacks any results from before."),
             Mixture::Runs => {
                 format!("It now writes to {output}, which has the results of an earlier run and not those of this one.")
             }

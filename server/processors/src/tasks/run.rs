@@ -169,7 +169,7 @@ impl Job {
             format!("restored, resuming at offset {position}"),
             Vec::new(),
         );
-        if !task.tally().is_flushed && task.tally().repeated_from.first() == Some(&position.get()) {
+        if !task.tally().is_flushed && !task.tally().repeated_from.is_empty() {
             let message =
                 format!("the last run did not end cleanly; results from offset {position} on may be repeated");
             self.log(Level::Info, message, Vec::new());

@@ -205,7 +205,8 @@ fn restored_tally(progress: &mut Progress, is_new: bool) -> Tally {
         let it = progress.counters;
         return Tally::estimate(it.processed, it.late_rows, it.null_keys, it.rejected);
     };
-    if !tally.is_flushed && !is_new {
+    // The repeats of an earlier crash are still in the output.
+    if !tally.is_flushed && !is_new && tally.repeated_from.is_empty() {
         tally.repeated_from = progress.positions.iter().map(|it| it.get()).collect();
     }
     tally

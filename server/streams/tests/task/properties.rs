@@ -234,7 +234,7 @@ impl World {
         let task = self.restore();
         // A broker commits the start position before the first row. This world does not.
         if !aborted.is_empty() && !self.shell.changelog.is_empty() {
-            assert_eq!(task.tally().repeated_from, [task.position().get()]);
+            assert!(task.tally().repeated_from[0] <= task.position().get());
         }
         self.aborted.extend(aborted);
         task
@@ -387,7 +387,11 @@ fn a_run_after_a_flush_repeats_nothing() {
     shell.run(&mut task, Task::flush);
     assert_eq!((shell.commits, start(&shell).tally().repeated_from.len()), (commits, 0));
     feed(&mut task, &events, &mut shell);
-    assert_eq!(start(&shell).tally().repeated_from, [3]);
+    task = start(&shell);
+    assert_eq!(task.tally().repeated_from, [3]);
+    feed(&mut task, &[&events[..], &events[..]].concat(), &mut shell);
+    task = start(&shell);
+    assert_eq!((task.position().get(), &task.tally().repeated_from[..]), (6, &[3][..]));
 }
 
 #[test]

@@ -10,6 +10,7 @@ use plugin::{Batch, Pane, Trap, TrapKind, Window};
 use super::Event;
 use super::rekey::SeenKeys;
 use super::results::Pending;
+use crate::definition::Definition;
 use crate::store::ScanLimit;
 use crate::task::Refused;
 use crate::task::busy_keys::BusyKey;
@@ -70,7 +71,10 @@ impl<'a> Call<'a> {
             return Ok((assigned, Vec::new()));
         };
         let indexes: Vec<u32> = (0..).take(rows.len()).collect();
-        let wanted = rows.rows().filter(|row| !assigned.rejected.contains_key(&row.index()));
+        // Sliding windows skip tombstones, so the plugin must not reject them.
+        let takes_tombstones = !matches!(self.core.options.definition, Definition::Sliding(_));
+        let wanted = rows.rows().filter(|row| takes_tombstones || row.value().is_some());
+        let wanted = wanted.filter(|row| !assigned.rejected.contains_key(&row.index()));
         let pane = |row: plugin::Row<'_>| {
             // The row's windows are not known yet.
             let time = assigned.time(&row);
