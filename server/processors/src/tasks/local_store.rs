@@ -330,8 +330,11 @@ impl Store for LocalStore {
     }
 
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError> {
-        for change in changes {
-            self.pending.insert(change.key.clone(), change.value.clone());
+        let changes = changes.iter().map(|change| (change.key.clone(), change.value.clone()));
+        match self.pending.is_empty() {
+            // A checkpoint's changes are sorted. Building a map from them takes one comparison each, and inserting them dozens.
+            true => self.pending = changes.collect(),
+            false => self.pending.extend(changes),
         }
         Ok(())
     }

@@ -331,16 +331,18 @@ impl Entries {
 
     /// Writes the committed changes to the store, and keeps at most `bytes_max` of the state in memory.
     pub(super) fn checkpoint(&mut self, bytes_max: usize) -> Result<(), StoreError> {
-        let (mut buffer, mut buffered_bytes) = (BytesMut::new(), 0);
+        let (mut buffer, mut changes, mut buffered_bytes) = (BytesMut::new(), Vec::new(), 0);
         self.unstored.store(|key, value| {
             buffered_bytes += record_bytes(key, value);
-            self.store.apply(&[record(key, value, &mut buffer)])?;
+            changes.push(record(key, value, &mut buffer));
             if buffered_bytes >= STORE_WRITE_BYTES_MAX {
+                self.store.apply(&std::mem::take(&mut changes))?;
                 self.store.write()?;
                 buffered_bytes = 0;
             }
             Ok::<_, StoreError>(())
         })?;
+        self.store.apply(&changes)?;
         self.unstored.truncate(&self.complete_below);
         self.stored_timers = unread_timers();
         // The gap between the two sizes keeps a steady state from being loaded and dropped in turn.

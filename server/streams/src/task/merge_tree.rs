@@ -25,21 +25,25 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 /// The memory of a row or a node apart from its accumulator.
-pub(super) const NODE_BYTES: usize = 128;
+pub(super) const NODE_BYTES: usize = 88;
 
 /// The names of the flanks that hold all rows below the middle, and all from it on.
 const LOWER: i64 = -1;
 const UPPER: i64 = i64::MAX;
 
+/// A count or a sum needs no allocation. A shared buffer could hold far more memory than is counted.
+type Accumulator = SmallVec<[u8; 16]>;
+
 #[derive(Default)]
 pub(super) struct MergeTree {
-    rows: BTreeMap<i64, Bytes>,
+    rows: BTreeMap<i64, Accumulator>,
     /// A node or flank that is absent is merged when it is needed.
-    nodes: BTreeMap<i64, Bytes>,
+    nodes: BTreeMap<i64, Accumulator>,
     /// A flank holds the rows between its name and `middle`.
-    flanks: BTreeMap<i64, Bytes>,
+    flanks: BTreeMap<i64, Accumulator>,
     middle: i64,
     accumulator_bytes: usize,
 }
@@ -65,8 +69,7 @@ impl MergeTree {
     /// Adds a row whose offset is absent.
     pub(super) fn insert(&mut self, offset: i64, accumulator: &[u8]) {
         self.accumulator_bytes += accumulator.len();
-        // A shared buffer could hold far more memory than is counted.
-        self.rows.insert(offset, Bytes::copy_from_slice(accumulator));
+        self.rows.insert(offset, Accumulator::from_slice(accumulator));
         self.discard_above(offset);
     }
 
@@ -99,6 +102,7 @@ impl MergeTree {
             let merged = merge(pairs.collect())?;
             for ((part, halves), accumulator) in round.into_iter().zip(merged) {
                 self.accumulator_bytes += accumulator.len();
+                let accumulator = Accumulator::from_slice(&accumulator);
                 match part {
                     Part::Node(node) => self.nodes.insert(node, accumulator),
                     Part::Flank(name) => self.flanks.insert(name, accumulator),
@@ -169,20 +173,21 @@ impl MergeTree {
     }
 
     fn get(&self, part: Part) -> Bytes {
-        match part {
-            Part::Row(offset) => self.rows[&offset].clone(),
-            Part::Node(node) => self.nodes[&node].clone(),
-            Part::Flank(name) => self.flanks[&name].clone(),
-        }
+        Bytes::copy_from_slice(match part {
+            Part::Row(offset) => &self.rows[&offset],
+            Part::Node(node) => &self.nodes[&node],
+            Part::Flank(name) => &self.flanks[&name],
+        })
     }
 
     /// The tree must have the row.
     fn discard_above(&mut self, offset: i64) {
-        let root_bit = self
-            .span(0, i64::MAX)
-            .and_then(|(first, last)| (first ^ last).checked_ilog2());
-        for bit in 0..root_bit.map_or(0, |bit| bit + 1) {
-            self.discard(Part::Node((offset >> bit | 1) << bit));
+        let (first, last) = self.span(0, i64::MAX).unwrap_or((offset, offset));
+        let bits = 0..(first ^ last).checked_ilog2().map_or(0, |root_bit| root_bit + 1);
+        let nodes = bits.map(|bit| (offset >> bit | 1) << bit);
+        // A node has rows on both sides of its name.
+        for node in nodes.filter(|node| first < *node && *node <= last) {
+            self.discard(Part::Node(node));
         }
         match offset < self.middle {
             true => self.discard_flanks(LOWER..=offset),
