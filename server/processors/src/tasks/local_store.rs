@@ -330,8 +330,9 @@ impl Store for LocalStore {
     }
 
     fn apply(&mut self, changes: &[ChangelogRecord]) -> Result<(), StoreError> {
+        let is_sorted = changes.is_sorted_by(|one, next| one.key < next.key);
         let changes = changes.iter().map(|change| (change.key.clone(), change.value.clone()));
-        match self.pending.is_empty() {
+        match is_sorted && self.pending.is_empty() {
             // A checkpoint's changes are sorted. Building a map from them takes one comparison each, and inserting them dozens.
             true => self.pending = changes.collect(),
             false => self.pending.extend(changes),

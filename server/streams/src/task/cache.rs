@@ -166,21 +166,22 @@ impl Cache {
     /// Writes the panes that the store lacks. They must all be committed. In the order of their keys, they cost it far less.
     pub(super) fn store(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         assert_eq!(self.uncommitted_bytes, 0, "a store holds only committed state");
-        let (mut encoder, mut buffered_bytes) = (PaneEncoder::default(), 0);
+        let (mut encoder, mut changes, mut buffered_bytes) = (PaneEncoder::default(), Vec::new(), 0);
         for (&start, window) in &mut self.windows {
             for index in window.in_key_order(|pane| pane.is(Flag::Unstored)) {
                 let pane = window.get_mut(index);
                 let record = encoder.record(start, pane.key(), pane.state().as_ref());
                 buffered_bytes += record.size_bytes();
-                store.apply(&[record])?;
+                changes.push(record);
                 pane.set(Flag::Unstored, false);
                 if buffered_bytes >= STORE_WRITE_BYTES_MAX {
+                    store.apply(&std::mem::take(&mut changes))?;
                     store.write()?;
                     buffered_bytes = 0;
                 }
             }
         }
-        Ok(())
+        store.apply(&changes)
     }
 
     /// Drops the least recently touched panes until at most `bytes` remain. All panes must be stored. Panes that owe an
