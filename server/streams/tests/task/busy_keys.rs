@@ -168,7 +168,7 @@ fn a_query_of_many_rows_continues_on_the_next_page() {
     let events: Vec<_> = (0..20).map(|time| event(["a", "b"][time % 2], time as i64)).collect();
     let [mut busy, mut quiet] = [always_busy, never_busy].map(|kind| {
         let mut options = kind(options(100, 0));
-        options.limits.call_bytes = 2_000;
+        options.limits.call_bytes = 1_400;
         let mut task = restore(&options, Box::default(), Vec::new());
         feed(&mut task, &events, &mut Shell::default());
         task
