@@ -16,7 +16,7 @@ use security::Authorizer;
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id, list_offsets, metadata,
-    offset_for_leader_epoch, produce,
+    offset_for_leader_epoch, produce, describe_producers, transactions, txn_offset_commit, write_txn_markers,
 };
 use crate::workers::Workers;
 
@@ -50,8 +50,12 @@ impl BrokerDispatch {
             plain(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::VERSIONS),
             plain(ApiKey::DescribeLogDirs, describe_log_dirs::VERSIONS),
             plain(ApiKey::DescribeTopicPartitions, describe_topic_partitions::VERSIONS),
+            plain(ApiKey::DescribeProducers, describe_producers::VERSIONS),
+            plain(ApiKey::TxnOffsetCommit, txn_offset_commit::VERSIONS),
+            plain(ApiKey::WriteTxnMarkers, write_txn_markers::VERSIONS),
         ];
-        versions.extend(groups::VERSIONS.map(|(api_key, range)| plain(api_key, range)));
+        let of_coordinators = groups::VERSIONS.into_iter().chain(transactions::VERSIONS);
+        versions.extend(of_coordinators.map(|(api_key, range)| plain(api_key, range)));
         versions.extend(
             ::metadata::FORWARDED_APIS
                 .iter()
@@ -118,7 +122,11 @@ impl BrokerDispatch {
             Request::ApiVersions(request) => api_versions::handle(broker, context, &request, &self.versions),
             Request::FindCoordinator(request) => find_coordinator::handle(broker, context, request).await,
             Request::DeleteRecords(request) => delete_records::handle(broker, request).await,
-            Request::InitProducerId(request) => init_producer_id::handle(workers, &request).await,
+            Request::InitProducerId(it) if it.transactional_id.is_none() => init_producer_id::handle(workers).await,
+            Request::InitProducerId(_) | Request::AddPartitionsToTxn(_) | Request::AddOffsetsToTxn(_) | Request::EndTxn(_) | Request::DescribeTransactions(_) | Request::ListTransactions(_) => transactions::handle(workers, context, request).await,
+            Request::TxnOffsetCommit(request) => txn_offset_commit::handle(workers, context, request).await,
+            Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),
+            Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),
             Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),

@@ -4,10 +4,12 @@ use model::TopicName;
 
 /// The offsets topic. Each of its partitions has one group coordinator.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// Each partition of this topic has one transaction coordinator.
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Whether the topic is one of Kafka's internal topics, to which no request can write.
 pub(crate) fn is_internal(topic: &TopicName) -> bool {
-    [OFFSETS_TOPIC, "__transaction_state", "__share_group_state"].contains(&topic.as_str())
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"].contains(&topic.as_str())
 }
 
 /// Whether clients should leave the topic out of their lists and patterns.

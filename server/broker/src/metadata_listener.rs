@@ -19,7 +19,6 @@ use model::{BrokerId, Gather, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
-use crate::internal_topics::OFFSETS_TOPIC;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, Partition, Throttles};
 use crate::view::View;
@@ -87,7 +86,7 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
     let removed = delta.topics.values().filter(|topic| topic.removed);
     let gone: Vec<String> = removed.map(|topic| topic.name.as_str().to_owned()).collect();
     if !gone.is_empty() {
-        workers.groups.topics_deleted(&gone);
+        workers.coordinators.topics_deleted(&gone);
     }
     epoch.is_some() && !was_registered
 }
@@ -261,15 +260,14 @@ impl<'a> Update<'a> {
     fn assign(&mut self, running: &Arc<Partition>, assigned: &Assigned<'_>) {
         let (workers, broker, partition) = (self.workers, &self.workers.broker, assigned.partition);
         let leads = partition.leader == Some(broker.id());
-        let coordinates = assigned.topic.name.as_str() == OFFSETS_TOPIC;
-        if coordinates && !leads {
-            workers.groups.stop(assigned.index);
+        if !leads {
+            workers.coordinators.stop(&assigned.topic.name, assigned.index);
         }
         let state = PartitionState::of(partition, assigned.settings.min_insync_replicas as usize);
         let before = running.assign(state, broker.clock().monotonic());
         let has_left = before.in_sync.contains(&broker.id()) && !running.is_in_sync();
-        if coordinates && leads {
-            workers.groups.start(running.clone());
+        if leads {
+            workers.coordinators.start(running);
         }
         if (before.leader, before.leader_epoch) != (partition.leader, partition.leader_epoch)
             || self.restarts_fetchers

@@ -1,14 +1,15 @@
 //! Connections from this broker to other brokers, on the inter-broker listener.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use config::Address;
 use metadata::image::Endpoint;
 use model::{BrokerId, ErrorCode};
-use network::{CallError, Connector, Peer};
+use network::{CallError, Connector, Lane, Peer, Pool};
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::FetchResponse;
-use protocol::{ApiKey, Response};
+use protocol::{ApiKey, Request, Response};
 use tokio::time::timeout;
 
 use crate::node::Broker;
@@ -31,15 +32,39 @@ pub(crate) enum PeerError {
     Refused(ErrorCode),
 }
 
+/// Pooled connections for the requests of transactions. Each has its own, because it waits for a commit.
+pub(crate) struct Peers {
+    broker: Arc<Broker>,
+    pool: Pool,
+}
+
+impl Peers {
+    pub(crate) fn new(broker: Arc<Broker>) -> Self {
+        let pool = Pool::eager(connector(&broker, "transactions"));
+        Peers { broker, pool }
+    }
+
+    pub(crate) async fn call(&self, to: BrokerId, request: Request, wait: Duration) -> Result<Response, PeerError> {
+        let address = address_of(&self.broker, to)?;
+        Ok(self.pool.call(&address, Lane::Exclusive, request, i16::MAX, wait).await?)
+    }
+}
+
 /// Connects to broker `to`. `purpose` ends the client id.
 pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Result<Peer, PeerError> {
+    let connected = timeout(CONNECT_WAIT_MAX, connector(broker, purpose).peer(&address_of(broker, to)?)).await;
+    Ok(connected.map_err(|_| PeerError::Silent)??)
+}
+
+fn connector(broker: &Broker, purpose: &str) -> Connector {
+    Connector::new(&format!("broker-{}-{purpose}", broker.id()))
+}
+
+fn address_of(broker: &Broker, to: BrokerId) -> Result<String, PeerError> {
     let (settings, image) = (broker.settings(), broker.view().image);
     let listener = &settings.listeners.inter_broker_name;
     let endpoint = image.cluster.broker(to).and_then(|it| it.endpoint(listener));
-    let endpoint = endpoint.ok_or_else(|| PeerError::NoListener(listener.clone()))?;
-    let client_id = format!("broker-{}-{purpose}", broker.id());
-    let connected = timeout(CONNECT_WAIT_MAX, Connector::new(&client_id).peer(&address(endpoint))).await;
-    Ok(connected.map_err(|_| PeerError::Silent)??)
+    endpoint.map(address).ok_or_else(|| PeerError::NoListener(listener.clone()))
 }
 
 pub(crate) fn address(endpoint: &Endpoint) -> String {

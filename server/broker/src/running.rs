@@ -11,6 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
 use crate::assignments;
+use crate::coordinators::abort_forgotten_transactions;
 use crate::directory_watch;
 use crate::file_watch;
 use crate::housekeeping;
@@ -82,6 +83,7 @@ pub async fn start(
         workers.assignments.clone(),
     ));
     tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
+    tasks.spawn(abort_forgotten_transactions(workers.clone()));
     housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
     workers.cleaner.start();
     workers.scrubber.start();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use config::{AckDurability, BrokerSettings, CompressionType, ProduceValidation, TopicSettings};
 use coordinator::group::GroupConfig;
+use coordinator::transaction::TransactionConfig;
 use model::record_batch::{self, Compression, DecompressionLimit};
 use model::{PartitionIndex, TopicId};
 use storage::compaction::CompactionOptions;
@@ -19,6 +20,15 @@ pub(crate) fn group_config(settings: &BrokerSettings) -> GroupConfig {
         offset_metadata_units_max: groups.offset_metadata_bytes_max,
         offsets_retention: groups.offset_retention,
         offsets_retention_check_interval: groups.offset_retention_check_interval,
+    }
+}
+
+pub(crate) fn transaction_config(settings: &BrokerSettings) -> TransactionConfig {
+    let transactions = &settings.transactions;
+    TransactionConfig {
+        timeout_max: transactions.timeout_max,
+        id_expiration: transactions.id_expiration,
+        expiration_check_interval: transactions.expiration_check_interval,
     }
 }
 

@@ -8,7 +8,6 @@ use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequ
 use protocol::{Request, Response};
 use tracing::{info, warn};
 
-use crate::internal_topics::OFFSETS_TOPIC;
 use crate::node::Broker;
 use crate::view::View;
 
@@ -26,13 +25,14 @@ pub(crate) async fn create_missing_topics(broker: &Broker, names: Vec<TopicName>
     .await;
 }
 
-/// Asks the controller to create the offsets topic and waits until it appears on this broker.
-pub(crate) async fn create_offsets_topic(broker: &Broker) {
-    if !create_topics(broker, vec![with_defaults(broker, OFFSETS_TOPIC)]).await {
+/// Asks the controller to create a coordinator's topic if it is missing, and waits until it appears on this broker.
+pub(crate) async fn create_coordinator_topic(broker: &Broker, name: &str) {
+    let exists = broker.view().partition_count(name).is_some();
+    if exists || !create_topics(broker, vec![with_defaults(broker, name)]).await {
         return;
     }
     let led = |view: &View| {
-        let topic = view.image.topics.by_name(OFFSETS_TOPIC);
+        let topic = view.image.topics.by_name(name);
         topic.is_some_and(|topic| topic.partitions.values().all(|partition| partition.leader.is_some()))
     };
     broker.await_view(CREATION_FOLLOW_WAIT, led).await;

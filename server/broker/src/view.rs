@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coordinator::routing::partition_for;
 use metadata::image::{BrokerRegistration, Image, PartitionImage};
 use model::BrokerId;
 
@@ -40,6 +41,18 @@ impl View {
     pub(crate) fn has_online_replica(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
         let directory = partition.directory_of(broker);
         self.image.cluster.has_online_directory(broker, directory)
+    }
+
+    /// `None` if the topic does not exist.
+    pub(crate) fn partition_count(&self, topic: &str) -> Option<i32> {
+        let count = self.image.topics.by_name(topic)?.partitions.len();
+        i32::try_from(count).ok().filter(|count| *count > 0)
+    }
+
+    /// The leader of the partition of an internal topic that a group or transactional id belongs to.
+    pub(crate) fn coordinator_of(&self, topic: &str, key: &str) -> Option<BrokerId> {
+        let index = partition_for(key, self.partition_count(topic)?);
+        self.image.topics.partition(topic, index)?.leader
     }
 
     /// Whether this incarnation of a broker is unfenced. Once a broker sees itself unfenced, its logs are open.

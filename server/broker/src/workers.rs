@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use client::admin::ClusterFault;
-use model::{PartitionIndex, TopicName};
+use model::{ErrorCode, PartitionIndex, ProducerId, TopicName};
 use plugin::validator::WriteRules;
 
 use crate::assignments::Assignments;
 use crate::cleaner::{Cleaner, CleanerFigures};
 use crate::cleaning_state::CompactionProgress;
-use crate::coordinators::Groups;
+use crate::coordinators::Coordinators;
 use crate::follower_sessions::FollowerSessions;
 use crate::handlers::produce::ProducerOrder;
 use crate::mover::Mover;
@@ -28,7 +28,7 @@ use crate::validators::Validators;
 /// A broker with its workers.
 pub struct Workers {
     pub(crate) broker: Arc<Broker>,
-    pub(crate) groups: Groups,
+    pub(crate) coordinators: Coordinators,
     pub(crate) producer_ids: ProducerIds,
     pub(crate) producer_order: ProducerOrder,
     pub(crate) validator: BatchValidator,
@@ -71,7 +71,7 @@ impl Workers {
     pub(crate) fn new(broker: Arc<Broker>) -> Arc<Self> {
         let assignments = Arc::<Assignments>::default();
         Arc::new(Workers {
-            groups: Groups::new(broker.clone()),
+            coordinators: Coordinators::new(broker.clone()),
             producer_ids: ProducerIds::default(),
             producer_order: ProducerOrder::default(),
             validator: BatchValidator::default(),
@@ -100,6 +100,11 @@ impl Workers {
         self.broker.faults().watch(faults);
     }
 
+    pub(crate) async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {
+        let broker = &self.broker;
+        self.producer_ids.next(broker.controller(), broker.id().get(), broker.epoch()).await
+    }
+
     /// Stops everything that writes to the logs. Blocks until the threads have ended.
     pub(crate) fn stop(&self) {
         self.fetchers.stop();
@@ -107,7 +112,7 @@ impl Workers {
         self.repairer.stop();
         self.cleaner.stop();
         self.scrubber.stop();
-        self.groups.stop_all();
+        self.coordinators.stop_all();
     }
 
     #[must_use]

@@ -333,6 +333,7 @@ impl Local {
         let request_context = RequestContext {
             caller: context.clone(),
             listener: options.listener.clone(),
+            connection: 0,
             client_id: Some(Text::from(options.client_id.as_str())),
             correlation_id: self.correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX,
             api_version,

@@ -1,4 +1,4 @@
-//! Coordinators: group membership and offsets as state replayed from a log.
+//! Coordinators: groups, offsets and transactions as state replayed from a log.
 //!
 //! A coordinator owns one partition of an internal topic. It appends each decision to that partition and confirms it to
 //! the client only after the records are committed. Its logic is a [`Shard`], and a [`Runner`] connects that to
@@ -6,15 +6,17 @@
 //!
 //! The crate is deterministic: time, random bytes and the cluster's topics are arguments.
 
+pub mod fan_out;
 pub mod group;
 mod loader;
-mod pending;
 pub mod routing;
 mod runner;
 pub mod shard;
 mod timers;
+pub mod transaction;
 
 pub use group::GroupShard;
 pub use loader::{LoadError, Loader};
 pub use runner::{Log, PartialWrite, Runner};
-pub use shard::{Call, Effect, Now, Record, Shard, Token, TopicLookup, WriteId};
+pub use shard::{Call, Effect, Now, Producer, Record, Shard, Token, TopicLookup, WriteId, refusal};
+pub use transaction::TransactionShard;

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use model::record_batch::{Batch, BatchError, ControlType, DecompressionLimit, RecordReader};
 
-use crate::pending::{PendingTransactions, TooManyPending};
 use crate::runner::Runner;
 use crate::shard::{Record, ReplayError, Replayed, Shard};
 
@@ -14,24 +13,16 @@ pub enum LoadError {
     Batch(#[from] BatchError),
     #[error("cannot replay a record")]
     Replay(#[from] ReplayError),
-    #[error("cannot buffer the batch until its transaction ends")]
-    Pending(#[from] TooManyPending),
 }
 
 pub struct Loader<S> {
     shard: S,
-    /// Transactional offset commits, found in logs written by Kafka.
-    pending: PendingTransactions,
     replayed: u64,
 }
 
 impl<S: Shard> Loader<S> {
     pub fn new(shard: S) -> Self {
-        Loader {
-            shard,
-            pending: PendingTransactions::default(),
-            replayed: 0,
-        }
+        Loader { shard, replayed: 0 }
     }
 
     /// Takes the next batch of the log.
@@ -44,27 +35,27 @@ impl<S: Shard> Loader<S> {
         let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
         while let Some(view) = records.next_record()? {
             let Some(key) = view.key else { continue };
-            let effective = if header.attributes.is_control() {
-                let commits = match ControlType::from_key(key) {
-                    Some(ControlType::Commit) => true,
-                    Some(ControlType::Abort) => false,
-                    _ => continue,
-                };
-                transaction.map(|id| self.pending.end(id, commits)).unwrap_or_default()
-            } else {
-                let (key, value) = (Bytes::copy_from_slice(key), view.value.map(Bytes::copy_from_slice));
-                Vec::from_iter(self.pending.record(transaction, view.offset, Record { key, value })?)
-            };
-            for record in &effective {
-                self.replayed += u64::from(self.shard.replay(record)? == Replayed::Applied);
+            if header.attributes.is_control() {
+                if let (Some(producer), Some(control @ (ControlType::Commit | ControlType::Abort))) =
+                    (transaction, ControlType::from_key(key))
+                {
+                    self.shard.replay_marker(producer, control == ControlType::Commit);
+                }
+                continue;
             }
+            let (key, value) = (Bytes::copy_from_slice(key), view.value.map(Bytes::copy_from_slice));
+            let replayed = match transaction {
+                Some(producer) => self.shard.replay_transactional(producer, &Record { key, value })?,
+                None => self.shard.replay(&Record { key, value })?,
+            };
+            self.replayed += u64::from(replayed == Replayed::Applied);
         }
         Ok(())
     }
 
-    /// The numbers of records that were applied, and that wait for the end of their transaction.
-    pub fn counts(&self) -> (u64, usize) {
-        (self.replayed, self.pending.len())
+    /// The number of records that were applied.
+    pub fn replayed(&self) -> u64 {
+        self.replayed
     }
 
     /// The runner's first input must be [`Shard::loaded`].

@@ -2,15 +2,15 @@
 
 use model::PartitionIndex;
 
-/// Returns a group's partition of `__consumer_offsets`: the absolute value of Java's `String.hashCode` (0 for
-/// `i32::MIN`), modulo the partition count.
+/// Returns the partition of a group in `__consumer_offsets`, or of a transactional id in `__transaction_state`: the absolute
+/// value of Java's `String.hashCode` (0 for `i32::MIN`), modulo the partition count.
 ///
 /// # Panics
 /// If `partitions` is not positive.
 #[must_use]
-pub fn partition_for(group_id: &str, partitions: i32) -> PartitionIndex {
+pub fn partition_for(key: &str, partitions: i32) -> PartitionIndex {
     assert!(partitions > 0, "an internal topic has partitions");
-    let hash = group_id
+    let hash = key
         .encode_utf16()
         .fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     PartitionIndex::new(hash.checked_abs().unwrap_or(0) % partitions)

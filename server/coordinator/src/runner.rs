@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use model::record_batch::{BatchBuilder, BatchOptions};
-use model::{ErrorCode, Offset, Timestamp};
+use model::record_batch::{BatchBuilder, BatchOptions, BatchProducer};
+use model::{ErrorCode, Offset, Sequence, Timestamp};
 use protocol::Response;
 
-use crate::shard::{Effect, Now, Record, Shard, Token};
+use crate::shard::{Effect, Now, Producer, Record, Shard, Token};
+use crate::transaction::Markers;
 
 /// The maximum batch size. A larger write is split at record boundaries.
 const BATCH_BYTES_MAX: usize = 512 * 1024;
@@ -42,7 +43,8 @@ impl<S: Shard> Runner<S> {
         &self.shard
     }
 
-    /// Gives the shard one input, such as a request, a tick or a new high watermark, and executes its effects.
+    /// Gives the shard one input, such as a request, a tick or a new high watermark, and executes its effects. Returns
+    /// the markers to send.
     ///
     /// # Errors
     /// See [`PartialWrite`].
@@ -52,15 +54,20 @@ impl<S: Shard> Runner<S> {
         now: Now,
         input: impl FnOnce(&mut S, &mut Vec<Effect>),
         mut respond: impl FnMut(Token, Response),
-    ) -> Result<(), PartialWrite> {
-        let (mut new, mut effects) = (Vec::new(), VecDeque::new());
+    ) -> Result<Vec<Markers>, PartialWrite> {
+        let (mut new, mut effects, mut to_send) = (Vec::new(), VecDeque::new(), Vec::new());
         input(&mut self.shard, &mut new);
         loop {
             effects.extend(new.drain(..));
             match effects.pop_front() {
-                None => return Ok(()),
+                None => return Ok(to_send),
+                Some(Effect::SendMarkers(markers)) => to_send.push(markers),
                 Some(Effect::Respond { token, response }) => respond(token, response),
-                Some(Effect::Append { write, records }) => match append(log, &records, now.wall)? {
+                Some(Effect::Append {
+                    write,
+                    records,
+                    producer,
+                }) => match append(log, &records, producer, now.wall)? {
                     Ok(end) => self.shard.appended(write, end),
                     Err(code) => {
                         log.refused(code);
@@ -73,8 +80,13 @@ impl<S: Shard> Runner<S> {
 }
 
 /// Returns the offset after the last record, or why nothing was appended.
-fn append(log: &mut dyn Log, records: &[Record], now: Timestamp) -> Result<Result<Offset, ErrorCode>, PartialWrite> {
-    let batches = match build_batches(records, log.batch_bytes_max(), now) {
+fn append(
+    log: &mut dyn Log,
+    records: &[Record],
+    producer: Option<Producer>,
+    now: Timestamp,
+) -> Result<Result<Offset, ErrorCode>, PartialWrite> {
+    let batches = match build_batches(records, producer, log.batch_bytes_max(), now) {
         Ok(batches) => batches,
         Err(code) => return Ok(Err(code)),
     };
@@ -90,11 +102,27 @@ fn append(log: &mut dyn Log, records: &[Record], now: Timestamp) -> Result<Resul
 }
 
 /// Builds all batches before the first is appended, so that one above `limit_bytes` cannot cause a partial write.
-fn build_batches(records: &[Record], limit_bytes: usize, now: Timestamp) -> Result<Vec<Bytes>, ErrorCode> {
+fn build_batches(
+    records: &[Record],
+    producer: Option<Producer>,
+    limit_bytes: usize,
+    now: Timestamp,
+) -> Result<Vec<Bytes>, ErrorCode> {
+    // Nobody checks the sequence of a coordinator's batch, but Kafka's cleaner requires one.
+    let producer = producer.map(|Producer { id, epoch }| BatchProducer {
+        id,
+        epoch,
+        base_sequence: Some(Sequence::ZERO),
+    });
+    let options = BatchOptions {
+        producer,
+        transactional: producer.is_some(),
+        ..BatchOptions::default()
+    };
     let mut batches = Vec::new();
     let mut left = records;
     while !left.is_empty() {
-        let mut builder = BatchBuilder::new(BatchOptions::default());
+        let mut builder = BatchBuilder::new(options.clone());
         let mut taken = 0;
         for record in left {
             let size = record.key.len() + record.value.as_ref().map_or(0, Bytes::len);
@@ -148,7 +176,7 @@ mod tests {
             });
             let log = &mut Room(room);
             assert_eq!(
-                (append(log, &records, Timestamp::from_millis(0)), log.0),
+                (append(log, &records, None, Timestamp::from_millis(0)), log.0),
                 (expected, room_left)
             );
         }

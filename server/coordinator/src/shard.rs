@@ -19,8 +19,10 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use model::{ErrorCode, Monotonic, Offset, Timestamp, Uuid};
+use model::{ErrorCode, Monotonic, Offset, ProducerEpoch, ProducerId, Timestamp, Uuid};
 use protocol::{Request, Response};
+
+use crate::transaction::Markers;
 
 /// A view of the cluster's current topics.
 pub trait TopicLookup {
@@ -40,7 +42,11 @@ pub struct Call<'a> {
     /// Empty if the client gave none.
     pub client_id: &'a str,
     pub client_address: IpAddr,
-    /// Random bytes, new ones for each call.
+    /// Higher for each connection that the node has accepted. 0 if the request came on none.
+    pub connection: u64,
+    /// An unused id, if the shard has asked for one with [`NEEDS_PRODUCER_ID`](crate::transaction::NEEDS_PRODUCER_ID).
+    pub new_producer_id: Option<ProducerId>,
+    /// Random bytes, new ones for each JoinGroup.
     pub entropy: [u8; 16],
     pub topics: &'a dyn TopicLookup,
 }
@@ -67,11 +73,48 @@ pub struct Record {
     pub value: Option<Bytes>,
 }
 
+impl Record {
+    /// The type with which the key begins.
+    pub(crate) fn key_type(&self) -> Result<i16, ReplayError> {
+        let prefix = self.key.first_chunk().ok_or(ReplayError::KeyTooShort(self.key.len()))?;
+        Ok(i16::from_be_bytes(*prefix))
+    }
+}
+
+/// A producer in one of its epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Producer {
+    pub id: ProducerId,
+    pub epoch: ProducerEpoch,
+}
+
+impl Producer {
+    /// `None` if a value is negative.
+    #[must_use]
+    pub fn from_wire(id: i64, epoch: i16) -> Option<Self> {
+        Some(Producer {
+            id: ProducerId::from_wire(id)?,
+            epoch: ProducerEpoch::from_wire(epoch)?,
+        })
+    }
+
+    pub(crate) fn first_epoch(id: ProducerId) -> Self {
+        let epoch = ProducerEpoch::ZERO;
+        Producer { id, epoch }
+    }
+}
+
 /// An action that the runner executes for the shard.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Append the records in order, after all earlier appends.
-    Append { write: WriteId, records: Vec<Record> },
+    /// Append the records in order, after all earlier appends. With a `producer`, they belong to its transaction.
+    Append {
+        write: WriteId,
+        records: Vec<Record>,
+        producer: Option<Producer>,
+    },
+    /// Ask the leaders of a transaction's partitions to write its markers.
+    SendMarkers(Markers),
     /// Send a response.
     Respond { token: Token, response: Response },
 }
@@ -97,6 +140,8 @@ pub enum ReplayError {
         #[source]
         source: protocol::DecodeError,
     },
+    #[error("a record has a field with an invalid value")]
+    Invalid,
 }
 
 /// One partition of a coordinator's topic.
@@ -106,6 +151,17 @@ pub trait Shard {
     /// # Errors
     /// If a record of a known type cannot be decoded.
     fn replay(&mut self, record: &Record) -> Result<Replayed, ReplayError>;
+
+    /// Like [`Shard::replay`], for a record in a transaction. Only offsets are written in transactions.
+    ///
+    /// # Errors
+    /// As for [`Shard::replay`].
+    fn replay_transactional(&mut self, _producer: ProducerId, _record: &Record) -> Result<Replayed, ReplayError> {
+        Err(ReplayError::Invalid)
+    }
+
+    /// Applies the marker that ends a producer's transaction.
+    fn replay_marker(&mut self, _producer: ProducerId, _commits: bool) {}
 
     /// All records up to the high watermark have been replayed: timers start, requests may come.
     fn loaded(&mut self, now: Now, effects: &mut Vec<Effect>);
@@ -128,4 +184,36 @@ pub trait Shard {
 
     /// Reports lost leadership. All pending requests fail with `error`, and the shard must not be used again.
     fn resign(&mut self, error: ErrorCode, effects: &mut Vec<Effect>);
+}
+
+/// Fails a whole request, as while a partition is loading or led elsewhere. Heartbeats succeed during loading, because membership
+/// cannot be checked yet.
+///
+/// # Panics
+/// If the request is not for a coordinator.
+#[must_use]
+pub fn refusal(request: &Request, version: i16, error: ErrorCode) -> Response {
+    let error = match (request, error) {
+        (Request::Heartbeat(_), ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
+        _ => error,
+    };
+    request
+        .refusal(version, error, None)
+        .expect("each API of a coordinator has a refusal")
+}
+
+/// Append errors concern the coordinator's partition, not the client's topics. Transient errors become
+/// COORDINATOR_NOT_AVAILABLE. Errors that require a new coordinator lookup become NOT_COORDINATOR.
+pub(crate) fn append_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::UnknownTopicOrPartition
+        | ErrorCode::NotEnoughReplicas
+        | ErrorCode::NotEnoughReplicasAfterAppend
+        | ErrorCode::RequestTimedOut => ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidFetchSize => {
+            ErrorCode::UnknownServerError
+        }
+        other => other,
+    }
 }

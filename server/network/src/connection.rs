@@ -12,6 +12,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -102,6 +103,8 @@ pub(crate) struct Connection<N> {
     node: Arc<N>,
     metrics: ConnectionMetrics,
     caller: CallContext,
+    /// See [`RequestContext::connection`].
+    number: u64,
     frames: FrameReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
     idle_timer: IdleTimer,
@@ -121,11 +124,13 @@ impl<N: Dispatch> Connection<N> {
         limits: ConnectionLimits,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
+        static ACCEPTED: AtomicU64 = AtomicU64::new(0);
         let (reader, writer) = stream.into_split();
         let frames = FrameReader::new(reader, limits.frame_bytes_max);
         let idle_timer = IdleTimer::new(limits.first_request_wait_max);
         Connection {
             caller: node.authorizer().identify(client_address),
+            number: ACCEPTED.fetch_add(1, Ordering::Relaxed) + 1,
             node,
             metrics: listener.connection(client_address),
             frames,
@@ -346,6 +351,7 @@ impl<N: Dispatch> Connection<N> {
         let context = RequestContext {
             caller: self.caller.clone(),
             listener: self.metrics.listener().clone(),
+            connection: self.number,
             client_id: header.client_id,
             correlation_id,
             api_version: version,

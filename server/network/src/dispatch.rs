@@ -16,6 +16,8 @@ pub struct RequestContext {
     pub caller: CallContext,
     /// The name of the listener that received the request, such as `PLAINTEXT`.
     pub listener: Arc<str>,
+    /// Higher for each connection that the process has accepted. 0 for a request that came on none.
+    pub connection: u64,
     pub client_id: Option<Text>,
     pub correlation_id: i32,
     pub api_version: i16,

@@ -19,7 +19,8 @@ pub const VALIDATORS_TOPIC: &str = "__millstream_validators";
 /// The cluster's own topics must stay writable, so that a validator can be loaded, replaced and unbound.
 #[must_use]
 pub fn can_have_validator(topic: &TopicName) -> bool {
-    !topic.as_str().starts_with("__millstream_") && topic.as_str() != "__consumer_offsets"
+    !topic.as_str().starts_with("__millstream_")
+        && !["__consumer_offsets", "__transaction_state"].contains(&topic.as_str())
 }
 
 /// Rejects rows that must not be appended to a topic.

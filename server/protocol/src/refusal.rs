@@ -6,22 +6,24 @@ use bytes::Bytes;
 use model::{ErrorCode, Uuid};
 
 use crate::messages::{
-    add_raft_voter_response::*, allocate_producer_ids_response::*, alter_partition_reassignments_response::*,
-    alter_partition_response::AlterPartitionResponse, alter_replica_log_dirs_response::*,
-    assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
+    add_offsets_to_txn_response::*, add_partitions_to_txn_request::AddPartitionsToTxnTopic,
+    add_partitions_to_txn_response::*, add_raft_voter_response::*, allocate_producer_ids_response::*,
+    alter_partition_reassignments_response::*, alter_partition_response::AlterPartitionResponse,
+    alter_replica_log_dirs_response::*, assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
     begin_quorum_epoch_response::BeginQuorumEpochResponse, broker_heartbeat_response::*,
     broker_registration_response::*, controller_registration_response::*, create_partitions_response::*,
     create_topics_response::*, delete_groups_response::*, delete_records_response::*, delete_topics_response::*,
     describe_configs_response::*, describe_groups_response::*, describe_log_dirs_response::*,
-    describe_quorum_response::DescribeQuorumResponse, elect_leaders_response::*,
-    end_quorum_epoch_response::EndQuorumEpochResponse, envelope_response::*, fetch_response,
-    fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*, heartbeat_response::*,
-    incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
+    describe_producers_response, describe_quorum_response::DescribeQuorumResponse, describe_transactions_response::*,
+    elect_leaders_response::*, end_quorum_epoch_response::EndQuorumEpochResponse, end_txn_response::*,
+    envelope_response::*, fetch_response, fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*,
+    heartbeat_response::*, incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
     leave_group_response::*, list_groups_response::*, list_offsets_response::*,
-    list_partition_reassignments_response::*, offset_commit_response::*, offset_delete_response::*,
-    offset_fetch_response::*, offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*,
-    sync_group_response::*, unregister_broker_response::*, update_raft_voter_response::UpdateRaftVoterResponse,
-    vote_response::VoteResponse,
+    list_partition_reassignments_response::*, list_transactions_response::ListTransactionsResponse,
+    offset_commit_response::*, offset_delete_response::*, offset_fetch_response::*,
+    offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*, sync_group_response::*,
+    txn_offset_commit_response::*, unregister_broker_response::*, update_raft_voter_response::UpdateRaftVoterResponse,
+    vote_response::VoteResponse, write_txn_markers_response::*,
 };
 use crate::{Request, Response, Text};
 
@@ -49,6 +51,7 @@ impl Request {
 fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Option<Text>) -> Option<Response> {
     let error_message = message.clone();
     Some(match request {
+        Request::AddOffsetsToTxn(_) => new!(AddOffsetsToTxnResponse { error_code }).into(),
         Request::AddRaftVoter(_) => new!(AddRaftVoterResponse { error_code, error_message }).into(),
         Request::AllocateProducerIds(_) => new!(AllocateProducerIdsResponse { error_code }).into(),
         Request::AlterPartition(_) => new!(AlterPartitionResponse { error_code }).into(),
@@ -61,6 +64,7 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::DescribeLogDirs(_) => new!(DescribeLogDirsResponse { error_code }).into(),
         Request::DescribeQuorum(_) => new!(DescribeQuorumResponse { error_code, error_message }).into(),
         Request::EndQuorumEpoch(_) => new!(EndQuorumEpochResponse { error_code }).into(),
+        Request::EndTxn(_) => new!(EndTxnResponse { error_code }).into(),
         Request::Envelope(_) => new!(EnvelopeResponse { error_code }).into(),
         Request::FetchSnapshot(_) => new!(FetchSnapshotResponse { error_code }).into(),
         Request::Heartbeat(_) => new!(HeartbeatResponse { error_code }).into(),
@@ -72,6 +76,7 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::LeaveGroup(_) => new!(LeaveGroupResponse { error_code }).into(),
         Request::ListGroups(_) => new!(ListGroupsResponse { error_code }).into(),
         Request::ListPartitionReassignments(_) => new!(ListPartitionReassignmentsResponse { error_code, error_message }).into(),
+        Request::ListTransactions(_) => new!(ListTransactionsResponse { error_code }).into(),
         Request::OffsetDelete(_) => new!(OffsetDeleteResponse { error_code }).into(),
         Request::RemoveRaftVoter(_) => new!(RemoveRaftVoterResponse { error_code, error_message }).into(),
         Request::SyncGroup(_) => new!(SyncGroupResponse { error_code }).into(),
@@ -136,6 +141,39 @@ fn by_partition(request: &Request, version: i16, error_code: i16, message: &Opti
             });
             new!(OffsetCommitResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, partitions })
         })}).into(),
+        Request::TxnOffsetCommit(it) => new!(TxnOffsetCommitResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(TxnOffsetCommitResponsePartition { partition_index: it.partition_index, error_code })
+            });
+            new!(TxnOffsetCommitResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, partitions })
+        })}).into(),
+        Request::AddPartitionsToTxn(_) if version >= 4 && error_code == ErrorCode::ClusterAuthorizationFailed.code() => {
+            new!(AddPartitionsToTxnResponse { error_code }).into()
+        }
+        Request::AddPartitionsToTxn(it) => {
+            let results = |topics: &[AddPartitionsToTxnTopic]| each(topics, |topic| {
+                let results_by_partition = each(&topic.partitions, |it| {
+                    new!(AddPartitionsToTxnPartitionResult { partition_index: *it, partition_error_code: error_code })
+                });
+                new!(AddPartitionsToTxnTopicResult { name: topic.name.clone(), results_by_partition })
+            });
+            let results_by_transaction = each(&it.transactions, |it| {
+                new!(AddPartitionsToTxnResult { transactional_id: it.transactional_id.clone(), topic_results: results(&it.topics) })
+            });
+            new!(AddPartitionsToTxnResponse { results_by_transaction, results_by_topic_v3_and_below: results(&it.v3_and_below_topics) }).into()
+        }
+        Request::WriteTxnMarkers(it) => new!(WriteTxnMarkersResponse { markers: each(&it.markers, |marker| {
+            new!(WritableTxnMarkerResult { producer_id: marker.producer_id, topics: each(&marker.topics, |topic| {
+                let partitions = each(&topic.partition_indexes, |it| new!(WritableTxnMarkerPartitionResult { partition_index: *it, error_code }));
+                new!(WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions })
+            })})
+        })}).into(),
+        Request::DescribeProducers(it) => new!(describe_producers_response::DescribeProducersResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partition_indexes, |it| {
+                new!(describe_producers_response::PartitionResponse { partition_index: *it, error_code, error_message })
+            });
+            new!(describe_producers_response::TopicResponse { name: topic.name.clone(), partitions })
+        })}).into(),
         // Version 1 has no code for the whole group.
         Request::OffsetFetch(it) if version < 2 => new!(OffsetFetchResponse { error_code, topics: each(it.topics.iter().flatten(), |topic| {
             let partitions = each(&topic.partition_indexes, |it| new!(OffsetFetchResponsePartition {
@@ -176,6 +214,9 @@ fn by_name(request: &Request, version: i16, error_code: i16, message: &Option<Te
         }).into(),
         Request::DeleteGroups(it) => new!(DeleteGroupsResponse {
             results: each(&it.groups_names, |it| new!(DeletableGroupResult { group_id: it.clone(), error_code }))
+        }).into(),
+        Request::DescribeTransactions(it) => new!(DescribeTransactionsResponse {
+            transaction_states: each(&it.transactional_ids, |it| new!(TransactionState { transactional_id: it.clone(), error_code }))
         }).into(),
         Request::OffsetFetch(_) if version < 8 => new!(OffsetFetchResponse { error_code }).into(),
         Request::OffsetFetch(it) => new!(OffsetFetchResponse {

@@ -72,6 +72,7 @@ pub(crate) fn open(envelope: &EnvelopeRequest, outer: &RequestContext) -> Result
             SocketAddr::new(host.map_err(|_| ErrorCode::InvalidRequest)?, 0),
         ),
         listener: outer.listener.clone(),
+        connection: 0,
         client_id: header.client_id,
         correlation_id: header.correlation_id,
         api_version: header.request_api_version,
@@ -120,6 +121,7 @@ mod tests {
         let client = RequestContext {
             caller: CallContext::new(Principal::user("ann"), "[::1]:0".parse().unwrap()),
             listener: "PLAINTEXT".into(),
+            connection: 0,
             client_id: Some("admin".into()),
             correlation_id: 7,
             api_version: 4,

@@ -32,8 +32,8 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
     match request {
         // These tell only what a client needs in order to connect.
         Request::ApiVersions(_) | Request::DescribeCluster(_) => {}
-        // Their handlers judge each topic, and `Authorizer::filter` each group.
-        Request::Metadata(_) | Request::DescribeTopicPartitions(_) | Request::ListGroups(_) => {}
+        // Their handlers judge each topic, and `Authorizer::filter` each group and transactional id.
+        Request::Metadata(_) | Request::DescribeTopicPartitions(_) | Request::ListGroups(_) | Request::ListTransactions(_) => {}
 
         Request::Produce(it) => {
             it.transactional_id.iter().for_each(|id| needs.right(Write, TransactionalId(id)));
@@ -49,6 +49,24 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
             Some(id) => needs.right(Write, TransactionalId(id)),
             None => needs.right(IdempotentWrite, Cluster),
         },
+
+        Request::AddPartitionsToTxn(it) if version < 4 => {
+            needs.right(Write, TransactionalId(&it.v3_and_below_transactional_id));
+            it.v3_and_below_topics.iter().for_each(|it| needs.right(Write, Topic(&it.name)));
+        }
+        Request::AddPartitionsToTxn(_) | Request::WriteTxnMarkers(_) => needs.right(ClusterAction, Cluster),
+        Request::AddOffsetsToTxn(it) => {
+            needs.right(Write, TransactionalId(&it.transactional_id));
+            needs.right(Read, Group(&it.group_id));
+        }
+        Request::TxnOffsetCommit(it) => {
+            needs.right(Write, TransactionalId(&it.transactional_id));
+            needs.right(Read, Group(&it.group_id));
+            it.topics.iter().for_each(|it| needs.topic(Read, &it.name, it.topic_id));
+        }
+        Request::EndTxn(it) => needs.right(Write, TransactionalId(&it.transactional_id)),
+        Request::DescribeProducers(it) => it.topics.iter().for_each(|it| needs.right(Read, Topic(&it.name))),
+        Request::DescribeTransactions(it) => it.transactional_ids.iter().for_each(|id| needs.right(Describe, TransactionalId(id))),
 
         Request::CreateTopics(it) => it.topics.iter().for_each(|it| needs.right(Create, Topic(&it.name))),
         Request::CreatePartitions(it) => it.topics.iter().for_each(|it| needs.right(Alter, Topic(&it.name))),
@@ -177,7 +195,7 @@ impl Authorizer {
         }))
     }
 
-    /// Removes the groups and the offsets of topics that the caller may not describe.
+    /// Removes the groups, transactional ids and topics that the caller may not describe.
     pub fn filter(&self, caller: &CallContext, response: &mut Response, names: TopicNames<'_>) {
         let shows = |name: &Text, id: Uuid| match name.is_empty() {
             true => names(id).is_some_and(|name| self.allows(caller, Describe, Topic(&name))),
@@ -188,6 +206,15 @@ impl Authorizer {
             Response::ListGroups(it) if !self.allows(caller, Describe, Cluster) => {
                 it.groups
                     .retain(|it| self.allows(caller, Describe, Group(&it.group_id)));
+            }
+            Response::ListTransactions(it) => {
+                it.transaction_states
+                    .retain(|it| self.allows(caller, Describe, TransactionalId(&it.transactional_id)));
+            }
+            Response::DescribeTransactions(it) => {
+                it.transaction_states
+                    .iter_mut()
+                    .for_each(|it| it.topics.retain(|it| shows(&it.topic, Uuid::ZERO)));
             }
             Response::OffsetFetch(it) => {
                 it.topics.retain(|it| shows(&it.name, Uuid::ZERO));

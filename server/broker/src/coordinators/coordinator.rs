@@ -7,10 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use coordinator::{Call, Effect, Log, Now, Runner, Shard, Token};
+use coordinator::transaction::Markers;
+use coordinator::{Call, Effect, GroupShard, Log, Now, Runner, Shard, Token};
 use model::causes::describe;
-use model::{ErrorCode, Offset, Timestamp};
+use model::record_batch::BatchHeader;
+use model::{ErrorCode, Monotonic, Offset, Timestamp};
 use protocol::Response;
+use replication::{Marker, Produced, VerificationGuard};
 use storage::Origin;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
@@ -34,19 +37,26 @@ struct State<S> {
     phase: Phase<S>,
     callers: BTreeMap<Token, oneshot::Sender<Response>>,
     next_token: u64,
+    /// When the task wakes up next.
+    next_tick: Option<Monotonic>,
 }
+
+/// Starts an attempt to write a transaction's markers. It is called under the coordinator's lock.
+type SendMarkers<S> = Box<dyn Fn(&Arc<Coordinator<S>>, Markers) + Send + Sync>;
 
 pub(crate) struct Coordinator<S> {
     partition: Arc<Partition>,
     clock: Clock,
     state: Mutex<State<S>>,
-    /// The next deadline may have changed.
+    send_markers: SendMarkers<S>,
+    /// The next deadline has become earlier, or the coordinator has stopped.
     rescheduled: Notify,
 }
 
 /// The partition during one step, with the commits that its appends wait for.
 struct Appends<'a> {
     partition: &'a Arc<Partition>,
+    guard: Option<VerificationGuard>,
     uncommitted: Vec<Committed>,
     committed_end: Option<Offset>,
 }
@@ -56,17 +66,20 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
     pub(crate) fn start(
         partition: Arc<Partition>,
         empty_shard: impl Fn() -> S + Send + 'static,
+        send_markers: SendMarkers<S>,
         clock: Clock,
     ) -> (Arc<Self>, JoinHandle<()>) {
         let state = State {
             phase: Phase::Loading,
             callers: BTreeMap::new(),
             next_token: 0,
+            next_tick: None,
         };
         let coordinator = Arc::new(Coordinator {
             partition,
             clock,
             state: Mutex::new(state),
+            send_markers,
             rescheduled: Notify::new(),
         });
         let task = tokio::spawn(coordinator.clone().run(empty_shard));
@@ -78,7 +91,7 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
     ///
     /// # Errors
     /// If the shard is still loading, or another broker leads the partition.
-    pub(crate) fn submit(self: &Arc<Self>, call: Call<'_>) -> Result<oneshot::Receiver<Response>, ErrorCode> {
+    pub(crate) fn submit(self: &Arc<Self>, call: Call<'_>, guard: Option<VerificationGuard>) -> Result<oneshot::Receiver<Response>, ErrorCode> {
         let mut state = self.lock();
         match state.phase {
             Phase::Loading | Phase::Stale => return Err(ErrorCode::CoordinatorLoadInProgress),
@@ -87,7 +100,7 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         }
         let (token, (sender, answer)) = (Token(state.next_token), oneshot::channel());
         state.callers.insert(token, sender);
-        self.step(&mut state, &|shard, now, effects| {
+        self.step(&mut state, guard, &|shard, now, effects| {
             shard.handle(token, call, now, effects)
         });
         Ok(answer)
@@ -95,13 +108,13 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
 
     /// Gives the shard an input that no request waits for, if it is loaded.
     pub(crate) fn notify(self: &Arc<Self>, input: &dyn Fn(&mut S, Now, &mut Vec<Effect>)) {
-        self.step(&mut self.lock(), input);
+        self.step(&mut self.lock(), None, input);
     }
 
     /// Resigns after the partition was moved or deleted. Pending requests fail with NOT_COORDINATOR.
     pub(crate) fn resign(self: &Arc<Self>) {
         let mut state = self.lock();
-        self.step(&mut state, &|shard, _, effects| {
+        self.step(&mut state, None, &|shard, _, effects| {
             shard.resign(ErrorCode::NotCoordinator, effects)
         });
         state.phase = Phase::Over;
@@ -166,31 +179,29 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         let mut state = self.lock();
         if let Phase::Loading = state.phase {
             state.phase = Phase::Active(runner);
-            self.step(&mut state, &S::loaded);
+            self.step(&mut state, None, &S::loaded);
         }
     }
 
     /// Returns the time of the next tick, if any. The outer `None` means that the coordinator has stopped.
     fn next_wait(&self) -> Option<Option<Instant>> {
         let now = self.clock.monotonic();
-        match &self.lock().phase {
-            Phase::Over | Phase::Stale => None,
-            Phase::Loading => Some(None),
-            Phase::Active(runner) => Some(
-                runner
-                    .shard()
-                    .next_deadline()
-                    .map(|due| Instant::now() + due.since(now)),
-            ),
-        }
+        let mut state = self.lock();
+        state.next_tick = match &state.phase {
+            Phase::Over | Phase::Stale => return None,
+            Phase::Loading => None,
+            Phase::Active(runner) => runner.shard().next_deadline(),
+        };
+        Some(state.next_tick.map(|due| Instant::now() + due.since(now)))
     }
 
-    fn step(self: &Arc<Self>, state: &mut State<S>, input: &dyn Fn(&mut S, Now, &mut Vec<Effect>)) {
+    fn step(self: &Arc<Self>, state: &mut State<S>, guard: Option<VerificationGuard>, input: &dyn Fn(&mut S, Now, &mut Vec<Effect>)) {
         let Phase::Active(runner) = &mut state.phase else {
             return;
         };
         let mut log = Appends {
             partition: &self.partition,
+            guard,
             uncommitted: Vec::new(),
             committed_end: None,
         };
@@ -205,32 +216,66 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
                 drop(caller.send(response));
             }
         };
-        if runner
-            .step(&mut log, now, |shard, effects| input(shard, now, effects), respond)
-            .is_err()
-        {
+        let Ok(to_send) = runner.step(&mut log, now, |shard, effects| input(shard, now, effects), respond) else {
             warn!(topic = %self.partition.topic(), partition = %self.partition.index(), "partial write, reloading the coordinator");
             return self.reload(state);
+        };
+        let deadline = runner.shard().next_deadline();
+        if deadline.is_some_and(|due| state.next_tick.is_none_or(|tick| due < tick)) {
+            state.next_tick = deadline;
+            self.rescheduled.notify_one();
+        }
+        for markers in to_send {
+            (self.send_markers)(self, markers);
         }
         for committed in log.uncommitted {
             tokio::spawn(self.clone().await_commit(committed));
         }
         if let Some(end) = log.committed_end {
-            self.step(state, &|shard, now, effects| shard.committed(end, now, effects));
+            self.step(state, None, &|shard, now, effects| shard.committed(end, now, effects));
         }
-        self.rescheduled.notify_one();
     }
 
-    async fn await_commit(self: Arc<Self>, committed: Committed) {
-        let Ok(Ok(())) = committed.await else {
-            return self.reload(&mut self.lock());
-        };
+    async fn await_commit(self: Arc<Self>, committed: Committed) -> Result<(), ErrorCode> {
+        let result = committed.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
         let high_watermark = self.partition.ends().high_watermark;
-        self.notify(&|shard, now, effects| shard.committed(high_watermark, now, effects));
+        match result {
+            Ok(()) => self.notify(&|shard, now, effects| shard.committed(high_watermark, now, effects)),
+            Err(_) => self.reload(&mut self.lock()),
+        }
+        result
     }
 
     fn lock(&self) -> MutexGuard<'_, State<S>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Coordinator<GroupShard> {
+    /// Appends a marker in order with the shard's own writes. The result arrives once the shard has applied it.
+    ///
+    /// # Errors
+    /// As for [`Partition::append_marker`], and NOT_LEADER_OR_FOLLOWER while the shard is loading.
+    pub(crate) fn append_marker(self: &Arc<Self>, marker: &Marker) -> Result<Option<Committed>, ErrorCode> {
+        let mut state = self.lock();
+        if let Phase::Loading | Phase::Stale = state.phase {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let appended = self.partition.append_marker(marker, self.clock.for_ages());
+        let (appended, committed) = appended.map_err(|it| it.code)?;
+        if let Some(end) = appended.map(|it| it.last_offset.plus(1)) {
+            self.step(&mut state, None, &|shard, now, effects| {
+                shard.marker_appended(marker.producer_id, marker.commits, end);
+                if committed.is_none() {
+                    shard.committed(end, now, effects);
+                }
+            });
+        }
+        Ok(committed.map(|committed| {
+            let ((sender, applied), coordinator) = (oneshot::channel(), self.clone());
+            tokio::spawn(async move { sender.send(coordinator.await_commit(committed).await) });
+            applied
+        }))
     }
 }
 
@@ -240,10 +285,14 @@ impl Log for Appends<'_> {
     }
 
     fn append(&mut self, batch: &Bytes, now: Timestamp) -> Result<Offset, ErrorCode> {
-        let (appended, committed) = self
-            .partition
-            .append(batch, Origin::Coordinator, now, true)
-            .map_err(|it| it.code)?;
+        let appended = match BatchHeader::parse(batch).is_ok_and(|it| it.attributes.is_transactional()) {
+            false => self.partition.append(batch, Origin::Coordinator, now, true),
+            true => self.partition.check_in_sync_replicas().and_then(|()| {
+                let (batch, wait) = (batch[..].into(), true);
+                self.partition.append_transactional(Produced { batch, wait }, self.guard, None, Origin::Coordinator, now)
+            }),
+        };
+        let (appended, committed) = appended.map_err(|it| it.code)?;
         let end = appended.last_offset.plus(1);
         match committed {
             Some(committed) => self.uncommitted.push(committed),
@@ -253,8 +302,9 @@ impl Log for Appends<'_> {
     }
 
     fn refused(&mut self, code: ErrorCode) {
-        // The change of the in-sync replicas is already logged, and every commit would repeat this.
-        if code != ErrorCode::NotEnoughReplicas {
+        // The change of the in-sync replicas is already logged, and every commit would repeat this. A fenced producer is
+        // told so.
+        if !matches!(code, ErrorCode::NotEnoughReplicas | ErrorCode::InvalidProducerEpoch) {
             warn!(topic = %self.partition.topic(), partition = %self.partition.index(), %code, "cannot append the coordinator's records");
         }
     }

@@ -58,7 +58,7 @@ pub(crate) fn load<S: Shard>(partition: &Partition, shard: S) -> Result<Runner<S
             }
             // Continue with the rest of the log. Commits in the corrupt range are lost.
             let (topic, partition) = (partition.topic(), partition.index());
-            error!(%topic, %partition, from = %range.from, to = %range.to, "skipping corrupt records; the offsets committed in them are lost");
+            error!(%topic, %partition, from = %range.from, to = %range.to, "skipping corrupt records; the offsets and transactions stored in them are lost");
             from = range.to;
             continue;
         }
@@ -73,9 +73,9 @@ pub(crate) fn load<S: Shard>(partition: &Partition, shard: S) -> Result<Runner<S
             from = next;
         }
     }
-    let (records, pending) = loader.counts();
-    if records > 0 || pending > 0 {
-        info!(topic = %partition.topic(), partition = %partition.index(), records, pending, "coordinator loaded");
+    let records = loader.replayed();
+    if records > 0 {
+        info!(topic = %partition.topic(), partition = %partition.index(), records, "coordinator loaded");
     }
     Ok(loader.finish())
 }

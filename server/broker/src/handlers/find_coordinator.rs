@@ -1,13 +1,12 @@
-//! FindCoordinator, versions 0–6: returns the leader of a group's `__consumer_offsets` partition. The first request
-//! creates that topic.
+//! FindCoordinator, versions 0–6: returns the leader of a group's partition of `__consumer_offsets`, or of a
+//! transactional id's partition of `__transaction_state`. The first request creates that topic.
 //!
-//! From version 4, a request has several keys. Transaction and share coordinators (key types 1 and 2) are not
-//! supported. Requests for them fail immediately, so that clients do not retry forever.
+//! From version 4, a request has several keys. Requests for share coordinators (key type 2) fail immediately, so that
+//! clients do not retry forever. So do those for transactions while a broker is too old for them.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use coordinator::routing::partition_for;
 use model::{BrokerId, ErrorCode};
 use network::{Answer, RequestContext};
 use protocol::Text;
@@ -15,9 +14,9 @@ use protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 
 use crate::errors::Refusal;
-use crate::internal_topics::OFFSETS_TOPIC;
+use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::node::Broker;
-use crate::topic_creation::create_offsets_topic;
+use crate::topic_creation::create_coordinator_topic;
 use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=6;
@@ -33,14 +32,14 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     } else {
         vec![request.key]
     };
-    let topic_missing = broker.view().image.topics.by_name(OFFSETS_TOPIC).is_none();
-    if request.key_type == KEY_TYPE_GROUP && topic_missing && !keys.is_empty() {
-        create_offsets_topic(broker).await;
+    let topic = topic_of(&broker.view(), request.key_type);
+    if let (Ok(topic), false) = (&topic, keys.is_empty()) {
+        create_coordinator_topic(broker, topic).await;
     }
     let view = broker.view();
     let mut coordinators = keys
         .into_iter()
-        .map(|key| render(context, &view, request.key_type, key));
+        .map(|key| render(topic.clone().and_then(|topic| find(context, &view, topic, &key)), key));
     if several {
         return Answer::now(FindCoordinatorResponse {
             coordinators: coordinators.collect(),
@@ -58,8 +57,8 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     })
 }
 
-fn render(context: &RequestContext, view: &View, key_type: i8, key: Text) -> Coordinator {
-    match find(context, view, key_type, &key) {
+fn render(found: Result<(BrokerId, Text, u16), Refusal>, key: Text) -> Coordinator {
+    match found {
         Ok((broker, host, port)) => Coordinator {
             key,
             node_id: broker.get(),
@@ -78,22 +77,21 @@ fn render(context: &RequestContext, view: &View, key_type: i8, key: Text) -> Coo
     }
 }
 
-fn find(context: &RequestContext, view: &View, key_type: i8, key: &Text) -> Result<(BrokerId, Text, u16), Refusal> {
+fn topic_of(view: &View, key_type: i8) -> Result<&'static str, Refusal> {
     let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     match key_type {
-        KEY_TYPE_GROUP => {}
-        KEY_TYPE_TRANSACTION => return invalid("transactions are not supported by this broker"),
-        KEY_TYPE_SHARE => return invalid("share groups are not supported by this broker"),
-        _ => return invalid(&format!("unknown coordinator type {key_type}")),
+        KEY_TYPE_GROUP => Ok(OFFSETS_TOPIC),
+        KEY_TYPE_TRANSACTION => match view.image.check_transactions() {
+            Ok(()) => Ok(TRANSACTIONS_TOPIC),
+            Err(reason) => Err(Refusal::new(ErrorCode::UnsupportedVersion, reason.to_string())),
+        },
+        KEY_TYPE_SHARE => invalid("share groups are not supported by this broker"),
+        _ => invalid(&format!("unknown coordinator type {key_type}")),
     }
-    let topic = view
-        .image
-        .topics
-        .by_name(OFFSETS_TOPIC)
-        .ok_or(ErrorCode::CoordinatorNotAvailable)?;
-    let count = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0);
-    let index = partition_for(key, count.ok_or(ErrorCode::CoordinatorNotAvailable)?);
-    let leader = topic.partitions.get(&index).and_then(|partition| partition.leader);
+}
+
+fn find(context: &RequestContext, view: &View, topic: &str, key: &str) -> Result<(BrokerId, Text, u16), Refusal> {
+    let leader = view.coordinator_of(topic, key);
     let registration = leader.and_then(|leader| view.live_broker(leader));
     let endpoint = registration.and_then(|it| it.endpoint(&context.listener).map(|endpoint| (it.id, endpoint)));
     let (broker, endpoint) = endpoint.ok_or(ErrorCode::CoordinatorNotAvailable)?;

@@ -11,6 +11,7 @@ use network::{Answer, RequestContext};
 use protocol::authorized_operations::GROUP_OPERATIONS;
 use protocol::{ApiKey, Request, Response};
 
+use crate::coordinators::Extras;
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
@@ -28,7 +29,7 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
 
 pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
     let wants_operations = matches!(&request, Request::DescribeGroups(it) if it.include_authorized_operations);
-    let mut response = workers.groups.call(context, request).await;
+    let mut response = workers.coordinators.groups.call(context, &request, Extras::default()).await;
     let broker = &workers.broker;
     broker
         .authorizer()

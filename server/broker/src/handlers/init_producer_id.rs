@@ -1,32 +1,21 @@
 //! InitProducerId, versions 0–5: returns a new producer id with epoch 0 for an idempotent producer (KIP-98).
 //!
 //! Ids come from blocks allocated by the controller, so they are unique across restarts. A request with a transactional
-//! id is rejected, because there is no transaction coordinator.
+//! id goes to [`super::transactions`].
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use model::{ErrorCode, ProducerId};
 use network::Answer;
-use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
 
-pub(crate) async fn handle(workers: &Arc<Workers>, request: &InitProducerIdRequest) -> Answer {
-    let drawn = match &request.transactional_id {
-        Some(_) => Err(ErrorCode::InvalidRequest),
-        None => {
-            let broker = &workers.broker;
-            workers
-                .producer_ids
-                .next(broker.controller(), broker.id().get(), broker.epoch())
-                .await
-        }
-    };
-    let (code, producer_id, producer_epoch) = match drawn {
+pub(crate) async fn handle(workers: &Arc<Workers>) -> Answer {
+    let (code, producer_id, producer_epoch) = match workers.new_producer_id().await {
         Ok(id) => (ErrorCode::None, id.get(), 0),
         Err(code) => (code, -1, -1),
     };

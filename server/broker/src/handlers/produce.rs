@@ -9,9 +9,10 @@
 //! - A topic's validator plugin can refuse records. See [`crate::validators`].
 //! - Only nodes write to their own topics and to the changelogs of processors.
 //! - No batch of an idempotent producer overtakes one that was refused. See [`replication::RefusedBatches`].
-//! - Transactional batches are rejected, because there is no transaction coordinator.
+//! - A transactional batch is verified with its coordinator. It is acknowledged only when it is committed, also with acks=1.
 
 mod ordering;
+mod transactional;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, 
 use protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
-use replication::{BatchSequence, Produced, ProducerHistory};
+use replication::{BatchSequence, Produced, ProducerHistory, VerificationGuard};
 use storage::{IncomingBatch, Origin, ValidatedBatch};
 use tokio::time::{Instant, timeout_at};
 
@@ -39,8 +40,6 @@ pub(crate) use ordering::ProducerOrder;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
 pub(crate) const ADVERTISED: RangeInclusive<i16> = 0..=13;
-/// The first version in which an unverified transaction fails with TRANSACTION_ABORTABLE (KIP-890).
-const FIRST_WITH_ABORTABLE_ERROR: i16 = 11;
 /// KIP-110.
 const FIRST_WITH_ZSTD: i16 = 7;
 const FIRST_WITH_TOPIC_IDS: i16 = 13;
@@ -71,6 +70,9 @@ struct Accepted {
     validated: Option<ValidatedBatch>,
     expected_offset: Option<Offset>,
     wait: bool,
+    is_transactional: bool,
+    /// Set if the batch opens a transaction in its partition.
+    guard: Option<VerificationGuard>,
 }
 
 /// A pending wait for the high watermark to pass a batch.
@@ -90,7 +92,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
     let go_together = |one: &Accepted, next: &Accepted| {
-        Arc::ptr_eq(&one.partition, &next.partition) && one.expected_offset.or(next.expected_offset).is_none()
+        Arc::ptr_eq(&one.partition, &next.partition) && one.expected_offset.or(next.expected_offset).is_none() && !one.is_transactional && !next.is_transactional
     };
     for together in accepted.chunk_by(go_together) {
         append_in_order(workers, together, &mut started);
@@ -119,13 +121,17 @@ async fn accept(
     let broker = &workers.broker;
     let now = broker.clock().now();
     let mut load_deadline = LoadDeadline::default();
-    let transactional = request.transactional_id.is_some();
+    let first_accepted = accepted.len();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
             let sequence = ordering::sequence_of(&topic, data);
             let checked = async {
-                let (partition, batch) = check(broker, version, request.acks, transactional, &topic, data)?;
+                let (partition, batch) = check(broker, version, request.acks, &topic, data)?;
+                let is_transactional = BatchHeader::parse(&batch).is_ok_and(|it| it.attributes.is_transactional());
+                if is_transactional && request.transactional_id.is_none() {
+                    return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
+                }
                 check_writer(workers, &started.context, &partition)?;
                 let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
                 let validators = &workers.topic_validators;
@@ -141,7 +147,10 @@ async fn accept(
                     sequence,
                     validated,
                     expected_offset: client::conditional::expected_offset(data)?,
-                    wait: request.acks == ACKS_ALL,
+                    // A failover could otherwise lose a part of a transaction that then commits.
+                    wait: request.acks == ACKS_ALL || is_transactional,
+                    is_transactional,
+                    guard: None,
                 })
             };
             let response = match checked.await {
@@ -167,6 +176,10 @@ async fn accept(
             ..Default::default()
         });
     }
+    if let Some(id) = &request.transactional_id {
+        let batches = accepted.split_off(first_accepted);
+        accepted.extend(Box::pin(transactional::verify(workers, id, &mut started, batches)).await);
+    }
     started
 }
 
@@ -174,7 +187,6 @@ fn check(
     broker: &Arc<Broker>,
     version: i16,
     acks: i16,
-    transactional: bool,
     topic: &TopicProduceData,
     data: &PartitionProduceData,
 ) -> Result<(Arc<Partition>, Bytes), Refusal> {
@@ -199,7 +211,6 @@ fn check(
         ));
     };
     check_format(version, &batch)?;
-    refuse_transactions(version, transactional, &batch)?;
     if acks == ACKS_ALL {
         partition.check_in_sync_replicas()?;
     }
@@ -256,13 +267,12 @@ fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
         wait: accepted.wait,
     });
     let produced: Vec<_> = produced.collect();
-    let partition = &together[0].partition;
-    let outcomes = partition.append_all(
-        &produced,
-        together[0].expected_offset,
-        Origin::Client,
-        workers.broker.clock().now(),
-    );
+    let Accepted { partition, expected_offset, guard, is_transactional, .. } = &together[0];
+    let now = workers.broker.clock().now();
+    let outcomes = match is_transactional {
+        true => vec![partition.append_transactional(produced[0], *guard, *expected_offset, Origin::Client, now)],
+        false => partition.append_all(&produced, *expected_offset, Origin::Client, now),
+    };
     let log_start_offset = partition.ends().log_start_offset.get();
     for (Accepted { position, sequence, .. }, outcome) in together.iter().zip(outcomes) {
         note_outcome(workers, *sequence, outcome.as_ref().err());
@@ -341,17 +351,6 @@ fn check_format(version: i16, records: &[u8]) -> Result<(), Refusal> {
             Err(ErrorCode::UnsupportedCompressionType.into())
         }
         _ => Ok(()),
-    }
-}
-
-/// Rejects transactional batches, because no coordinator has verified the transaction (KIP-890).
-fn refuse_transactions(version: i16, transactional: bool, records: &[u8]) -> Result<(), Refusal> {
-    let marked = BatchHeader::parse(records).is_ok_and(|header| header.attributes.is_transactional());
-    match (marked, transactional) {
-        (false, _) => Ok(()),
-        (true, false) => Err(ErrorCode::TransactionalIdAuthorizationFailed.into()),
-        (true, true) if version < FIRST_WITH_ABORTABLE_ERROR => Err(ErrorCode::InvalidTxnState.into()),
-        (true, true) => Err(ErrorCode::TransactionAbortable.into()),
     }
 }
 

@@ -5,7 +5,6 @@ use model::PartitionIndex;
 use model::causes::describe;
 use tracing::{error, warn};
 
-use crate::internal_topics::OFFSETS_TOPIC;
 use crate::workers::Workers;
 
 /// Stops and deletes this broker's replicas of `topic`, which is from the previous image, where `goes` holds.
@@ -16,9 +15,7 @@ pub(super) fn remove_replicas(workers: &Workers, topic: &TopicImage, goes: impl 
         if !partition.replicas.contains(&broker.id()) || !goes(*index) {
             continue;
         }
-        if topic.name.as_str() == OFFSETS_TOPIC {
-            workers.groups.stop(*index);
-        }
+        workers.coordinators.stop(&topic.name, *index);
         if let Some(running) = broker.partitions().remove(topic.id, *index) {
             running.delete();
         }

@@ -48,7 +48,7 @@ impl GroupShard {
             .offsets
             .topics(group_id)
             .flat_map(|(topic, partitions)| partitions.keys().map(move |partition| (topic.clone(), *partition)));
-        let mut offsets = self.writes.pending_offsets().remove(group_id).unwrap_or_default();
+        let mut offsets = self.pending_offsets().remove(group_id).unwrap_or_default();
         offsets.extend(committed);
         let offsets = offsets.into_iter().map(|(topic, partition)| GroupRecord::Offset {
             group_id: group_id.clone(),

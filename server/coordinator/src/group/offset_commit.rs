@@ -17,13 +17,12 @@ use super::classic::group::{ClassicGroup, GroupState};
 use super::classic::member::MemberId;
 use super::config::GROUPS_MAX;
 use super::records::{CommittedOffset, GroupRecord};
-use super::refusal::refusal;
 use super::shard::{Effects, GroupShard, respond};
 use super::writes::Undo;
-use crate::shard::{Call, Now, Token};
+use crate::shard::{Call, Now, Token, refusal};
 
 /// The first version that identifies topics by id.
-const TOPIC_ID_VERSION: i16 = 10;
+pub(super) const TOPIC_ID_VERSION: i16 = 10;
 /// The first version that distinguishes an unknown group from a wrong generation.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 
@@ -45,7 +44,7 @@ impl GroupShard {
         now: Now,
         effects: &mut Effects,
     ) {
-        if let Err(error) = self.check_commit(request, call.version) {
+        if let Err(error) = self.check_commit(request, call.version, false) {
             respond(effects, token, refusal(call.request, call.version, error));
             return;
         }
@@ -54,9 +53,14 @@ impl GroupShard {
         self.answer_when_committed(token, response.into(), records, Undo::new(), effects);
     }
 
-    fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
+    pub(super) fn check_commit(
+        &self,
+        request: &OffsetCommitRequest,
+        version: i16,
+        is_transactional: bool,
+    ) -> Result<(), ErrorCode> {
         match self.groups.get(&request.group_id) {
-            Some(group) => check_committer(group, request),
+            Some(group) => check_committer(group, request, is_transactional),
             None if request.generation_id_or_member_epoch >= 0 => match version {
                 ..GROUP_ID_NOT_FOUND_VERSION => Err(ErrorCode::IllegalGeneration),
                 _ => Err(ErrorCode::GroupIdNotFound),
@@ -75,7 +79,7 @@ impl GroupShard {
         }
     }
 
-    fn commit_records(
+    pub(super) fn commit_records(
         &self,
         request: &OffsetCommitRequest,
         call: &Call<'_>,
@@ -140,13 +144,22 @@ impl GroupShard {
 }
 
 /// Whether the request may commit to the group as it is.
-fn check_committer(group: &ClassicGroup, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
+fn check_committer(
+    group: &ClassicGroup,
+    request: &OffsetCommitRequest,
+    is_transactional: bool,
+) -> Result<(), ErrorCode> {
     let generation = request.generation_id_or_member_epoch;
     if generation < 0 && group.state() == GroupState::Empty {
         return Ok(());
     }
     if generation < 0 && request.member_id.is_empty() && request.group_instance_id.is_none() {
-        return Err(ErrorCode::UnknownMemberId);
+        // A producer need not know the member. Its transactional id then fences it.
+        return if is_transactional {
+            Ok(())
+        } else {
+            Err(ErrorCode::UnknownMemberId)
+        };
     }
     group.check_member(&request.member_id, request.group_instance_id.as_ref())?;
     if generation != group.generation {
@@ -154,7 +167,7 @@ fn check_committer(group: &ClassicGroup, request: &OffsetCommitRequest) -> Resul
     }
     match group.state() {
         // The member has joined the generation, but does not know yet whether it still owns the partition.
-        GroupState::CompletingRebalance => Err(ErrorCode::RebalanceInProgress),
+        GroupState::CompletingRebalance if !is_transactional => Err(ErrorCode::RebalanceInProgress),
         _ => Ok(()),
     }
 }

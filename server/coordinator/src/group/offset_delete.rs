@@ -54,11 +54,7 @@ impl GroupShard {
         request: &OffsetDeleteRequest,
         call: &Call<'_>,
     ) -> (Vec<GroupRecord>, OffsetDeleteResponse) {
-        let pending = self
-            .writes
-            .pending_offsets()
-            .remove(&request.group_id)
-            .unwrap_or_default();
+        let pending = self.pending_offsets().remove(&request.group_id).unwrap_or_default();
         let mut records = Vec::new();
         let mut response = OffsetDeleteResponse::default();
         for topic in &request.topics {

@@ -47,7 +47,7 @@ impl GroupShard {
     }
 
     pub(super) fn expire_offsets(&mut self, now: Now, effects: &mut Effects) {
-        let pending = self.writes.pending_offsets();
+        let pending = self.pending_offsets();
         let none = BTreeSet::new();
         let mut expired = Vec::new();
         let mut unused = Vec::new();

@@ -5,9 +5,12 @@
 //! Version notes:
 //! - Version 1 has no group-level error, so each partition carries it.
 //! - From version 2, a null topic list requests all topics.
+//! - From version 7, `require_stable` fails the partitions whose offset an open transaction may change (KIP-447).
 //! - From version 8, a request can name several groups.
 //! - Version 10 identifies topics by id. An offset committed under another id is ignored, because the topic was
 //!   recreated.
+
+use std::collections::BTreeSet;
 
 use model::{ErrorCode, LeaderEpoch, Uuid};
 use protocol::Text;
@@ -104,13 +107,16 @@ fn are_other_topics(one: Uuid, other: Uuid) -> bool {
 impl GroupShard {
     pub(super) fn offset_fetch(&self, request: &OffsetFetchRequest, call: &Call<'_>) -> OffsetFetchResponse {
         let groups = groups(request, call.version).into_iter().map(|group| {
-            let topics = match group.topics {
+            let mut topics: Vec<_> = match group.topics {
                 Some(topics) => topics
                     .iter()
                     .map(|topic| self.fetch_topic(&group.group_id, topic, call))
                     .collect(),
                 None => self.fetch_all(&group.group_id, call),
             };
+            if request.require_stable {
+                self.hide_unstable(&group.group_id, &mut topics, call);
+            }
             OffsetFetchResponseGroup {
                 group_id: group.group_id,
                 topics,
@@ -118,6 +124,27 @@ impl GroupShard {
             }
         });
         response(groups.collect(), call.version)
+    }
+
+    fn hide_unstable(&self, group_id: &Text, topics: &mut [OffsetFetchResponseTopics], call: &Call<'_>) {
+        let uncommitted = self.writes.offsets();
+        let uncommitted = uncommitted.filter(|((of, ..), is_transactional)| *is_transactional && of == group_id);
+        let mut unstable: BTreeSet<_> = uncommitted.map(|((_, topic, index), _)| (topic, index)).collect();
+        unstable.extend(self.transactional_offsets.of_group(group_id));
+        if unstable.is_empty() {
+            return;
+        }
+        for topic in topics {
+            let name = call
+                .topics
+                .name(topic.topic_id)
+                .map_or_else(|| topic.name.clone(), Text::from);
+            for partition in &mut topic.partitions {
+                if unstable.contains(&(name.clone(), partition.partition_index)) {
+                    *partition = partition_response(partition.partition_index, None, ErrorCode::UnstableOffsetCommit);
+                }
+            }
+        }
     }
 
     fn fetch_topic(

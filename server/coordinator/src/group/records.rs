@@ -125,11 +125,7 @@ impl GroupRecord {
     /// # Errors
     /// If the record is of a known type and does not decode.
     pub fn decode(record: &Record) -> Result<Result<Self, i16>, ReplayError> {
-        let (record_type, _) = record
-            .key
-            .split_first_chunk::<2>()
-            .ok_or(ReplayError::KeyTooShort(record.key.len()))?;
-        let record_type = i16::from_be_bytes(*record_type);
+        let record_type = record.key_type()?;
         if !(0..=GROUP_METADATA).contains(&record_type) {
             return Ok(Err(record_type));
         }

@@ -1,8 +1,8 @@
 //! One partition of `__consumer_offsets`: routes requests, timers, commits and failures to the group that they concern.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ErrorCode, Monotonic, Offset};
+use model::{ErrorCode, Monotonic, Offset, ProducerId};
 use protocol::messages::heartbeat_response::HeartbeatResponse;
 use protocol::{ApiKey, Request, Response, Text};
 
@@ -12,9 +12,9 @@ use super::classic::{Classic, Join, leave_refusal, sync_check, sync_refusal};
 use super::config::{GROUPS_MAX, GroupConfig, WRITES_IN_FLIGHT_MAX};
 use super::offsets::Offsets;
 use super::records::{GroupRecord, GroupSnapshot};
-use super::refusal::{append_error, fail, refusal};
-use super::writes::{AfterCommit, Undo, Write, Writes};
-use crate::shard::{Call, Effect, Now, Record, ReplayError, Replayed, Shard, Token, WriteId};
+use super::transactional_offsets::TransactionalOffsets;
+use super::writes::{AfterCommit, Undo, Write, Writes, fail};
+use crate::shard::{Call, Effect, Now, Record, ReplayError, Replayed, Shard, Token, WriteId, append_error, refusal};
 use crate::timers::Timers;
 
 /// Identifies a timer.
@@ -38,6 +38,7 @@ pub struct GroupShard {
     pub(super) config: GroupConfig,
     pub(super) groups: BTreeMap<Text, ClassicGroup>,
     pub(super) offsets: Offsets,
+    pub(super) transactional_offsets: TransactionalOffsets,
     pub(super) timers: Timers<TimerKey>,
     pub(super) writes: Writes,
 }
@@ -49,6 +50,7 @@ impl GroupShard {
             config,
             groups: BTreeMap::new(),
             offsets: Offsets::default(),
+            transactional_offsets: TransactionalOffsets::default(),
             timers: Timers::new(),
             writes: Writes::default(),
         }
@@ -87,6 +89,17 @@ impl GroupShard {
             self.writes
                 .append(records, AfterCommit::Respond(token, Box::new(response)), undo, effects);
         }
+    }
+
+    /// The partitions, by group, with an offset that is not committed or whose transaction is open. Deletion must write
+    /// tombstones for them too, and expiry must skip them.
+    pub(super) fn pending_offsets(&self) -> BTreeMap<Text, BTreeSet<(Text, i32)>> {
+        let mut pending: BTreeMap<Text, BTreeSet<(Text, i32)>> = BTreeMap::new();
+        let uncommitted = self.writes.offsets().map(|(key, _)| key);
+        for (group_id, topic, partition) in uncommitted.chain(self.transactional_offsets.keys().cloned()) {
+            pending.entry(group_id).or_default().insert((topic, partition));
+        }
+        pending
     }
 
     /// Appends a record that no request waits for, such as when the last member times out.
@@ -190,6 +203,7 @@ impl GroupShard {
                 None => respond(effects, token, leave_refusal(request, call.version)),
             },
             Request::OffsetCommit(request) => self.offset_commit(request, call, token, now, effects),
+            Request::TxnOffsetCommit(request) => self.txn_offset_commit(request, call, token, now, effects),
             Request::OffsetDelete(request) => self.offset_delete(request, call, token, effects),
             Request::OffsetFetch(request) => respond(effects, token, self.offset_fetch(request, call)),
             Request::DescribeGroups(request) => {
@@ -220,9 +234,31 @@ impl GroupShard {
         self.append_own(record, effects);
     }
 
+    fn load(&mut self, record: &Record, transaction: Option<ProducerId>) -> Result<Replayed, ReplayError> {
+        match GroupRecord::decode(record)? {
+            Ok(record) => {
+                self.apply(record, transaction, false);
+                Ok(Replayed::Applied)
+            }
+            Err(record_type) => Ok(Replayed::Unknown { record_type }),
+        }
+    }
+
     /// Applies a committed record. A group record replaces the group only during loading (`live` is false). Afterwards,
     /// the state in memory is already newer.
-    fn apply(&mut self, record: GroupRecord, live: bool) {
+    fn apply(&mut self, record: GroupRecord, transaction: Option<ProducerId>, live: bool) {
+        if let (
+            GroupRecord::Offset {
+                group_id,
+                topic,
+                partition,
+                ..
+            },
+            None,
+        ) = (&record, transaction)
+        {
+            self.transactional_offsets.supersede(group_id, topic, *partition);
+        }
         match record {
             GroupRecord::Offset {
                 group_id,
@@ -231,7 +267,12 @@ impl GroupShard {
                 value: Some(value),
             } => {
                 self.keep_committed_group(&group_id);
-                self.offsets.put(group_id, topic, partition, value);
+                match transaction {
+                    Some(producer) => self
+                        .transactional_offsets
+                        .put(producer, (group_id, topic, partition), value),
+                    None => self.offsets.put(group_id, topic, partition, value),
+                }
             }
             GroupRecord::Offset {
                 group_id,
@@ -260,10 +301,11 @@ impl GroupShard {
 
     fn write_committed(&mut self, write: Write, now: Now, effects: &mut Effects) {
         for record in write.records {
-            self.apply(record, true);
+            self.apply(record, write.producer.map(|it| it.id), true);
         }
         match write.then {
             AfterCommit::Nothing => {}
+            AfterCommit::EndTransaction { producer, commits } => self.end_transaction(producer, commits),
             AfterCommit::Respond(token, response) => respond(effects, token, *response),
             AfterCommit::Create(group_id) => {
                 if let Some(group) = self.groups.get_mut(&group_id) {
@@ -295,7 +337,10 @@ impl GroupShard {
                     .and_then(|mut group| group.assignment_failed(write.id, error));
                 self.append_own(record, effects);
             }
-            AfterCommit::Nothing | AfterCommit::Create(_) | AfterCommit::Rejoin(_) => {}
+            AfterCommit::Nothing
+            | AfterCommit::Create(_)
+            | AfterCommit::Rejoin(_)
+            | AfterCommit::EndTransaction { .. } => {}
         }
     }
 
@@ -321,7 +366,7 @@ impl GroupShard {
 
     /// Ensures that a group with offsets exists, unless its tombstone is pending. A join must then create a new group,
     /// which the tombstone does not delete.
-    fn keep_committed_group(&mut self, group_id: &Text) {
+    pub(super) fn keep_committed_group(&mut self, group_id: &Text) {
         if !self.groups.contains_key(group_id) && !self.writes.will_delete(group_id) {
             self.groups.insert(group_id.clone(), ClassicGroup::committed_to());
         }
@@ -337,13 +382,15 @@ impl GroupShard {
 
 impl Shard for GroupShard {
     fn replay(&mut self, record: &Record) -> Result<Replayed, ReplayError> {
-        match GroupRecord::decode(record)? {
-            Ok(record) => {
-                self.apply(record, false);
-                Ok(Replayed::Applied)
-            }
-            Err(record_type) => Ok(Replayed::Unknown { record_type }),
-        }
+        self.load(record, None)
+    }
+
+    fn replay_transactional(&mut self, producer: ProducerId, record: &Record) -> Result<Replayed, ReplayError> {
+        self.load(record, Some(producer))
+    }
+
+    fn replay_marker(&mut self, producer: ProducerId, commits: bool) {
+        self.end_transaction(producer, commits);
     }
 
     fn loaded(&mut self, now: Now, effects: &mut Effects) {

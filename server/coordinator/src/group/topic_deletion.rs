@@ -10,7 +10,7 @@ use super::shard::{Effects, GroupShard};
 impl GroupShard {
     /// Called by the broker when topics are deleted from the cluster metadata.
     pub fn topics_deleted<'a>(&mut self, topics: impl IntoIterator<Item = &'a str>, effects: &mut Effects) {
-        let pending = self.writes.pending_offsets();
+        let pending = self.pending_offsets();
         let mut records = Vec::new();
         for topic in topics {
             let under_way = pending.iter().flat_map(|(group_id, offsets)| {

@@ -1,16 +1,19 @@
 //! Tracks uncommitted writes and the actions that follow their commit or failure.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use model::Offset;
+use model::{ErrorCode, Offset, ProducerId};
+use protocol::messages::leave_group_response::LeaveGroupResponse;
+use protocol::messages::offset_delete_response::OffsetDeleteResponse;
 use protocol::{Response, Text};
 
 use super::classic::group::ClassicGroup;
 use super::classic::member::MemberId;
 use super::classic::static_rejoin::StaticRejoin;
 use super::records::GroupRecord;
-use crate::shard::{Effect, Token, WriteId};
+use super::transactional_offsets::OffsetKey;
+use crate::shard::{Effect, Producer, Token, WriteId};
 
 /// What happens when a write commits, after its records are applied.
 #[derive(Debug)]
@@ -27,6 +30,11 @@ pub(super) enum AfterCommit {
     },
     /// Sends the static member its new id.
     Rejoin(Box<StaticRejoin>),
+    /// Commits or drops the offsets of a producer's transaction.
+    EndTransaction {
+        producer: ProducerId,
+        commits: bool,
+    },
 }
 
 /// The groups that have changed ahead of a write's commit, as they were before. `None` for a group that did not exist.
@@ -38,6 +46,8 @@ pub(super) struct Write {
     /// The offset after the last record, once appended.
     end: Option<Offset>,
     pub(super) records: Vec<GroupRecord>,
+    /// The producer whose transaction the records belong to.
+    pub(super) producer: Option<Producer>,
     pub(super) then: AfterCommit,
     pub(super) undo: Undo,
 }
@@ -64,17 +74,59 @@ impl Writes {
         undo: Undo,
         effects: &mut Vec<Effect>,
     ) -> WriteId {
+        self.request_append(records, None, then, undo, effects)
+    }
+
+    /// Like [`Writes::append`], for offsets in a transaction.
+    pub(super) fn append_transactional(
+        &mut self,
+        producer: Producer,
+        records: Vec<GroupRecord>,
+        token: Token,
+        response: Response,
+        effects: &mut Vec<Effect>,
+    ) {
+        let then = AfterCommit::Respond(token, Box::new(response));
+        self.request_append(records, Some(producer), then, Undo::new(), effects);
+    }
+
+    /// Tracks a marker that is already in the log, so that it takes effect in its order.
+    pub(super) fn note_marker(&mut self, producer: ProducerId, commits: bool, end: Offset) {
+        self.issued += 1;
+        self.in_flight.push_back(Write {
+            id: WriteId(self.issued),
+            end: Some(end),
+            records: Vec::new(),
+            producer: None,
+            then: AfterCommit::EndTransaction { producer, commits },
+            undo: Undo::new(),
+        });
+    }
+
+    fn request_append(
+        &mut self,
+        records: Vec<GroupRecord>,
+        producer: Option<Producer>,
+        then: AfterCommit,
+        undo: Undo,
+        effects: &mut Vec<Effect>,
+    ) -> WriteId {
         self.issued += 1;
         let id = WriteId(self.issued);
         let encoded: Result<Vec<_>, _> = records.iter().map(GroupRecord::encode).collect();
         match encoded {
-            Ok(records) => effects.push(Effect::Append { write: id, records }),
+            Ok(records) => effects.push(Effect::Append {
+                write: id,
+                records,
+                producer,
+            }),
             Err(_) => self.unencodable.push(id),
         }
         self.in_flight.push_back(Write {
             id,
             end: None,
             records,
+            producer,
             then,
             undo,
         });
@@ -115,24 +167,54 @@ impl Writes {
         self.in_flight.iter().flat_map(|write| &write.records).any(tombstone)
     }
 
-    /// The partitions with pending offset commits, by group. Deletion must write tombstones for them too, and expiry
-    /// must skip them.
-    pub(super) fn pending_offsets(&self) -> BTreeMap<Text, BTreeSet<(Text, i32)>> {
-        let mut pending: BTreeMap<Text, BTreeSet<(Text, i32)>> = BTreeMap::new();
-        for record in self.in_flight.iter().flat_map(|write| &write.records) {
-            if let GroupRecord::Offset {
-                group_id,
-                topic,
-                partition,
-                value: Some(_),
-            } = record
-            {
-                pending
-                    .entry(group_id.clone())
-                    .or_default()
-                    .insert((topic.clone(), *partition));
-            }
+    /// The offsets that are not committed yet, each with whether it belongs to a transaction.
+    pub(super) fn offsets(&self) -> impl Iterator<Item = (OffsetKey, bool)> {
+        self.in_flight.iter().flat_map(|write| {
+            write.records.iter().filter_map(|record| match record {
+                GroupRecord::Offset {
+                    group_id,
+                    topic,
+                    partition,
+                    value: Some(_),
+                } => Some(((group_id.clone(), topic.clone(), *partition), write.producer.is_some())),
+                _ => None,
+            })
+        })
+    }
+}
+
+/// Converts the prepared response of a failed write to an error response.
+pub(super) fn fail(response: Response, error: ErrorCode) -> Response {
+    let error_code = error.code();
+    match response {
+        Response::LeaveGroup(_) => LeaveGroupResponse {
+            error_code,
+            ..LeaveGroupResponse::default()
         }
-        pending
+        .into(),
+        Response::OffsetCommit(mut response) => {
+            for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                partition.error_code = error_code;
+            }
+            response.into()
+        }
+        Response::TxnOffsetCommit(mut response) => {
+            for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                partition.error_code = error_code;
+            }
+            response.into()
+        }
+        Response::OffsetDelete(_) => OffsetDeleteResponse {
+            error_code,
+            ..OffsetDeleteResponse::default()
+        }
+        .into(),
+        Response::DeleteGroups(mut response) => {
+            for result in &mut response.results {
+                result.error_code = error_code;
+            }
+            response.into()
+        }
+        other => other,
     }
 }

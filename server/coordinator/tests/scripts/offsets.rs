@@ -193,7 +193,7 @@ fn a_refused_fetch_has_its_error_in_the_field_of_its_version() {
         ..OffsetFetchRequest::default()
     };
     let refuse = |request: &OffsetFetchRequest, version| {
-        let response = coordinator::group::refusal(&request.clone().into(), version, ErrorCode::NotCoordinator);
+        let response = coordinator::refusal(&request.clone().into(), version, ErrorCode::NotCoordinator);
         let Response::OffsetFetch(response) = response else {
             panic!("no answer to a fetch of offsets");
         };

@@ -106,7 +106,8 @@ impl World {
     fn carry_out(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
-                Effect::Append { write, records } => self.appends.push_back((write, records)),
+                Effect::Append { write, records, .. } => self.appends.push_back((write, records)),
+                Effect::SendMarkers(markers) => panic!("a group coordinator sends {markers:?}"),
                 Effect::Respond { token, response } => {
                     assert!(
                         self.waiting.remove(&token),
@@ -210,6 +211,8 @@ impl World {
             version,
             client_id: &self.client_id,
             client_address: self.client_address,
+            connection: 0,
+            new_producer_id: None,
             entropy: self.entropy.unwrap_or_else(|| u128::from(self.tokens).to_be_bytes()),
             topics: &self.topics,
         };

@@ -137,6 +137,8 @@ impl BrokerHalf {
             version: 7,
             client_id: "",
             client_address: Ipv4Addr::LOCALHOST.into(),
+            connection: 0,
+            new_producer_id: None,
             entropy: [0; 16],
             topics: &OneTopic,
         };

@@ -44,9 +44,11 @@ async fn call(coordinator: &Arc<Coordinator<GroupShard>>, request: Request) -> O
             version: 7,
             client_id: "",
             client_address: Ipv4Addr::LOCALHOST.into(),
+            connection: 0,
+            new_producer_id: None,
             entropy: [0; 16],
             topics: &AnyTopic,
-        });
+        }, None);
         match answer {
             Err(ErrorCode::CoordinatorLoadInProgress) if Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -87,6 +89,7 @@ async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() 
         Coordinator::start(
             partition.clone(),
             move || GroupShard::new(config.clone()),
+            Box::new(|_, _| {}),
             broker.clock().clone(),
         )
         .0

@@ -16,6 +16,7 @@ fn request(acks: i16, topics: &[&str]) -> (RequestContext, ProduceRequest) {
 
 fn request_from(producer: Option<BatchProducer>, acks: i16, topics: &[&str]) -> (RequestContext, ProduceRequest) {
     let context = RequestContext {
+        connection: 0,
         caller: security::CallContext::anonymous(),
         listener: "PLAINTEXT".into(),
         client_id: None,

@@ -1,10 +1,12 @@
-//! Splits a request for several groups by coordinator partition and merges the responses.
+//! Splits a request for several groups or transactional ids by coordinator partition and merges the responses.
 
 use std::collections::BTreeMap;
 
 use model::{ErrorCode, PartitionIndex};
+use protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnRequest;
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use protocol::{Request, Response, Text};
 
@@ -12,13 +14,15 @@ use crate::routing::partition_for;
 
 /// The first OffsetFetch version that supports several groups.
 const OFFSET_FETCH_GROUPS_VERSION: i16 = 8;
+/// The first AddPartitionsToTxn version that supports several transactions.
+const ADD_PARTITIONS_TRANSACTIONS_VERSION: i16 = 4;
 
-/// Which partitions of `__consumer_offsets` a request has to reach.
+/// Which partitions of a coordinator's topic a request has to reach.
 #[derive(Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "it is taken apart at once")]
 pub enum Targets {
-    /// The part of the request for each partition. Empty if the request names no group.
-    Some(BTreeMap<PartitionIndex, Request>),
+    /// The parts of the request, each with its partition. Empty if the request names no key.
+    Some(Vec<(PartitionIndex, Request)>),
     /// Every partition that this broker coordinates.
     AllLocal(Request),
 }
@@ -27,19 +31,23 @@ pub enum Targets {
 /// If `partitions` is not positive.
 #[must_use]
 pub fn split(request: Request, version: i16, partitions: i32) -> Targets {
-    let one = |group_id: &Text, request: Request| {
-        Targets::Some(BTreeMap::from([(partition_for(group_id, partitions), request)]))
-    };
+    if let Request::AddPartitionsToTxn(request) = &request
+        && version >= ADD_PARTITIONS_TRANSACTIONS_VERSION
+    {
+        // Each transaction is answered at its own time.
+        let parts = request.transactions.iter().map(|transaction| {
+            let part = AddPartitionsToTxnRequest {
+                transactions: vec![transaction.clone()],
+                ..Default::default()
+            };
+            (partition_for(&transaction.transactional_id, partitions), part.into())
+        });
+        return Targets::Some(parts.collect());
+    }
+    if let Some(key) = key_of(&request, version) {
+        return Targets::Some(vec![(partition_for(key, partitions), request)]);
+    }
     match request {
-        Request::JoinGroup(request) => one(&request.group_id.clone(), request.into()),
-        Request::SyncGroup(request) => one(&request.group_id.clone(), request.into()),
-        Request::Heartbeat(request) => one(&request.group_id.clone(), request.into()),
-        Request::LeaveGroup(request) => one(&request.group_id.clone(), request.into()),
-        Request::OffsetCommit(request) => one(&request.group_id.clone(), request.into()),
-        Request::OffsetDelete(request) => one(&request.group_id.clone(), request.into()),
-        Request::OffsetFetch(request) if version < OFFSET_FETCH_GROUPS_VERSION => {
-            one(&request.group_id.clone(), request.into())
-        }
         Request::OffsetFetch(mut request) => {
             let groups = std::mem::take(&mut request.groups);
             let id = |group: &OffsetFetchRequestGroup| group.group_id.clone();
@@ -62,8 +70,38 @@ pub fn split(request: Request, version: i16, partitions: i32) -> Targets {
                 ..request.clone()
             })
         }
+        Request::DescribeTransactions(request) => by_partition(
+            request.transactional_ids,
+            Text::clone,
+            partitions,
+            |transactional_ids| DescribeTransactionsRequest {
+                transactional_ids,
+                ..Default::default()
+            },
+        ),
         request => Targets::AllLocal(request),
     }
+}
+
+/// The group or transactional id of a request that names one.
+pub(crate) fn key_of(request: &Request, version: i16) -> Option<&Text> {
+    Some(match request {
+        Request::JoinGroup(it) => &it.group_id,
+        Request::SyncGroup(it) => &it.group_id,
+        Request::Heartbeat(it) => &it.group_id,
+        Request::LeaveGroup(it) => &it.group_id,
+        Request::OffsetCommit(it) => &it.group_id,
+        Request::TxnOffsetCommit(it) => &it.group_id,
+        Request::OffsetDelete(it) => &it.group_id,
+        Request::OffsetFetch(it) if version < OFFSET_FETCH_GROUPS_VERSION => &it.group_id,
+        Request::InitProducerId(it) => it.transactional_id.as_ref()?,
+        Request::AddPartitionsToTxn(it) if version < ADD_PARTITIONS_TRANSACTIONS_VERSION => {
+            &it.v3_and_below_transactional_id
+        }
+        Request::AddPartitionsToTxn(it) => &it.transactions.first()?.transactional_id,
+        Request::EndTxn(it) => &it.transactional_id,
+        _ => return None,
+    })
 }
 
 fn by_partition<Group, Part: Into<Request>>(
@@ -85,7 +123,7 @@ fn by_partition<Group, Part: Into<Request>>(
     Targets::Some(parts.collect())
 }
 
-/// Merges the partial responses to one request. ListGroups keeps the first error.
+/// Merges the partial responses to one request. A list keeps the first error.
 #[must_use]
 pub fn merge(answers: impl IntoIterator<Item = Response>) -> Option<Response> {
     answers.into_iter().reduce(|whole, part| match (whole, part) {
@@ -106,6 +144,21 @@ pub fn merge(answers: impl IntoIterator<Item = Response>) -> Option<Response> {
                 whole.error_code = part.error_code;
             }
             whole.groups.extend(part.groups);
+            whole.into()
+        }
+        (Response::AddPartitionsToTxn(mut whole), Response::AddPartitionsToTxn(part)) => {
+            whole.results_by_transaction.extend(part.results_by_transaction);
+            whole.into()
+        }
+        (Response::DescribeTransactions(mut whole), Response::DescribeTransactions(part)) => {
+            whole.transaction_states.extend(part.transaction_states);
+            whole.into()
+        }
+        (Response::ListTransactions(mut whole), Response::ListTransactions(part)) => {
+            if whole.error_code == ErrorCode::None.code() {
+                whole.error_code = part.error_code;
+            }
+            whole.transaction_states.extend(part.transaction_states);
             whole.into()
         }
         (whole, _) => whole,

@@ -1,0 +1,80 @@
+//! Lets a transactional batch into a log only if its coordinator knows that the transaction includes the partition.
+
+use coordinator::Producer;
+use model::ErrorCode;
+use model::record_batch::BatchHeader;
+use protocol::Text;
+
+use super::{Accepted, Started, note_outcome};
+use crate::coordinators::{Joining, Verdicts};
+use crate::errors::Refusal;
+use crate::workers::Workers;
+
+/// The first version in which an unverified batch fails with TRANSACTION_ABORTABLE (KIP-890).
+const FIRST_WITH_ABORTABLE_ERROR: i16 = 11;
+/// The first version in which the producer leaves it to the leader to add the partition.
+const FIRST_THAT_ADDS: i16 = 12;
+
+/// Asks the coordinator about those of a request's batches that would open a transaction, and returns the batches that may
+/// be appended.
+pub(super) async fn verify(workers: &Workers, id: &Text, started: &mut Started, mut batches: Vec<Accepted>) -> Vec<Accepted> {
+    let version = started.context.api_version;
+    let mut retain = |batches: &mut Vec<Accepted>, check: &mut dyn FnMut(&mut Accepted) -> Result<(), Refusal>| {
+        batches.retain_mut(|accepted| {
+            let checked = check(accepted).inspect_err(|refusal| {
+                note_outcome(workers, accepted.sequence, Some(refusal));
+                started.refuse(accepted.position, refusal);
+            });
+            checked.is_ok()
+        });
+    };
+    let mut joining = None::<Joining<'_>>;
+    retain(&mut batches, &mut |accepted| {
+        let header = BatchHeader::parse(&accepted.batch).ok();
+        let Some(header) = header.filter(|_| accepted.is_transactional) else {
+            return Ok(());
+        };
+        let producer = Producer::from_wire(header.producer_id, header.producer_epoch);
+        let producer = producer.ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        accepted.guard = accepted.partition.begin_verification(&header)?;
+        if accepted.guard.is_some() {
+            let joining = joining.get_or_insert_with(|| Joining {
+                transactional_id: id,
+                producer,
+                partitions: Default::default(),
+                adds: version >= FIRST_THAT_ADDS,
+            });
+            if joining.producer != producer {
+                let message = "the request has transactional batches of several producers";
+                return Err(Refusal::new(ErrorCode::InvalidProducerIdMapping, message));
+            }
+            let (topic, index) = (accepted.partition.topic(), accepted.partition.index());
+            joining.partitions.insert((topic.to_string().into(), index.get()));
+        }
+        Ok(())
+    });
+    if let Some(joining) = joining {
+        let verdicts = workers.coordinators.verify(&joining).await;
+        retain(&mut batches, &mut |accepted| judge(&verdicts, accepted, version));
+    }
+    batches
+}
+
+fn judge(verdicts: &Verdicts, accepted: &Accepted, version: i16) -> Result<(), Refusal> {
+    let (topic, index) = (accepted.partition.topic(), accepted.partition.index());
+    match verdicts.of(topic.as_str(), index.get()) {
+        _ if accepted.guard.is_none() => Ok(()),
+        Ok(()) => Ok(()),
+        Err(code @ ErrorCode::ConcurrentTransactions) if version >= FIRST_THAT_ADDS => Err(code.into()),
+        // All producers retry after this code, whereas some fail after the coordinator's.
+        Err(code) if code.is_retriable() => Err(Refusal::new(
+            ErrorCode::NotEnoughReplicas,
+            format!("cannot verify that the transaction includes this partition: {code}"),
+        )),
+        Err(ErrorCode::TransactionAbortable) if version < FIRST_WITH_ABORTABLE_ERROR => Err(Refusal::new(
+            ErrorCode::InvalidTxnState,
+            "the partition was not added to the transaction",
+        )),
+        Err(code) => Err(code.into()),
+    }
+}

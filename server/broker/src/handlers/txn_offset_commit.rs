@@ -1,0 +1,68 @@
+//! TxnOffsetCommit, versions 0–6: checks with the producer's coordinator that its transaction includes the group's
+//! partition, and passes the request to the group coordinator.
+//!
+//! From version 5, the producer sends no AddOffsetsToTxn first, and the partition is added here (KIP-890).
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use coordinator::routing::partition_for;
+use coordinator::{Producer, refusal};
+use model::ErrorCode;
+use network::{Answer, RequestContext};
+use protocol::Request;
+use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequest;
+use replication::VerificationGuard;
+
+use crate::coordinators::{Extras, Joining};
+use crate::internal_topics::OFFSETS_TOPIC;
+use crate::partitions::TopicKey;
+use crate::workers::Workers;
+
+pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=6;
+const FIRST_WITH_ABORTABLE_ERROR: i16 = 4;
+const FIRST_THAT_ADDS: i16 = 5;
+
+pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: TxnOffsetCommitRequest) -> Answer {
+    let version = context.api_version;
+    let verified = verify(workers, &request, version).await;
+    let request = Request::from(request);
+    Answer::now(match verified {
+        Ok(guard) => {
+            let extras = Extras { guard, ..Extras::default() };
+            workers.coordinators.groups.call(context, &request, extras).await
+        }
+        Err(code) => refusal(&request, version, code),
+    })
+}
+
+async fn verify(
+    workers: &Workers,
+    request: &TxnOffsetCommitRequest,
+    version: i16,
+) -> Result<Option<VerificationGuard>, ErrorCode> {
+    let broker = &workers.broker;
+    let producer = Producer::from_wire(request.producer_id, request.producer_epoch);
+    let producer = producer.ok_or(ErrorCode::InvalidProducerIdMapping)?;
+    let partitions = broker.view().partition_count(OFFSETS_TOPIC);
+    let index = partition_for(&request.group_id, partitions.ok_or(ErrorCode::NotCoordinator)?).get();
+    let partition = broker.leader(TopicKey::Name(OFFSETS_TOPIC), index, None);
+    let partition = partition.or(Err(ErrorCode::NotCoordinator))?;
+    let guard = partition.begin_coordinator_verification(producer.id, producer.epoch);
+    let Some(guard) = guard.map_err(|code| if code.is_retriable() { ErrorCode::NotCoordinator } else { code })? else {
+        return Ok(None);
+    };
+    let joining = Joining {
+        transactional_id: &request.transactional_id,
+        producer,
+        partitions: [(OFFSETS_TOPIC.into(), index)].into(),
+        adds: version >= FIRST_THAT_ADDS,
+    };
+    match workers.coordinators.verify(&joining).await.of(OFFSETS_TOPIC, index) {
+        Ok(()) => Ok(Some(guard)),
+        // The group's coordinator is the right one, so the client need not look for another.
+        Err(code) if code.is_retriable() => Err(ErrorCode::CoordinatorLoadInProgress),
+        Err(ErrorCode::TransactionAbortable) if version < FIRST_WITH_ABORTABLE_ERROR => Err(ErrorCode::InvalidTxnState),
+        Err(code) => Err(code),
+    }
+}

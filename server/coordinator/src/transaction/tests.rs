@@ -1,0 +1,1 @@
+//! Scripts of requests, commits and markers for one shard.
