@@ -4,6 +4,8 @@ import bisect
 import collections
 import dataclasses
 
+import transaction_checkers
+
 METADATA_LOG = "__cluster_metadata-0"
 
 
@@ -21,6 +23,10 @@ class Evidence:
     # (fault kind, seconds until available)
     recoveries: list = dataclasses.field(default_factory=list)
     available_within: float | None = None
+    # (topic, partition) → [pipeline.Record], read with read_committed after the last fault. None if the run ended early.
+    committed: dict | None = None
+    # Descriptions of the transactions that were open at that time.
+    still_open: list = dataclasses.field(default_factory=list)
 
     def of_kind(self, *kinds):
         return (event for event in self.events if event["kind"] in kinds)
@@ -93,11 +99,15 @@ def latest_offsets_never_go_back(evidence):
     return _regressions(evidence.events, "latest", "ack", distance=1)
 
 
+def last_stable_offsets_never_go_back(evidence):
+    return _regressions(evidence.events, "stable")
+
+
 def committed_offsets_never_go_back(evidence):
     return _regressions(evidence.events, "stored", "commit", distance=0)
 
 
-def _regressions(events, answer_kind, write_kind, distance):
+def _regressions(events, answer_kind, write_kind=None, distance=0):
     """An answer is never below an earlier answer. A confirmed one also covers all writes acknowledged before it.
 
     A deposed leader cannot know of its successor's writes, so the second rule needs the confirmation.
@@ -106,7 +116,7 @@ def _regressions(events, answer_kind, write_kind, distance):
     # (position in the history, the offset that later answers must reach), both ascending.
     written = collections.defaultdict(lambda: [(-1, -1)])
     for position, event in enumerate(events):
-        key, offset = (event.get("group"), event.get("partition")), event.get("offset")
+        key, offset = (event.get("group"), event.get("topic"), event.get("partition")), event.get("offset")
         if event["kind"] == "unsure":
             unsure.add((key, offset))
         elif event["kind"] == write_kind and offset is not None:
@@ -159,7 +169,7 @@ def recovery_is_within_the_bound(evidence):
 def applicable(evidence):
     """The checkers that have the evidence they need."""
     found = [no_node_panics_or_exits, clients_see_no_errors, each_offset_has_one_value]
-    found += [latest_offsets_never_go_back, committed_offsets_never_go_back]
+    found += [latest_offsets_never_go_back, last_stable_offsets_never_go_back, committed_offsets_never_go_back]
     if evidence.logs is not None:
         found += [nothing_is_lost, nothing_is_duplicated, nothing_is_reordered, offsets_are_consecutive]
         found.append(the_group_reads_everything_in_order)
@@ -167,4 +177,4 @@ def applicable(evidence):
         found.append(replicas_are_identical)
     if evidence.available_within is not None:
         found.append(recovery_is_within_the_bound)
-    return found
+    return found + transaction_checkers.applicable(evidence)

@@ -1,11 +1,13 @@
-"""The members of a consumer group on librdkafka. They run through every fault without a restart."""
+"""Consumers on librdkafka: the members of a group, and a read_committed reader. No fault restarts them."""
 
+import collections
 import logging
 import time
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
+import pipeline
 from connection import GROUP, PARTITIONS, TOPIC, decode
 from history import Actor
 from machines import BOOTSTRAP
@@ -23,6 +25,11 @@ CLIENT_SETTINGS = {
 }
 # The position is out of range, the log was truncated below it, or a batch is corrupt.
 CONSUMER_FAILURES = (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION, KafkaError._BAD_MSG)
+
+
+def note_error(actor, error):
+    is_failure = error.fatal() or error.code() in CONSUMER_FAILURES
+    actor.history.add("error" if is_failure else "note", text=f"{actor.name}: {error}")
 
 
 class Member(Actor):
@@ -68,8 +75,7 @@ class Member(Actor):
 
     def _received(self, message):
         if error := message.error():
-            is_failure = error.fatal() or error.code() in CONSUMER_FAILURES
-            self.history.add("error" if is_failure else "note", text=f"{self.name}: {error}")
+            note_error(self, error)
             return
         partition, offset, assignment = message.partition(), message.offset(), f"{self.name}/{self._assignments}"
         self.history.add(
@@ -89,3 +95,42 @@ class Member(Actor):
             if result.error is None:
                 self.history.add("commit", group=GROUP, partition=result.partition, offset=result.offset)
                 self.commits += 1
+
+
+class CommittedReader(Actor):
+    """Reads the topics of pipeline.py from their start, and passes (topic, partition, record) to `keep`."""
+
+    def __init__(self, name, history, keep):
+        super().__init__(name, history)
+        # Topic → the number of records.
+        self.counts = collections.Counter()
+        # (topic, partition) → the last stable offset that the reader has reached most recently.
+        self.ends = {}
+        self._keep = keep
+        settings = {
+            "group.id": name,
+            "isolation.level": "read_committed",
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+            "auto.offset.reset": "error",
+            "check.crcs": True,
+        }
+        self._client = confluent_kafka.Consumer({**CLIENT_SETTINGS, **settings, "client.id": name})
+        self._client.assign([TopicPartition(*key, 0) for key in pipeline.KEYS])
+
+    def step(self):
+        if (message := self._client.poll(COMMIT_SECONDS)) is None:
+            return
+        key = message.topic(), message.partition()
+        if (error := message.error()) is None:
+            window = dict(message.headers() or ()).get("window.start")
+            texts = (part and part.decode() for part in (message.key(), message.value()))
+            self._keep(*key, pipeline.Record(message.offset(), *texts, window and int(window)))
+            self.counts[message.topic()] += 1
+        elif error.code() == KafkaError._PARTITION_EOF:
+            self.ends[key] = message.offset()
+        else:
+            note_error(self, error)
+
+    def finish(self):
+        self._client.close()

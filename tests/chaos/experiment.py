@@ -9,33 +9,46 @@ import time
 
 import checkers
 import faults
+import pipeline
 import probes
+import processors
 import server as harness
-from connection import FAILURES, GROUP, PARTITIONS, TOPIC, Connection, accepted
-from consumers import Member
+import writers
+from connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
+from consumers import CommittedReader, Member
 from history import History
 from machines import CONTROLLER_PORT, NODE_IDS, Machine
-from probes import OFFSETS_PARTITIONS, OFFSETS_TOPIC
+from probes import COORDINATORS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from producers import Producer
 
 # Detects only a cluster that is stuck, so that a busy machine cannot fail a run.
 LIVENESS_SECONDS = 120
 POLL_SECONDS = 0.1
-DISK_BYTES, DISK_BYTES_PER_SECOND = 256 << 20, 64 << 10
+DISK_BYTES, DISK_BYTES_PER_SECOND = 256 << 20, 128 << 10
 # The share of faults after which the next one does not wait for the replicas to catch up.
 HURRIED_SHARE = 0.25
 TOPIC_ALREADY_EXISTS = 36
+GROUP_KEY, TRANSACTION_KEY = 0, 1
 # Timeouts keep their defaults. Segments roll, snapshots are taken and leaders move back often enough to meet faults.
 SETTINGS = {
     "min.insync.replicas": 2,
     "offsets.topic.replication.factor": len(NODE_IDS),
-    "offsets.topic.num.partitions": OFFSETS_PARTITIONS,
+    "offsets.topic.num.partitions": COORDINATORS,
+    "transaction.state.log.replication.factor": len(NODE_IDS),
+    "transaction.state.log.num.partitions": COORDINATORS,
     "group.initial.rebalance.delay.ms": 0,
     "auto.create.topics.enable": "false",
     "leader.imbalance.check.interval.seconds": 5,
     "metadata.log.max.record.bytes.between.snapshots": 16384,
 }
-SEGMENT_MS_MIN, SEGMENTS_MAX = 2000, 200
+# For each of 15 partitions. A segment keeps three files open.
+SEGMENT_MS_MIN, SEGMENTS_MAX = 2000, 80
+# The partitions whose replicas must catch up after a fault, and be identical at the end.
+REPLICATED = [
+    *((TOPIC, partition) for partition in range(PARTITIONS)),
+    *itertools.product((OFFSETS_TOPIC, TRANSACTIONS_TOPIC), range(COORDINATORS)),
+    *pipeline.KEYS,
+]
 
 
 class Experiment:
@@ -48,13 +61,20 @@ class Experiment:
         self.view = view = probes.View(history)
         self.watchers = [probes.Watcher(node_id, history, view) for node_id in NODE_IDS]
         self.probes = [probes.PartitionProbe(partition, history, view) for partition in range(PARTITIONS)]
-        self.probes += [probes.CoordinatorProbe(partition, history, view) for partition in range(OFFSETS_PARTITIONS)]
+        self.probes += [probes.CoordinatorProbe(partition, history, view) for partition in range(COORDINATORS)]
+        self.probes += [probes.StableProbe(*key, history, view) for key in pipeline.KEYS if key[0] in pipeline.SOURCES]
+        self.inspector = probes.Inspector(history, view)
         self.producers = [Producer(partition, history, view) for partition in range(PARTITIONS)]
-        self.members = []
+        self.writers, self.copier = writers.of_sources(history, view), writers.Copier(history, view)
+        self.members, self.reader = [], None
 
     @property
     def survivors(self):
         return [machine for machine in self.machines if not machine.is_dead]
+
+    @property
+    def clients(self):
+        return *self.probes, self.inspector, *self.producers, *self.writers, self.copier, *self.members, self.reader
 
     def run(self):
         """Raises ServerError if the run cannot continue. The evidence then holds what was seen so far."""
@@ -64,7 +84,7 @@ class Experiment:
             self._inject_faults()
             self._drain()
         finally:
-            for actor in (*self.watchers, *self.probes, *self.producers, *self.members):
+            for actor in filter(None, (*self.watchers, *self.clients)):
                 actor.stopping = True
             for machine in self.machines:
                 machine.kill()
@@ -96,22 +116,23 @@ class Experiment:
             watcher.start()
         self._wait("the topics are created", self._create_topics)
         self._wait("the group has offsets", self._commit_start)
+        self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
 
     def _create_topics(self):
         segment_ms = max(SEGMENT_MS_MIN, self.options.seconds * 1000 // SEGMENTS_MAX)
-        topic = {
-            "Name": TOPIC,
-            "NumPartitions": PARTITIONS,
-            "ReplicationFactor": len(NODE_IDS),
-            "Configs": [{"Name": "segment.ms", "Value": str(segment_ms)}],
-        }
+        shared = {"ReplicationFactor": len(NODE_IDS), "Configs": [{"Name": "segment.ms", "Value": str(segment_ms)}]}
+        # The processors create their own outputs.
+        sizes = {TOPIC: PARTITIONS, **dict.fromkeys((*pipeline.SOURCES, pipeline.COPIES), pipeline.PARTITIONS)}
+        topics = [{"Name": name, "NumPartitions": size, **shared} for name, size in sizes.items()]
         with Connection(NODE_IDS[0]) as node:
             if len(brokers := node.call("metadata", 8)["Brokers"]) < len(NODE_IDS):
                 return f"the brokers are {brokers}"
-            (result,) = node.call("create_topics", 4, Topics=[topic])["Topics"]
-            if result["ErrorCode"] not in (0, TOPIC_ALREADY_EXISTS):
-                return result
-            return node.call("find_coordinator", 2, Key=GROUP)["ErrorCode"]
+            for result in node.call("create_topics", 4, Topics=topics)["Topics"]:
+                if result["ErrorCode"] not in (0, TOPIC_ALREADY_EXISTS):
+                    return result
+            # These requests create the coordinators' topics.
+            found = [node.call("find_coordinator", 2, Key=GROUP, KeyType=it) for it in (GROUP_KEY, TRANSACTION_KEY)]
+            return [it for it in found if it["ErrorCode"]]
 
     def _commit_start(self):
         """With these offsets the members never need a reset, so they can treat one as an error."""
@@ -126,9 +147,15 @@ class Experiment:
         self._wait("all replicas are in sync", self._lagging)
         furthest = {}
         self.members = [Member(f"member-{number}", self.history, furthest) for number in range(2)]
-        for actor in (*self.probes, *self.producers, *self.members):
+        self.reader = CommittedReader("reader", self.history, self._seen)
+        for actor in self.clients:
             actor.start()
+        everyone = *self.writers, self.copier
+        self._wait("every ending is tried", lambda: {it.name: set(it.untried) for it in everyone if it.untried})
         self._settle()
+
+    def _seen(self, topic, partition, record):
+        self.history.add("seen", topic=topic, partition=partition, **record._asdict())
 
     def _inject_faults(self):
         """Goes through the kinds in shuffled cycles. The first cycle always completes and has no very long faults."""
@@ -148,6 +175,7 @@ class Experiment:
         controller = self._controller()
         machines = dice.sample(self.survivors, len(self.survivors))
         machines.sort(key=lambda machine: (machine.id == controller) != hits_controller)
+        self.inspector.calm_since = None
         self.history.say(f"fault {number}: {kind} (node {controller} is the controller)")
         for text in faults.ALL[kind](faults.Turn(dice, machines, seconds_max)):
             self.history.say(f"  {text}")
@@ -189,31 +217,80 @@ class Experiment:
         """Waits for the replicas and the clients. Returns the seconds from healing until all replicas were in sync."""
         sent = {producer: producer.sent for producer in self.producers}
         commits = sum(member.commits for member in self.members)
+        counts = {topic: self.reader.counts[topic] for topic in pipeline.DERIVED}
         self._wait("all replicas are in sync", self._lagging)
-        seconds = time.monotonic() - self.view.healed_at
+        self.inspector.calm_since = in_sync_at = time.monotonic()
+        healed_at = self.view.healed_at
         self._wait("the producers continue", lambda: [it.name for it in sent if it.acknowledged <= sent[it]])
         self._wait("the group commits", lambda: sum(member.commits for member in self.members) == commits)
-        return seconds
+        self._wait("new transactions commit", lambda: [it.name for it in self.writers if it.committed_from < healed_at])
+        self._wait("results continue", lambda: [it for it in counts if self.reader.counts[it] == counts[it]])
+        # Without this wait, the next fault would excuse a transaction that hangs.
+        self._wait("no transaction is overdue", lambda: self.inspector.open_transactions(in_sync_at, only_overdue=True))
+        return in_sync_at - healed_at
 
     def _lagging(self):
         found, node_ids = [], {machine.id for machine in self.survivors}
         for node_id in node_ids:
             with Connection(node_id) as node:
                 in_sync = {key: it["IsrNodes"] for key, it in node.partitions().items()}
-            for probe in self.probes:
-                if set(in_sync.get(probe.key, ())) != node_ids:
-                    found.append(f"node {node_id} lists {in_sync.get(probe.key)} for {probe.name}")
+            for key in REPLICATED:
+                if set(in_sync.get(key, ())) != node_ids:
+                    found.append(f"node {node_id} lists {in_sync.get(key)} for {key}")
         return found
 
     def _drain(self):
         self._settle()
-        self._stop([*self.producers, *self.probes])
+        self._stop([*self.producers, *self.writers, *self.probes])
         logs = {partition: [] for partition in range(PARTITIONS)}
         self._wait("the topic is read", lambda: self._read(logs))
         self.evidence.logs = logs
         self._wait("the group has committed every record", lambda: self._uncommitted(logs))
         self._stop(self.members)
+        try:
+            self._drain_transactions()
+        finally:
+            # If the results never became complete, the checkers can say which are missing.
+            self._read_committed()
         self._wait("the replicas are identical", self._compare_replicas)
+
+    def _drain_transactions(self):
+        self._wait_until_closed()
+        self._wait("the copier and the processors catch up", lambda: self._unread(self.reader) or self._missing_results())
+        self._stop([self.copier])
+        self._wait("the processors have no lag", lambda: processors.busy_tasks(self.survivors[0].id))
+        self._wait_until_closed()
+
+    def _wait_until_closed(self):
+        since = time.monotonic()
+
+        def still_open():
+            self.evidence.still_open = self.inspector.open_transactions(since)
+            return self.evidence.still_open
+
+        self._wait("no transaction is open", still_open)
+
+    def _missing_results(self):
+        counts = self.reader.counts
+        pairs = pipeline.DERIVED.items()
+        return [f"{it} has {counts[it]} of {counts[source]} records" for it, source in pairs if counts[it] < counts[source]]
+
+    def _unread(self, reader):
+        found = []
+        for key in pipeline.KEYS:
+            epoch, connection = self.view.connect(key)
+            with connection:
+                if reader.ends.get(key, 0) < (end := connection.latest(*key, epoch, READ_COMMITTED)):
+                    found.append(f"{reader.name} has not reached offset {end} of {key}")
+        return found
+
+    def _read_committed(self):
+        logs = {key: [] for key in pipeline.KEYS}
+        final = CommittedReader("final-reader", self.history, lambda topic, index, it: logs[topic, index].append(it))
+        final.start()
+        self._wait("the committed records are read", lambda: self._unread(final) or self._unread(self.reader))
+        self._stop([final, self.reader, self.inspector])
+        self.evidence.committed = logs
 
     def _stop(self, actors):
         for actor in actors:
@@ -239,7 +316,7 @@ class Experiment:
     def _compare_replicas(self):
         self.evidence.replicas = {
             name: {machine.id: batch_digests(machine.log_directory / name) for machine in self.survivors}
-            for name in (checkers.METADATA_LOG, *(probe.name for probe in self.probes))
+            for name in (checkers.METADATA_LOG, *(f"{topic}-{partition}" for topic, partition in REPLICATED))
         }
         return list(checkers.replicas_are_identical(self.evidence))
 

@@ -6,11 +6,18 @@
     commit   group partition offset     a commit was acknowledged
     unsure   group partition offset     a commit got no response and can still take effect
     stored   group partition offset     OffsetFetch answered
+    stable   topic partition offset     ListOffsets(latest) answered with read_committed
+    seen     topic partition offset …   the read_committed reader got a record, with its `key`, `value` and `window`
+    transaction  name size ending …     a transaction of `size` records is over for its writer; see writers.py
+    overdue  what seconds calm_seconds  a transaction was open this long after its timeout, and after the last recovery
     error    text                       a client reported an error to its application
     note     text                       faults, leader changes and retries, for the reader
 
 `latest` and `stored` have `asked`, the number of events before the request, and `confirmed`, which is true if the node
-then proved that it was still the leader. A value is `WRITER:SEQUENCE`.
+then proved that it was still the leader. The value of an `ack` or a `read` is `WRITER:SEQUENCE`.
+
+A transaction's `outcome` is `committed` if its commit was acknowledged. It is `aborted` if no commit was requested
+before a fence, or if the only request for it was refused. Otherwise it is `unknown`.
 """
 
 import datetime

@@ -21,7 +21,7 @@ import server as harness
 import slow_sync
 
 NODE_IDS = (1, 2, 3)
-BROKER_PORT, CONTROLLER_PORT = 9092, 9093
+BROKER_PORT, CONTROLLER_PORT, HTTP_PORT = 9092, 9093, 8080
 CLUSTER_ID = "Y2hhb3MtY2x1c3Rlci0wMQ"
 # `ip netns` keeps its names in /run, so the test mounts a tmpfs of its own there.
 SCRATCH = pathlib.Path("/run")
@@ -185,6 +185,7 @@ class Machine:
             "controller.quorum.voters": ",".join(f"{it}@{address(it)}:{CONTROLLER_PORT}" for it in NODE_IDS),
             "controller.listener.names": "CONTROLLER",
             "listeners": f"PLAINTEXT://{host}:{BROKER_PORT},CONTROLLER://{host}:{CONTROLLER_PORT}",
+            "millstream.http.listeners": f"http://{host}:{HTTP_PORT}",
             **settings,
         }
 

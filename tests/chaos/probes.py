@@ -4,24 +4,33 @@ A probe repeats one round of requests at the leader of one partition. It abandon
 newer leader, or when a fault is healed.
 """
 
+import collections
 import contextlib
 import itertools
 import threading
 import time
 
 import wire
-from connection import FAILURES, GROUP, PARTITIONS, RETRY_SECONDS, TOPIC, Connection, encode
+from connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, RETRY_SECONDS, TOPIC, Connection, encode
 from history import Actor
 from machines import NODE_IDS
 
-OFFSETS_TOPIC, OFFSETS_PARTITIONS = "__consumer_offsets", 3
-METADATA_SECONDS, ROUND_SECONDS = 0.1, 0.5
+OFFSETS_TOPIC, TRANSACTIONS_TOPIC = "__consumer_offsets", "__transaction_state"
+# Of each of the two topics.
+COORDINATORS = 3
+METADATA_SECONDS, ROUND_SECONDS, INSPECTION_SECONDS = 0.1, 0.5, 1
+CLOSED_STATES = "Empty", "CompleteCommit", "CompleteAbort", "Dead"
 
 
-def coordinator_partition(group):
-    """Kafka's rule, which uses Java's hash of the name."""
-    code = sum(ord(letter) * 31**power for power, letter in enumerate(reversed(group)))
-    return abs((code + 2**31) % 2**32 - 2**31) % OFFSETS_PARTITIONS
+def coordinator_partition(name):
+    """Kafka's rule for groups and transactional ids, which uses Java's hash of the name."""
+    code = sum(ord(letter) * 31**power for power, letter in enumerate(reversed(name)))
+    return abs((code + 2**31) % 2**32 - 2**31) % COORDINATORS
+
+
+def name_at_coordinator(prefix, partition):
+    names = (f"{prefix}-{number}" for number in itertools.count())
+    return next(name for name in names if coordinator_partition(name) == partition)
 
 
 class View:
@@ -43,6 +52,14 @@ class View:
     def leader(self, key):
         """Returns (epoch, node id)."""
         return self._leaders.get(key, (-1, -1))
+
+    def by_leader(self):
+        """Returns the partitions of all topics, in one list for each leader."""
+        keys = collections.defaultdict(list)
+        with self._lock:
+            for key, (_, node_id) in self._leaders.items():
+                keys[node_id].append(key)
+        return list(keys.values())
 
     def connect(self, key):
         """Returns the leader's epoch and a connection to it."""
@@ -140,8 +157,7 @@ class CoordinatorProbe(Probe):
 
     def __init__(self, partition, history, view):
         super().__init__(OFFSETS_TOPIC, partition, history, view)
-        names = (f"probe-{number}" for number in itertools.count())
-        self._group = next(name for name in names if coordinator_partition(name) == partition)
+        self._group = name_at_coordinator("probe", partition)
         self._watched = {self._group: [0]}
         if coordinator_partition(GROUP) == partition:
             self._watched[GROUP] = range(PARTITIONS)
@@ -158,3 +174,70 @@ class CoordinatorProbe(Probe):
             raise
         self.history.add("commit", **commit)
         node.latest(*self.key, epoch)
+
+
+class StableProbe(Probe):
+    """Lists the last stable offset."""
+
+    def round(self, node, epoch, answers):
+        offset = node.latest(*self.key, epoch, READ_COMMITTED)
+        answers.append({"kind": "stable", "topic": self.key[0], "partition": self.partition, "offset": offset})
+
+
+class Inspector(Actor):
+    """Asks all leaders and coordinators for their open transactions, including those of the processors.
+
+    A transaction's age counts from the first inspection that found it, so it is never too high. One that no coordinator
+    knows has a timeout of 0.
+    """
+
+    def __init__(self, history, view):
+        super().__init__("inspector", history)
+        # Since when all replicas are in sync. None from the start of a fault until then.
+        self.calm_since = None
+        self._view = view
+        self._failure = None
+        # Producer id → seconds.
+        self._timeouts = {}
+        # Description → when it was first found.
+        self._found_at = {}
+        # When the last complete inspection began, and description → seconds past the timeout.
+        self._result = float("-inf"), {}
+
+    def open_transactions(self, since, only_overdue=False):
+        """Describes what an inspection that began after `since` has found, or why there is none yet."""
+        began, excesses = self._result
+        if began < since:
+            return [f"no complete inspection: {self._failure}"]
+        return [what for what, seconds in excesses.items() if seconds > 0 or not only_overdue]
+
+    def step(self):
+        calm_since, began = self.calm_since, time.monotonic()
+        try:
+            found = self._inspect()
+        except FAILURES as error:
+            self._failure = str(error)
+        else:
+            self._found_at = {what: self._found_at.get(what, time.monotonic()) for what in found}
+            excesses = {what: began - self._found_at[what] - self._timeouts.get(found[what], 0) for what in found}
+            calm = began - calm_since if calm_since is not None and calm_since == self.calm_since else 0
+            for what, seconds in excesses.items():
+                if seconds > 0:
+                    self.history.add("overdue", what=what, seconds=round(seconds, 1), calm_seconds=round(calm, 1))
+            self._result = began, excesses
+        time.sleep(INSPECTION_SECONDS)
+
+    def _inspect(self):
+        """Returns description → producer id."""
+        found = {}
+        for keys in self._view.by_leader():
+            with self._view.connect(keys[0])[1] as node:
+                producers, transactions = node.producers(keys), node.transactions()
+            for (topic, partition), it in producers:
+                if (start := it["CurrentTxnStartOffset"]) >= 0:
+                    found[f"producer {it['ProducerId']} in {topic}-{partition} from offset {start}"] = it["ProducerId"]
+            for it in transactions:
+                self._timeouts[it["ProducerId"]] = it["TransactionTimeoutMs"] / 1000
+                if it["TransactionState"] not in CLOSED_STATES:
+                    found[f"{it['TransactionalId']} from time {it['TransactionStartTimeMs']}"] = it["ProducerId"]
+        return found

@@ -3,7 +3,12 @@
 Manual use: python3 self_test.py
 """
 
+import json
+
 import checkers
+import pipeline
+import transaction_checkers as transactions
+from pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
 
 
 def event(kind, offset, **fields):
@@ -18,6 +23,49 @@ def stored(offset, confirmed=False):
     return event("stored", offset, group="g", confirmed=confirmed, asked=1000)
 
 
+def stable(topic, offset):
+    return event("stable", offset, topic=topic, confirmed=True, asked=1000)
+
+
+def transaction(name, size, outcome, ending="commit"):
+    return event("transaction", None, name=name, size=size, outcome=outcome, ending=ending)
+
+
+def overdue(seconds, calm_seconds):
+    return event("overdue", None, what="producer 1", seconds=seconds, calm_seconds=calm_seconds)
+
+
+def seen(topic, record):
+    return event("seen", topic=topic, **record._asdict())
+
+
+def written(offset, name, at=0, key=None):
+    return Record(offset, key, json.dumps({"id": name, "user": "ada", "at": at}))
+
+
+def copy(offset, name, source):
+    return Record(offset, None, json.dumps({"id": name, "source": source}))
+
+
+def correct_transactions():
+    """Returns the events and the final read. One unknown transaction is committed, and one is aborted."""
+    events = [transaction("w:0", 3, "committed"), transaction("w:1", 2, "aborted", "fence")]
+    events += [transaction("w:2", 2, "unknown"), transaction("w:3", 2, "unknown"), transaction("c:0", 2, "committed")]
+    for writer in (*pipeline.WRITERS, pipeline.COPIER):
+        events += [transaction(f"{writer}:0", 0, "committed"), transaction(f"{writer}:1", 0, "aborted", "abort")]
+    events += [stable(ORDERS, 7), stable(PAYMENTS, 2), stable(ORDERS, 7), overdue(100, 1), overdue(1, 100)]
+    orders = [(0, "w:0/0", 0), (1, "w:0/1", pipeline.WINDOW_MS), (5, "w:2/0", pipeline.WINDOW_MS - 1)]
+    logs = {
+        ORDERS: [written(*it) for it in orders],
+        PAYMENTS: [written(0, "w:0/2"), written(4, "w:2/1")],
+        COPIES: [copy(0, "c:0/0", "w:0/2"), copy(1, "c:0/1", "w:2/1")],
+        BY_USER: [written(*it, key="ada") for it in orders],
+        COUNTS: [Record(0, "ada", "1", 0), Record(1, "ada", "1", pipeline.WINDOW_MS), Record(3, "ada", "2", 0)],
+    }
+    events += [seen(topic, record) for topic, log in logs.items() for record in log]
+    return events, {(topic, 0): log for topic, log in logs.items()}
+
+
 def correct():
     """Includes what looks wrong but is allowed."""
     log = [(0, "a:0"), (1, "a:2"), (2, "a:1")]
@@ -30,11 +78,32 @@ def correct():
         "t-0": {1: {0: "p", 2: "q"}, 2: {0: "p", 2: "q"}},
         checkers.METADATA_LOG: {1: {0: "p", 1: "q"}, 2: {1: "q", 2: "r"}},
     }
-    return checkers.Evidence(events, {0: log}, replicas, {1: ["INFO ready"]}, {1: []}, [("kill", 4.9)], 5)
+    more, committed = correct_transactions()
+    output = {1: ["INFO ready"]}
+    return checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed)
 
 
 def adding(added):
     return lambda it: it.events.append(added)
+
+
+def without(**fields):
+    def damage(evidence):
+        evidence.events = [it for it in evidence.events if not fields.items() <= it.items()]
+
+    return damage
+
+
+def appending(topic, record):
+    return lambda it: it.committed[topic, 0].append(record)
+
+
+def dropping(topic):
+    return lambda it: it.committed[topic, 0].pop()
+
+
+def changing(topic, **fields):
+    return lambda it: it.committed[topic, 0].append(it.committed[topic, 0].pop()._replace(**fields))
 
 
 DAMAGE = [
@@ -60,6 +129,38 @@ DAMAGE = [
     (checkers.no_node_panics_or_exits, lambda it: it.exits[1].append(0)),
     (checkers.clients_see_no_errors, adding(event("error", None, text="OUT_OF_ORDER_SEQUENCE_NUMBER"))),
     (checkers.recovery_is_within_the_bound, lambda it: it.recoveries.append(("kill", 5.1))),
+    (checkers.last_stable_offsets_never_go_back, adding(stable(ORDERS, 6))),
+    (transactions.nothing_aborted_is_read, adding(seen(ORDERS, written(3, "w:1/0")))),
+    (transactions.nothing_aborted_is_read, appending(PAYMENTS, written(6, "w:1/1"))),
+    (transactions.nothing_aborted_is_read, appending(BY_USER, written(6, "w:1/0", key="ada"))),
+    (transactions.fenced_producers_cannot_commit, adding(transaction("w:4", 2, "committed", "fence"))),
+    (transactions.transactions_end_by_their_timeout, adding(overdue(31, 31))),
+    (transactions.no_committed_record_is_lost, adding(transaction("w:4", 2, "committed"))),
+    (transactions.no_committed_record_is_lost, dropping(COPIES)),
+    (transactions.no_committed_record_is_lost, changing(COPIES, value=copy(1, "c:0/0", "w:0/2").value)),
+    (transactions.no_transaction_is_torn, dropping(PAYMENTS)),
+    (transactions.no_transaction_is_torn, appending(ORDERS, written(7, "w:3/0"))),
+    (transactions.no_committed_record_is_repeated, appending(PAYMENTS, written(6, "w:0/2"))),
+    (transactions.committed_reads_never_change, dropping(ORDERS)),
+    (transactions.committed_reads_never_change, changing(COUNTS, offset=4)),
+    (transactions.committed_reads_never_change, without(kind="seen", topic=ORDERS, offset=1)),
+    (transactions.committed_reads_never_change, without(kind="seen", topic=ORDERS, offset=5)),
+    (transactions.each_payment_is_copied_once, dropping(COPIES)),
+    (transactions.each_payment_is_copied_once, appending(COPIES, copy(3, "c:1/0", "w:2/1"))),
+    (transactions.each_payment_is_copied_once, lambda it: it.committed[COPIES, 0].reverse()),
+    (transactions.each_order_is_rekeyed_once, dropping(BY_USER)),
+    (transactions.each_order_is_rekeyed_once, appending(BY_USER, written(6, "w:0/0", key="ada"))),
+    (transactions.each_order_is_rekeyed_once, changing(BY_USER, key="bob")),
+    (transactions.counts_are_exact, dropping(COUNTS)),
+    (transactions.counts_are_exact, appending(COUNTS, Record(4, "ada", "2", 0))),
+    (transactions.counts_are_exact, appending(COUNTS, Record(4, "ada", "3", 0))),
+    (transactions.counts_are_exact, appending(COUNTS, Record(4, "bob", "1", 0))),
+    (transactions.counts_are_exact, changing(COUNTS, window=pipeline.WINDOW_MS)),
+    (transactions.nothing_stays_open, lambda it: it.still_open.append("producer 1 in orders-0 from offset 7")),
+    (transactions.enough_transactions_ran, without(name=f"{pipeline.WRITERS[0]}:0")),
+    (transactions.enough_transactions_ran, without(name=f"{pipeline.COPIER}:1")),
+    (transactions.enough_transactions_ran, without(outcome="unknown")),
+    (transactions.enough_transactions_ran, lambda it: it.recoveries.extend([("kill", 1)] * 2)),
 ]
 
 

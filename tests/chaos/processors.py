@@ -1,0 +1,59 @@
+"""The two exactly-once processors: a rekey of the orders by user, and a count of each user's orders per window."""
+
+import contextlib
+import http.client
+import json
+
+import pipeline
+import server as harness
+from machines import HTTP_PORT, address
+
+MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
+REKEY, COUNT = "rekey", "count"
+# An upload waits for the compiler.
+RESPONSE_SECONDS = 100
+GUARANTEE = "exactly_once"
+# Event times follow the clock, so no record of a run is this far behind another. No window closes, and none is late.
+GRACE_MS = 365 * 86_400_000
+
+
+def api(node_id, method, path, body=None):
+    """Returns the parsed response. An error status raises ConnectionError, so that the caller tries again."""
+    headers = {"content-type": "application/wasm" if isinstance(body, bytes) else "application/json"}
+    with contextlib.closing(http.client.HTTPConnection(address(node_id), HTTP_PORT, timeout=RESPONSE_SECONDS)) as node:
+        node.request(method, f"/api/v1/{path}", json.dumps(body) if isinstance(body, dict) else body, headers)
+        response = node.getresponse()
+        text = response.read().decode()
+    if response.status >= 300:
+        raise ConnectionError(f"{method} {path} returned {response.status}: {text}")
+    return json.loads(text)
+
+
+def deploy(node_id):
+    """Repeating it changes nothing."""
+    specifications = {
+        REKEY: {"input": pipeline.ORDERS, "output": pipeline.BY_USER, "rekey": {"field": "user"}},
+        COUNT: {
+            "input": pipeline.BY_USER,
+            "output": pipeline.COUNTS,
+            "module": api(node_id, "POST", "modules", MODULE.read_bytes())["sha256"],
+            "config": {"aggregate": "count"},
+            "window": {"type": "tumbling", "size_ms": pipeline.WINDOW_MS, "grace_ms": GRACE_MS},
+            # One result for each record, so that every repeat and every gap shows.
+            "emit": "update",
+        },
+    }
+    for name, fields in specifications.items():
+        shared = {"from": "earliest", "time": "field:at:ms", "guarantee": GUARANTEE}
+        deployed = api(node_id, "PUT", f"processors/{name}", fields | shared)
+        assert deployed.get("guarantee") == GUARANTEE, deployed
+
+
+def busy_tasks(node_id):
+    """Describes the tasks that do not run or have a lag."""
+    return [
+        f"{name}-{task['partition']} is {task['state']} with lag {task['lag']} ({task.get('reason')})"
+        for name in (REKEY, COUNT)
+        for task in api(node_id, "GET", f"processors/{name}/status")["tasks"]
+        if (task["state"], task["lag"]) != ("running", 0)
+    ]
