@@ -20,15 +20,22 @@ class Error(enum.IntEnum):
     NOT_COORDINATOR = 16
     NOT_ENOUGH_REPLICAS = 19
     NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20
+    UNSUPPORTED_VERSION = 35
     TOPIC_ALREADY_EXISTS = 36
     INVALID_REPLICATION_FACTOR = 38
     INVALID_REPLICA_ASSIGNMENT = 39
     NOT_CONTROLLER = 41
+    INVALID_PRODUCER_EPOCH = 47
+    INVALID_TXN_STATE = 48
+    INVALID_PRODUCER_ID_MAPPING = 49
+    CONCURRENT_TRANSACTIONS = 51
     FENCED_LEADER_EPOCH = 74
     UNKNOWN_LEADER_EPOCH = 75
     OFFSET_NOT_AVAILABLE = 78
     PREFERRED_LEADER_NOT_AVAILABLE = 80
     ELECTION_NOT_NEEDED = 84
+    UNSTABLE_OFFSET_COMMIT = 88
+    PRODUCER_FENCED = 90
     INVALID_VOTER_KEY = 125
     DUPLICATE_VOTER = 126
     VOTER_NOT_FOUND = 127
@@ -67,9 +74,9 @@ def failures(response):
             yield from failures(part)
 
 
-def succeeds(request, what, harmless=()):
+def succeeds(request, what, harmless=(), transient=TRANSIENT):
     """Repeats a request while it fails with a transient error, and returns the response. Other errors raise."""
-    response = until(request, f"{what} succeeds", lambda it: not TRANSIENT & {f["ErrorCode"] for f in failures(it)})
+    response = until(request, f"{what} succeeds", lambda it: not transient & {f["ErrorCode"] for f in failures(it)})
     for failure in failures(response):
         if failure["ErrorCode"] not in harmless:
             raise Refused(failure["ErrorCode"], f"{what}: {failure}")
@@ -77,11 +84,11 @@ def succeeds(request, what, harmless=()):
 
 
 @contextlib.contextmanager
-def refused(code):
+def refused(*codes):
     try:
         yield
     except Refused as error:
-        if error.code != code:
+        if error.code not in codes:
             raise
     else:
-        raise AssertionError(f"expected {code.name}, but the request succeeded")
+        raise AssertionError(f"expected {' or '.join(code.name for code in codes)}, but the request succeeded")

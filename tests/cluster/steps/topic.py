@@ -1,16 +1,24 @@
 """Writes, reads and inspects a topic with raw requests. Keys and values are text."""
 
 import dataclasses
+import struct
 
 import wire
-from cluster import until, until_equal
+from cluster import WAIT_SECONDS, until, until_equal
 from messages import Request
 
 from steps.errors import TRANSIENT, Refused, succeeds
+from steps.scenario import equal
 
 NO_LEADER = -1
 ALL = -1
 TIMEOUT_MS = 50_000
+READ_UNCOMMITTED, READ_COMMITTED = 0, 1
+# Bits of a batch's attributes.
+TRANSACTIONAL, CONTROL = 0x10, 0x20
+# The positions of fields in a batch.
+CHECKSUM_AT, ATTRIBUTES_AT, PRODUCER_ID_AT = 17, 21, 43
+ABORT_MARKER_KEY = bytes(4)
 
 
 @dataclasses.dataclass
@@ -35,6 +43,23 @@ def batch(value, producer_id=None, sequence=0, key=None):
 def records_in(data):
     """The values in record batches, by offset."""
     return {offset: value.decode() for each in wire.batches(data or b"") for offset, _, value in each.records}
+
+
+def judged_records(fetched):
+    """Yields the key, the value and whether it is aborted, for each record of a read_committed fetch. Skips markers."""
+    first_offsets = [(it["FirstOffset"], it["ProducerId"]) for it in fetched["AbortedTransactions"] or ()]
+    coming, aborting, at = sorted(first_offsets, reverse=True), set(), 0
+    for each in wire.batches(fetched["Records"]):
+        (attributes,) = struct.unpack_from(">h", fetched["Records"], at + ATTRIBUTES_AT)
+        (producer_id,) = struct.unpack_from(">q", fetched["Records"], at + PRODUCER_ID_AT)
+        at += each.size_bytes
+        while coming and coming[-1][0] <= each.last_offset:
+            aborting.add(coming.pop()[1])
+        for _, key, value in each.records:
+            if not attributes & CONTROL:
+                yield key and key.decode(), value.decode(), bool(attributes & TRANSACTIONAL) and producer_id in aborting
+            elif key == ABORT_MARKER_KEY:
+                aborting.discard(producer_id)
 
 
 def produce_result(request):
@@ -85,10 +110,10 @@ class Topic:
         running = {node.id: node for node in self.cluster.brokers}
         return until(lambda: running.get(self.partitions()[partition].leader), f"{self.name} has a running leader")
 
-    def send(self, node, records, acks=ALL, partition=0, timeout_ms=TIMEOUT_MS):
+    def send(self, node, records, acks=ALL, partition=0, timeout_ms=TIMEOUT_MS, version=10, **fields):
         """Sends one Produce request without waiting for the response."""
         data = [{"Name": self.name, "PartitionData": [{"Index": partition, "Records": records}]}]
-        return Request(node.port, "produce", 10, {"Acks": acks, "TimeoutMs": timeout_ms, "TopicData": data})
+        return Request(node.port, "produce", version, {"Acks": acks, "TimeoutMs": timeout_ms, "TopicData": data, **fields})
 
     def produce(self, node, records, **options):
         """Makes one attempt and returns its error code."""
@@ -113,28 +138,53 @@ class Topic:
             elif code:
                 raise Refused(code, f"producing to {self.name}")
 
-    def fetch(self, node, offset=0, partition=0, version=12, rack="", leader_epoch=-1):
+    def fetch(self, node, offset=0, partition=0, version=12, rack="", leader_epoch=-1, isolation=READ_UNCOMMITTED):
         """Makes one attempt as a consumer and returns the partition's response."""
         wanted = {"Partition": partition, "FetchOffset": offset, "CurrentLeaderEpoch": leader_epoch}
         topics = [{"Topic": self.name, "Partitions": [{**wanted, "PartitionMaxBytes": wire.FETCH_BYTES}]}]
-        return node.call("fetch", version, Topics=topics, RackId=rack)["Responses"][0]["Partitions"][0]
+        response = node.call("fetch", version, Topics=topics, RackId=rack, IsolationLevel=isolation)
+        return response["Responses"][0]["Partitions"][0]
 
-    def offset(self, timestamp=wire.LATEST, partition=0):
+    def offset(self, timestamp=wire.LATEST, partition=0, isolation=READ_UNCOMMITTED):
         topics = [{"Name": self.name, "Partitions": [{"PartitionIndex": partition, "Timestamp": timestamp}]}]
-        response = succeeds(
-            lambda: self.leader(partition).call("list_offsets", 7, ReplicaId=-1, Topics=topics), "ListOffsets"
-        )
+        fields = {"ReplicaId": -1, "IsolationLevel": isolation, "Topics": topics}
+        response = succeeds(lambda: self.leader(partition).call("list_offsets", 7, **fields), "ListOffsets")
         return response["Topics"][0]["Partitions"][0]["Offset"]
 
-    def read(self, partition=0):
-        """All committed values, from the leader."""
-        offset, end, values = self.offset(wire.EARLIEST, partition), self.offset(wire.LATEST, partition), []
+    def last_stable_offset(self, partition=0):
+        return self.offset(wire.LATEST, partition, READ_COMMITTED)
+
+    def has_open_transaction(self, partition=0):
+        return self.last_stable_offset(partition) < self.offset(wire.LATEST, partition)
+
+    def _fetch_all(self, partition, isolation):
+        """Yields the leader's responses from the start of the log to the end that this isolation level sees."""
+        offset, end = self.offset(wire.EARLIEST, partition), self.offset(wire.LATEST, partition, isolation)
         while offset < end:
-            data = succeeds(lambda: self.fetch(self.leader(partition), offset, partition), "Fetch")["Records"]
-            assert data, f"{self.name} has no batch at offset {offset}, below its high watermark {end}"
-            values += records_in(data).values()
-            offset = max(each.last_offset for each in wire.batches(data)) + 1
-        return values
+            found = succeeds(lambda: self.fetch(self.leader(partition), offset, partition, isolation=isolation), "Fetch")
+            assert found["Records"], f"{self.name} has no batch at offset {offset}, below its end {end}"
+            yield found
+            offset = max(each.last_offset for each in wire.batches(found["Records"])) + 1
+
+    def read(self, partition=0):
+        """All values below the high watermark, from the leader."""
+        fetches = self._fetch_all(partition, READ_UNCOMMITTED)
+        return [value for fetched in fetches for value in records_in(fetched["Records"]).values()]
+
+    def read_stable(self, partition=0):
+        """The `judged_records` below the last stable offset."""
+        return [record for it in self._fetch_all(partition, READ_COMMITTED) for record in judged_records(it)]
+
+    def read_committed(self, partition=0):
+        """The values that a read_committed consumer gets."""
+        return [value for _, value, is_aborted in self.read_stable(partition) if not is_aborted]
+
+    def expect_committed(self, values, seconds=WAIT_SECONDS):
+        """Waits until no transaction is open. A read_committed consumer must then get these values in each partition."""
+        for partition in range(len(self.partitions())):
+            name = f"{self.name}-{partition}"
+            until(lambda: not self.has_open_transaction(partition), f"{name} has no open transaction", seconds=seconds)
+            equal(values, self.read_committed(partition), f"the committed values of {name}")
 
     def directories(self, node):
         """The topic's directories on a node, including those that were renamed for deletion."""
