@@ -1,25 +1,27 @@
 """Clusters that mix Millstream with Apache Kafka 4.4.0."""
 
 import contextlib
+import itertools
 import signal
 
 import tombstones
 import wire
-from cluster import BROKER, CONTROLLER, WAIT_SECONDS, Node, until, until_equal
-from confluent_kafka import Consumer, KafkaException, Producer
+from cluster import BROKER, CONTROLLER, Node, until, until_equal
+from confluent_kafka import Consumer
 from processors import upload
-from steps import kafka_tools
+from steps import kafka_tools, transaction
 from steps.admin import config_on
-from steps.group import OFFSETS_TOPIC
+from steps.group import OFFSETS_TOPIC, Group
 from steps.load import LibrdkafkaLoad, client_config
+from steps.producers import JavaProducer, both_clients
 from steps.scenario import contains, equal, extended_scenario
 from steps.topic import Topic, all_topics
 
-UNSERVED_FEATURES = ("group.version", "share.version", "streams.version", "transaction.version")
-TRANSACTION_KEY = 1
+UNSERVED_FEATURES = ("group.version", "share.version", "streams.version")
+TRANSACTION_FEATURE = "transaction.version"
 SETTINGS = {
     "offsets.topic.replication.factor": 2,
-    "transaction.state.log.replication.factor": 1,
+    "transaction.state.log.replication.factor": 2,
     "transaction.state.log.min.isr": 1,
     "transaction.state.log.num.partitions": 1,
     "log.cleaner.dedupe.buffer.size": 2 << 20,
@@ -71,13 +73,27 @@ def exchange_leadership(cluster, admin, kafka, ours):
     topic.expect_stored([kafka, ours], topic.read())
 
 
-@extended_scenario
-def our_broker_follows_and_leads_under_a_kafka_controller(cluster, admin):
+def under_kafka_controller(cluster, *features_at_level_zero):
+    """Starts a Kafka broker and a Millstream broker, and returns them."""
     cluster.settings |= SETTINGS
-    add_kafka(cluster, 101, CONTROLLER, "--standalone", *(f"--feature={name}=0" for name in UNSERVED_FEATURES))
+    levels = (f"--feature={name}=0" for name in (*UNSERVED_FEATURES, *features_at_level_zero))
+    add_kafka(cluster, 101, CONTROLLER, "--standalone", *levels)
     kafka, ours = add_kafka(cluster, 1, BROKER), cluster.add(2, BROKER)
     cluster.start()
-    exchange_leadership(cluster, admin, kafka, ours)
+    return kafka, ours
+
+
+def under_our_controller(cluster):
+    cluster.settings |= SETTINGS
+    cluster.add(101, CONTROLLER)
+    ours, kafka = cluster.add(1, BROKER), add_kafka(cluster, 2, BROKER)
+    cluster.start()
+    return kafka, ours
+
+
+@extended_scenario
+def our_broker_follows_and_leads_under_a_kafka_controller(cluster, admin):
+    exchange_leadership(cluster, admin, *under_kafka_controller(cluster))
 
 
 @extended_scenario
@@ -109,11 +125,7 @@ def validator_on_a_kafka_broker_is_a_fault(cluster, admin):
 
 @extended_scenario
 def kafka_broker_follows_and_leads_under_our_controller(cluster, admin):
-    cluster.settings |= SETTINGS
-    cluster.add(101, CONTROLLER)
-    ours, kafka = cluster.add(1, BROKER), add_kafka(cluster, 2, BROKER)
-    cluster.start()
-    exchange_leadership(cluster, admin, kafka, ours)
+    exchange_leadership(cluster, admin, *under_our_controller(cluster))
 
 
 @extended_scenario
@@ -143,19 +155,8 @@ FORWARDED_APIS = {
 }  # fmt: skip
 MISSING_APIS = {
     "CreateAcls", "DeleteAcls", "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken",
-    "AlterConfigs", "AlterClientQuotas", "AlterUserScramCredentials", "UpdateFeatures", "UnregisterController",
+    "AlterConfigs", "AlterClientQuotas", "AlterUserScramCredentials", "UnregisterController",
 }  # fmt: skip
-
-
-def transaction_error(producer, topic):
-    """Writes one record in a transaction. Returns None if it commits."""
-    try:
-        producer.begin_transaction()
-        producer.produce(topic.name, "transactional")
-        producer.commit_transaction(WAIT_SECONDS)
-    except KafkaException as error:
-        return error.args[0]
-    return None
 
 
 @extended_scenario
@@ -170,17 +171,111 @@ def kafka_broker_under_our_controller_has_only_the_known_gaps(cluster, admin):
     print("not offered:", ", ".join(sorted(MISSING_APIS)))
     admin.configure("topics", topic.name, {"retention.ms": -1})
     until_equal("-1", lambda: config_on(kafka, "topics", topic.name, "retention.ms"), "the config")
-    producer = Producer(client_config(kafka.bootstrap, {"transactional.id": "writer"}))
-    producer.init_transactions(WAIT_SECONDS)
-    equal(None, transaction_error(producer, topic), "a transaction on the Kafka broker")
+    topic.write("value")
     settings = {"group.id": "readers", "group.protocol": "consumer", "auto.offset.reset": "earliest"}
     with contextlib.closing(Consumer(client_config(kafka.bootstrap, settings))) as consumer:
         consumer.subscribe([topic.name])
-        equal(b"transactional", until(lambda: consumer.poll(1), "a record arrives").value(), "the record")
-    cluster.start(cluster.add(2, BROKER))
-    error = transaction_error(producer, admin.create("on-millstream", [2]))
-    assert error and not error.retriable(), f"expected Millstream to refuse the transaction, found {error}"
-    print("a transaction that writes to a Millstream leader fails:", error.str())
-    response = cluster[2].call("find_coordinator", 3, Key="writer", KeyType=TRANSACTION_KEY)
-    assert response["ErrorCode"], response
-    print("a Millstream broker does not name the transaction coordinator:", response["ErrorMessage"])
+        equal(b"value", until(lambda: consumer.poll(1), "a record arrives").value(), "the record")
+
+
+class Transactions:
+    """Producers that write to a leader on each side. Each also commits offsets for a group of its own."""
+
+    def __init__(self, cluster, admin, nodes):
+        self.cluster, self.admin, self.nodes = cluster, admin, nodes
+        self.topic = admin.create("mixed", *([node.id for node in order] for order in itertools.permutations(nodes)))
+        self.producers = both_clients(cluster.directory, cluster.bootstrap, "writer")
+        self._number, self._open, self._committed, self._offset = 0, [], [], None
+        # This creates the offsets topic.
+        Group(cluster, "any").commit(self.topic, 0)
+
+    def begin(self):
+        self._number += 1
+        self._open = [f"{self._number} by {producer.name}" for producer in self.producers]
+        for producer, value in zip(self.producers, self._open):
+            producer.begin()
+            for partition in range(len(self.nodes)):
+                producer.write(self.topic.name, value, partition)
+            producer.send_offset(producer.name, self.topic.name, self._number)
+
+    def end(self, commits):
+        for producer in self.producers:
+            producer.end(commits)
+        if commits:
+            self._committed, self._offset = self._committed + self._open, self._number
+        self.topic.expect_committed(self._committed)
+        for producer in self.producers:
+            Group(self.cluster, producer.name).expect_stable(self.topic, self._offset)
+
+    def run_on_both_sides(self):
+        """Moves the transaction and group coordinators to each pair of sides, while transactions are open."""
+        for sides in itertools.product(self.nodes, repeat=2):
+            self.begin()
+            for name, node in zip((transaction.STATE_TOPIC, OFFSETS_TOPIC), sides):
+                tombstones.lead(Topic(self.cluster, name), self.admin, node)
+            self.end(commits=True)
+            for commits in (False, True):
+                self.begin()
+                self.end(commits)
+
+    def raised_epochs(self):
+        """Whether a commit raises the epoch of each producer, as it does only with transactions V2."""
+
+        def epochs():
+            return [transaction.describe(self.cluster, it.name)["ProducerEpoch"] for it in self.producers]
+
+        self.begin()
+        before = epochs()
+        self.end(commits=True)
+        return [now > then for then, now in zip(before, epochs())]
+
+    def finish(self):
+        """Each side serves the transactions that it got as a follower."""
+        for node in self.nodes:
+            tombstones.lead(self.topic, self.admin, node)
+            self.topic.expect_committed(self._committed)
+        for partition in range(len(self.nodes)):
+            until(lambda: len({self.topic.stored_bytes(it, partition) for it in self.nodes}) == 1, "identical replicas")
+        for producer in self.producers:
+            producer.close()
+
+
+def transact_on_both_sides(cluster, admin, nodes):
+    transactions = Transactions(cluster, admin, nodes)
+    transactions.run_on_both_sides()
+    for node in nodes:
+        tombstones.lead(Topic(cluster, transaction.STATE_TOPIC), admin, node)
+        equal([True, False], transactions.raised_epochs(), f"whether Java and librdkafka use V2 with {node}")
+    transactions.finish()
+
+
+@extended_scenario
+def transactions_span_both_sides_under_a_kafka_controller(cluster, admin):
+    transact_on_both_sides(cluster, admin, under_kafka_controller(cluster))
+
+
+@extended_scenario
+def transactions_span_both_sides_under_our_controller(cluster, admin):
+    transact_on_both_sides(cluster, admin, under_our_controller(cluster))
+
+
+def transaction_version(node):
+    features = node.call("api_versions", 3, ClientSoftwareName="test", ClientSoftwareVersion="1")
+    return {it["Name"]: it["MaxVersionLevel"] for it in features.get("FinalizedFeatures", ())}.get(TRANSACTION_FEATURE, 0)
+
+
+@extended_scenario
+def transactions_continue_while_kafka_features_raises_their_version(cluster, admin):
+    nodes = _, ours = under_kafka_controller(cluster, TRANSACTION_FEATURE)
+    transactions = Transactions(cluster, admin, nodes)
+    transactions.run_on_both_sides()
+    equal([False, False], transactions.raised_epochs(), "whether Java and librdkafka use V2 at level 0")
+    transactions.begin()
+    kafka_tools.run("features", "--bootstrap-server", ours.bootstrap, "upgrade", "--feature", f"{TRANSACTION_FEATURE}=2")
+    until_equal([2, 2], lambda: list(map(transaction_version, nodes)), "the level on each broker")
+    transactions.end(commits=True)
+    # A client learns the level only when it connects, so the first Java producer may keep the older protocol.
+    transactions.producers.append(JavaProducer(cluster.directory, cluster.bootstrap, "later"))
+    transactions.run_on_both_sides()
+    assert transactions.raised_epochs()[-1], "a new Java producer does not use V2"
+    transactions.finish()

@@ -1,4 +1,4 @@
-"""A rolling upgrade from a release. The scenario exists only if $OLD_MILLSTREAM names that release's binary.
+"""A rolling upgrade from a release. The scenarios exist only if $OLD_MILLSTREAM names that release's binary.
 
 tests/released/README.md explains how to build one.
 """
@@ -6,14 +6,18 @@ tests/released/README.md explains how to build one.
 import collections
 import json
 import os
+import re
 import tarfile
 import threading
 
 import server as harness
-from cluster import Node, until, until_equal
+from cluster import BROKER, Node, until, until_equal
+from steps.errors import Error, Refused
+from steps.group import TRANSACTION_KEY, coordinator_of
 from steps.load import LibrdkafkaLoad
 from steps.operator import CommandLine
-from steps.scenario import equal, extended_scenario
+from steps.producers import JavaProducer, both_clients
+from steps.scenario import contains, equal, extended_scenario
 from steps.topic import all_topics, batch, new_producer_id
 
 OLD_BINARY = os.environ.get("OLD_MILLSTREAM")
@@ -99,10 +103,14 @@ def pass_cursor_around(nodes, topic):
         position = f"cursor={node.api('GET', f'topics/{topic.name}/records?limit=1&{position}')['next']}"
 
 
+def use_release(node):
+    """Until `del node.command`."""
+    node.command = lambda: [OLD_BINARY, *Node.command(node)[1:]]
+    return node
+
+
 def rolling_upgrade_loses_and_repeats_nothing(cluster, admin):
-    nodes = cluster.define(combined=3, settings=SETTINGS)
-    for node in nodes:
-        node.command = lambda node=node: [OLD_BINARY, *Node.command(node)[1:]]
+    nodes = list(map(use_release, cluster.define(combined=3, settings=SETTINGS)))
     cluster.start()
     topic, windows = admin.create("rolling", partitions=len(PARTITIONS)), Windows(cluster, admin)
     with LibrdkafkaLoad(topic) as load:
@@ -129,5 +137,62 @@ def rolling_upgrade_loses_and_repeats_nothing(cluster, admin):
     wait_until_healthy(cluster)
 
 
+def refusal_of_transactions(node, old_nodes):
+    """Waits until the node refuses a transactional producer and names the old brokers. Returns the message."""
+
+    def names_them(response):
+        numbers = set(map(int, re.findall(r"\d+", response["ErrorMessage"] or "")))
+        return response["ErrorCode"] == Error.UNSUPPORTED_VERSION and {it.id for it in old_nodes} <= numbers
+
+    def ask():
+        response = node.call("find_coordinator", 3, Key="writer-java", KeyType=TRANSACTION_KEY)
+        assert response["ErrorCode"], f"{node} names a transaction coordinator beside the old brokers {old_nodes}"
+        return response
+
+    return until(ask, f"{node} names the old brokers {old_nodes}", names_them)["ErrorMessage"]
+
+
+def transactions_begin_with_the_last_upgrade(cluster, admin):
+    *firsts, last = nodes = list(map(use_release, cluster.define(combined=3, settings=SETTINGS)))
+    cluster.start()
+    topic = admin.create("orders", partitions=len(PARTITIONS))
+    for index, node in enumerate(firsts):
+        node.stop()
+        del node.command
+        node.start().wait_caught_up()
+        refusal_of_transactions(node, nodes[index + 1 :])
+    # A stopped broker stays registered. The client cannot ask it now, and get the old version's message.
+    last.stop()
+    message = refusal_of_transactions(firsts[-1], [last])
+    try:
+        JavaProducer(cluster.directory, cluster.bootstrap, "writer-java")
+    except Refused as error:
+        contains(str(error), message)
+    else:
+        raise AssertionError("a transactional producer started beside an old broker")
+    print("a transactional producer fails with:", message)
+    del last.command
+    last.start().wait_caught_up()
+    coordinator_of(cluster, "writer-java", TRANSACTION_KEY)
+    admin.elect(topic, "preferred")
+    topic.wait(lambda it: it.leader == it.replicas[0], "has its preferred leaders")
+    producers = both_clients(cluster.directory, cluster.bootstrap, "writer")
+    for producer in producers:
+        for commits in (False, True):
+            producer.begin()
+            for partition in PARTITIONS:
+                producer.write(topic.name, producer.name if commits else "aborted", partition)
+            producer.end(commits)
+        producer.close()
+    topic.expect_committed([producer.name for producer in producers])
+    # With this timeout, only a refusal makes the broker exit.
+    old = use_release(cluster.add(4, BROKER, {"initial.broker.registration.timeout.ms": 600_000}))
+    equal(1, old.launch().wait_exit(), "the exit code of an old broker")
+    contains(old.log().rpartition("error: ")[2], "feature")
+    registered = last.call("describe_cluster", 2, IncludeFencedBrokers=True)["Brokers"]
+    equal({1, 2, 3}, {it["BrokerId"] for it in registered}, "the registered brokers")
+
+
 if OLD_BINARY:
+    extended_scenario(transactions_begin_with_the_last_upgrade)
     extended_scenario(rolling_upgrade_loses_and_repeats_nothing)
