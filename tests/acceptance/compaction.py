@@ -158,8 +158,7 @@ def same(_options, directory):
         compacted.transplant(compacted.folder(kafka, topic), ours, topic)
         for server in servers:
             server.start()
-        # As long as nothing is compacted, aborted records are there, and this node has no transactions.
-        yield "same: the uncompacted log", lambda: compare(servers, topic, isolations=["read_uncommitted"])
+        yield "same: the uncompacted log", lambda: compare(servers, topic)
         for server in servers:
             compacted.clean(server, topic)
         yield "same: after the first round", lambda: compare(servers, topic, tombstones=True)
@@ -218,9 +217,9 @@ def write_of_all_kinds(server, topic):
     return time_ms
 
 
-def compare(servers, topic, tombstones=None, isolations=("read_committed", "read_uncommitted")):
+def compare(servers, topic, tombstones=None):
     kafka, ours = servers
-    for isolation in isolations:
+    for isolation in ("read_committed", "read_uncommitted"):
         theirs = compacted.read(kafka, topic, isolation=isolation)
         equal(compacted.read(ours, topic, isolation=isolation), theirs, f"remaining records, {isolation}")
     for start in range(0, theirs[-1][0], 997):

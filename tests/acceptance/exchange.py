@@ -8,9 +8,13 @@ stopped and its directory is imported. Java and librdkafka clients must then rea
 timestamps, keys, values, headers, committed offsets and configurations from Millstream. After an export, Kafka must
 serve both the imported and the new data. Producers continue with their sequence numbers. A directory that cannot be
 imported is rejected and nothing is changed.
+
+In both directions the directory has committed, aborted and open transactions of both protocols, with offsets. The other
+side must hide the same records, let the producers commit what is open, and abort what times out.
 """
 
 import argparse
+import contextlib
 import hashlib
 import json
 import os
@@ -26,6 +30,7 @@ import traceback
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TESTS / "harness"))
 sys.path.insert(0, str(TESTS / "bench"))
+sys.path.append(str(TESTS / "cluster"))
 import server as harness  # noqa: E402
 
 harness.use_venv()
@@ -33,6 +38,7 @@ import acknowledged  # noqa: E402
 import compacted  # noqa: E402
 from confluent_kafka import (  # noqa: E402
     OFFSET_BEGINNING,
+    OFFSET_INVALID,
     Consumer,
     KafkaError,
     KafkaException,
@@ -40,12 +46,18 @@ from confluent_kafka import (  # noqa: E402
     TopicPartition,
 )
 from confluent_kafka.admin import AdminClient  # noqa: E402
+from steps.errors import Refused  # noqa: E402
+from steps.producers import both_clients  # noqa: E402
 
 PEERS = TESTS / "peers" / "kafka"
 SECONDS_MAX = 300
 CODECS = ["gzip", "snappy", "lz4", "zstd"]
-SETTINGS = {**compacted.SETTINGS, "transaction.state.log.num.partitions": "4"}
-GROUPS = "readers,exactly,modern"
+# Copies of a directory are compared until the last case, so its open transactions must last as long.
+OPEN_TIMEOUT_MS = 3_600_000
+# Long enough for a server to stop first.
+ABANDONED_TIMEOUT_MS = 40_000
+SETTINGS = {**compacted.SETTINGS, "transaction.state.log.num.partitions": "4", "transaction.max.timeout.ms": OPEN_TIMEOUT_MS}
+GROUPS = "readers,modern,exactly-java,exactly-librdkafka"
 TOPICS = {
     "plain": (3, {"retention.ms": "-1", "max.message.bytes": "2000000"}),
     "keyed": (2, {"retention.ms": "-1", "compression.type": "producer", "min.insync.replicas": "1"}),
@@ -54,6 +66,8 @@ TOPICS = {
     "compacted": (1, compacted.COMPACTED),
     "transacted": (1, {}),
 }
+# Its abort markers come at any time, so it is not among the topics that are compared.
+ABANDONED = "abandoned"
 UNFINISHED = "log.unfinished"
 
 
@@ -89,8 +103,8 @@ def send(producer, topic, rows):
     check([], errors, "errors of delivery")
 
 
-def fill(server, transactions):
-    """Everything. Returns an idempotent producer that is to go on later."""
+def fill(server):
+    """Everything but transactions. Returns an idempotent producer that is to go on later."""
     for topic, (partitions, configs) in TOPICS.items():
         acknowledged.create_topic(server.bootstrap, topic, partitions, configs)
     start = 1_700_000_000_000
@@ -119,13 +133,11 @@ def fill(server, transactions):
     ] + [(b"k1", None, start + 6 * hour), (b"last", b"v", start + 8 * hour)])
     compacted.clean(server, "compacted")
     commit(server, "readers", [TopicPartition("plain", 1, 17, metadata='a "note"'), TopicPartition("keyed", 0, 3)])
-    if transactions:
+    if server.name == "kafka":
         commit(server, "modern", [TopicPartition("plain", 2, 5)], group_protocol="consumer")
-        transact(server)
         only_kafka_knows(server)
     else:
         commit(server, "modern", [TopicPartition("plain", 2, 5)])
-        commit(server, "exactly", [TopicPartition("plain", 0, 40)])
     return alive
 
 
@@ -140,20 +152,84 @@ def commit(server, group, offsets, **more):
         consumer.close()
 
 
-def transact(server):
-    """Records and offsets of transactions, every second of them aborted."""
-    consumer = Consumer(settings(server, group_id="exactly", enable_auto_commit=False))
-    producer = Producer(settings(server, transactional_id="one", compression_type="zstd"))
-    producer.init_transactions(60)
-    for number in range(6):
-        producer.begin_transaction()
-        for row in range(5):
-            producer.produce("transacted", f"{number} {row}", "k", partition=0)
-        offsets = [TopicPartition("plain", 0, 10 * number)]
-        producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 60)
-        producer.flush(60)
-        producer.abort_transaction(60) if number % 2 else producer.commit_transaction(60)
-    consumer.close()
+class Transactions:
+    """Transactions of Java (V2) and librdkafka (the older protocol). Each producer has a group of its name."""
+
+    def __init__(self, server):
+        """The producers take turns to commit and abort, interleaved. Each leaves its last transaction open."""
+        acknowledged.create_topic(server.bootstrap, ABANDONED, 1)
+        self.producers = both_clients(server.directory, server.bootstrap, "exactly", OPEN_TIMEOUT_MS)
+        self.abandoning = both_clients(server.directory, server.bootstrap, "abandoning", ABANDONED_TIMEOUT_MS)
+        self.committed, self.offsets, self.open = [], {}, {}
+        for number in range(6):
+            self.begin(number)
+            for turn, producer in enumerate(self.producers, number):
+                self.end(producer, number, commits=turn % 2 == 0)
+        # A producer can begin only after the markers of its last transaction, so the log is now at rest.
+        self.begin(6)
+        self.check_committed(server)
+
+    def begin(self, number):
+        for producer in self.producers:
+            self.open[producer] = [f"{producer.name} {number} {row}" for row in range(3)]
+            producer.begin()
+            for value in self.open[producer]:
+                producer.write("transacted", value)
+            producer.send_offset(producer.name, "plain", number)
+
+    def end(self, producer, number, commits):
+        producer.end(commits)
+        if commits:
+            self.committed += self.open[producer]
+            self.offsets[producer.name] = number
+
+    def check_committed(self, server):
+        check(self.committed, committed_values(server, "transacted"), "committed records")
+        check(self.offsets, {name: offset_of(server, name, "read_uncommitted") for name in self.offsets}, "offsets")
+
+    def abandon_and_stop(self, server):
+        """Opens transactions whose producers never return, and stops the server before they time out."""
+        for producer in self.abandoning:
+            producer.begin()
+            producer.write(ABANDONED, producer.name)
+            producer.send_offset(producer.name, "plain", 1)
+            producer.close()
+        send(Producer(settings(server)), ABANDONED, [(0, None, b"behind them", None, None)])
+        server.stop()
+        _, out, _ = run("dump", *(server.log_directory / f"{ABANDONED}-0").glob("*.log"))
+        check(["false"] * 3, re.findall(r"isControl: (\w+)", out), "markers at the stop")
+
+    def finish(self, server):
+        """On the other side, at the same address."""
+        self.check_committed(server)
+        for producer in self.producers:
+            # The same producer state must go on, in a partition that is already part of the transaction.
+            producer.write("transacted", f"{producer.name} goes on")
+        for producer in self.producers:
+            self.end(producer, 6, commits=True)
+        self.committed += [f"{producer.name} goes on" for producer in self.producers]
+        for producer in self.producers:
+            producer.begin()
+            producer.write("transacted", f"{producer.name} again")
+            producer.end(commits=True)
+            producer.close()
+            self.committed.append(f"{producer.name} again")
+        harness.wait_for(lambda: len(committed_values(server, "transacted")) >= len(self.committed), "the last markers")
+        self.check_committed(server)
+        harness.wait_for(lambda: committed_values(server, ABANDONED), "the abandoned transactions end", SECONDS_MAX)
+        check(["behind them"], committed_values(server, ABANDONED), "records after the timeout")
+        for producer in self.abandoning:
+            check(OFFSET_INVALID, offset_of(server, producer.name, "read_committed"), "an offset after the timeout")
+
+
+def committed_values(server, topic):
+    return [value.decode() for _, _, value, *_ in compacted.read(server, topic)]
+
+
+def offset_of(server, group, isolation):
+    """The group's offset in plain-0. With read_committed, librdkafka waits until no transaction holds one."""
+    with contextlib.closing(Consumer(settings(server, group_id=group, isolation_level=isolation))) as consumer:
+        return consumer.committed([TopicPartition("plain", 0)], 60)[0].offset
 
 
 def only_kafka_knows(server):
@@ -217,7 +293,8 @@ def librdkafka(server, isolation="read_uncommitted", topics=TOPICS):
         consumer.close()
     offsets = []
     for group in GROUPS.split(","):
-        reader = Consumer(settings(server, group_id=group))
+        # With read_committed, it would wait for the open transactions.
+        reader = Consumer(settings(server, group_id=group, isolation_level="read_uncommitted"))
         try:
             asked = [TopicPartition(topic, partition) for topic in TOPICS for partition in range(TOPICS[topic][0])]
             for one in reader.committed(asked, 60):
@@ -233,10 +310,12 @@ class Facts:
     def __init__(self, server):
         self.java = java(server)
         self.librdkafka = librdkafka(server)
+        self.committed = librdkafka(server, "read_committed", ["transacted"])
 
     def compare(self, server, what):
         same(self.java, java(server), f"{what}, Java")
         same(self.librdkafka, librdkafka(server), f"{what}, librdkafka")
+        same(self.committed, librdkafka(server, "read_committed", ["transacted"]), f"{what}, read_committed")
 
     def check_worth(self):
         """Nothing in it is missing without which a comparison would say little."""
@@ -334,7 +413,6 @@ class State:
         self.imported = harness.make("millstream", self.directory / "imported", SETTINGS)
         self.ours = harness.make("millstream", self.directory / "ours", SETTINGS)
         self.facts = None
-        self.committed = None
         self.running = []
 
     def started(self, server):
@@ -346,23 +424,23 @@ def kafka_to_ours(state):
     """(a): Kafka writes, our node serves the same, and producers go on."""
     kafka, ours = state.kafka, state.imported
     state.started(kafka)
-    alive = fill(kafka, transactions=True)
+    alive, transactions = fill(kafka), Transactions(kafka)
     state.facts = Facts(kafka)
     state.facts.check_worth()
-    state.committed = librdkafka(kafka, "read_committed", ["transacted"])
-    kafka.stop()
+    transactions.abandon_and_stop(kafka)
     before = producers(kafka.log_directory, "plain-0")
     notices, summary = import_into(kafka.log_directory, ours.data_directory)
-    check((1, 4 + 4 + sum(it[0] for it in TOPICS.values())), (summary["node_id"], summary["partitions"]), "summary")
-    for notice in ("client-quotas", "scram-credentials", "consumer-groups", "transaction-state", "aborted-transactions",
-                   "config-without-effect"):
+    check((1, 4 + 4 + 1 + sum(it[0] for it in TOPICS.values())), (summary["node_id"], summary["partitions"]), "summary")
+    for notice in ("client-quotas", "scram-credentials", "consumer-groups", "config-without-effect"):
         check(True, notice in notices, f"{notice} among {notices}")
+    check([], [notice for notice in notices if "transaction" in notice], "notices about transactions")
     check(False, "stray" in notices or "folder-missing" in notices, f"folders are known: {notices}")
     verified(ours.data_directory)
     # The producer that is still alive finds our node at the same address.
     ours.port, ours.bootstrap = kafka.port, kafka.bootstrap
     state.started(ours)
     state.facts.compare(ours, "imported")
+    transactions.finish(ours)
     send(alive, "plain", [(0, None, b"goes on", None, None)] * 3)
     append(ours)
     ours.stop()
@@ -388,19 +466,16 @@ def there_and_back(state):
     check(0, code, f"export: {out}{errors}")
     kafka = state.started(Exported(target, ours.bootstrap))
     facts.compare(kafka, "back at Kafka")
-    committed = librdkafka(kafka, "read_committed", ["transacted"])
-    new = [row for row in committed if len(row) != 8 or not row[6].startswith(b"by ")]
-    same([row for row in state.committed if len(row) == 8], [row for row in new if len(row) == 8], "committed records")
     described = tool("configs", "--bootstrap-server", kafka.bootstrap, "--describe", "--entity-type", "users")
     for part in ("producer_byte_rate=1000000", "SCRAM-SHA-256"):
         check(True, part in described, f"{part} in {described}")
-    producer = Producer(settings(kafka, transactional_id="one"))
-    producer.init_transactions(60)
-    producer.begin_transaction()
-    producer.produce("transacted", b"once more", partition=0)
-    producer.commit_transaction(60)
-    values = [row[6] for row in librdkafka(kafka, "read_committed", ["transacted"]) if len(row) == 8]
-    check(b"once more", values[-1], "the last committed record")
+    # Millstream wrote the last state of these transactional ids.
+    for producer in both_clients(kafka.directory, kafka.bootstrap, "exactly"):
+        producer.begin()
+        producer.write("transacted", producer.name)
+        producer.end(commits=True)
+        producer.close()
+        harness.wait_for(lambda: committed_values(kafka, "transacted")[-1] == producer.name, "a new transaction")
     append(kafka)
     kafka.stop()
 
@@ -408,10 +483,10 @@ def there_and_back(state):
 def ours_to_kafka(state):
     """(b): our node writes, Kafka serves the same, and producers go on."""
     ours = state.started(state.ours)
-    alive = fill(ours, transactions=False)
+    alive, transactions = fill(ours), Transactions(ours)
     facts = Facts(ours)
     facts.check_worth()
-    ours.stop()
+    transactions.abandon_and_stop(ours)
     before = fingerprint(ours.data_directory)
     target = state.directory / "exported"
     config = state.directory / "given.properties"
@@ -429,6 +504,7 @@ def ours_to_kafka(state):
     check((True, False), ("log.retention.check.interval.ms=1000\n" in text, "millstream." in text), f"keys of {text}")
     kafka = state.started(Exported(target, ours.bootstrap))
     facts.compare(kafka, "exported")
+    transactions.finish(kafka)
     send(alive, "plain", [(0, None, b"goes on", None, None)] * 3)
     append(kafka)
     kafka.stop()
@@ -627,7 +703,7 @@ def main():
             case(state)
             passed += 1
             print(f"ok {case.__name__}", flush=True)
-    except (AssertionError, KafkaException, OSError, harness.ServerError, subprocess.SubprocessError):
+    except (AssertionError, KafkaException, OSError, Refused, harness.ServerError, subprocess.SubprocessError):
         print(f"FAILED {cases[min(passed, len(cases) - 1)].__name__}: {traceback.format_exc().strip()}")
     finally:
         for server in state.running:

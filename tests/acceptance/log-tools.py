@@ -70,7 +70,7 @@ def send_one_by_one(server, topic, values):
     check(0, producer.flush(120), "some records were not sent")
 
 
-def fill(server, transactions):
+def fill(server):
     """Everything that has a form of its own on disk."""
     for topic, configs in [
         ("hello", {}),
@@ -106,8 +106,7 @@ def fill(server, transactions):
         consumer.commit(offsets=[TopicPartition("mixed", 0, 7, metadata='a "note"')], asynchronous=False)
     finally:
         consumer.close()
-    if transactions:
-        transact(server)
+    transact(server)
 
 
 def transact(server):
@@ -119,6 +118,8 @@ def transact(server):
         producer.produce("transacted", f"of transaction {number}", "k", partition=0)
         producer.flush(60)
         producer.abort_transaction(60) if number % 2 else producer.commit_transaction(60)
+    # A successor starts only when the last marker is written.
+    Producer(client_settings(server, transactional_id="one")).init_transactions(60)
 
 
 def files(log_directory, *endings):
@@ -164,7 +165,7 @@ def same_lines(paths, kafka_arguments, our_arguments):
     return actual
 
 
-def compare_all(log_directory, transactions):
+def compare_all(log_directory):
     """Every file of a log directory that both can read."""
     logs = [path for path in files(log_directory, ".log") if not path.parent.name.startswith("__")]
     lines = same_lines(logs, ["--print-data-log"], ["--print-records"])
@@ -186,9 +187,8 @@ def compare_all(log_directory, transactions):
     same_lines(files(log_directory, ".index", ".timeindex"), [], [])
     lines = same_lines(files(log_directory, ".snapshot"), [], [])
     check(True, any(line.startswith("producerId:") for line in lines), "a producer in a snapshot")
-    if transactions:
-        lines = same_lines(files(log_directory, ".txnindex"), [], [])
-        check(2, sum(line.startswith("version: 0 producerId:") for line in lines), "aborted transactions")
+    lines = same_lines(files(log_directory, ".txnindex"), [], [])
+    check(2, sum(line.startswith("version: 0 producerId:") for line in lines), "aborted transactions")
     # What only ours reads.
     checkpoint = our_dump([log_directory / "replication-offset-checkpoint"]).split("\n")
     check(True, "topic: sparse partition: 0 offset: 400" in checkpoint, f"the high watermark in {checkpoint}")
@@ -225,9 +225,9 @@ class State:
 
 def our_files(state):
     state.ours.start()
-    fill(state.ours, transactions=False)
+    fill(state.ours)
     state.ours.stop()
-    compare_all(state.ours.log_directory, transactions=False)
+    compare_all(state.ours.log_directory)
     check((0, [], ""), tuple(verified("--records", state.ours.log_directory)), "verify")
     check((0, [], ""), tuple(verified(state.ours.data_directory)), "verify of the data directory")
 
@@ -265,9 +265,9 @@ def sparse_index(state):
 
 def kafka_files(state):
     state.kafka.start()
-    fill(state.kafka, transactions=True)
+    fill(state.kafka)
     state.kafka.stop()
-    compare_all(state.kafka.log_directory, transactions=True)
+    compare_all(state.kafka.log_directory)
     code, found, errors = verified("--records", state.kafka.log_directory)
     check((0, [], ""), (code, found, errors), "verify of Kafka's directory")
 
