@@ -5,6 +5,7 @@
              [--json FILE] [--check]
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
     bench.py --only rest,search,transforms,windows [--baseline BINARY]
+    bench.py --only transactions,exactly-once [--quick]
 
 The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
@@ -41,15 +42,21 @@ import clients  # noqa: E402
 import cluster_cells  # noqa: E402
 import cluster_report  # noqa: E402
 import clusters  # noqa: E402
+import exactly_once  # noqa: E402
 import measure  # noqa: E402
 import report  # noqa: E402
 import rest  # noqa: E402
 import search  # noqa: E402
+import transactions  # noqa: E402
 import transforms  # noqa: E402
 import windows  # noqa: E402
 
-HTTP_SECTIONS = {"rest": rest, "search": search, "transforms": transforms, "windows": windows}
-SECTIONS = (*cells.SECTIONS, *HTTP_SECTIONS, *cluster_cells.SECTIONS)
+# These sections start their own servers and make their own tables.
+SEPARATE_SECTIONS = {
+    "rest": rest, "search": search, "transforms": transforms, "windows": windows, "transactions": transactions,
+    "exactly-once": exactly_once,
+}  # fmt: skip
+SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
 RESIDENT_AFTER_SECONDS = 10
 TOPIC_SECONDS_MAX = 60
 PAYLOADS_PER_FILE = 1000
@@ -231,7 +238,7 @@ def fail_cluster(kind, side, error, results):
             results.fail(cell, side, str(error))
 
 
-def measure_http(section, options, results):
+def measure_separately(section, options, results):
     try:
         for cell, side, sample in section.samples(options):
             note(f"{cell.section}: {side.title}, {', '.join(cell.labels())}: {sample['records_per_second']:.0f} records/s")
@@ -313,7 +320,7 @@ def versions(options):
         lock = (clients.LIBRDKAFKA / "Cargo.lock").read_text()
         crate = lock.split('name = "rdkafka-sys"\nversion = "', 1)[1].split('"', 1)[0]
         found["librdkafka"] = crate.split("+")[1]
-    if cells.Validation.section in options.only or cluster_cells.Failover.section in options.only:
+    if {cells.Validation.section, cluster_cells.Failover.section, transactions.Commits.section} & set(options.only):
         found["python_librdkafka"] = libversion()[0]
     return found
 
@@ -426,7 +433,7 @@ def set_up(options):
         subprocess.run(build, check=True, cwd=harness.ROOT)
     if not harness.binary().exists():
         raise SystemExit(f"there is no {harness.binary()}")
-    if {"transforms", "windows"} & set(options.only) and "PLUGINS_FOLDER" not in os.environ:
+    if {"transforms", "windows", "exactly-once"} & set(options.only) and "PLUGINS_FOLDER" not in os.environ:
         subprocess.run(["cargo", "xtask", "plugins"], check=True, cwd=harness.ROOT)
     if options.uses_tools:
         subprocess.run([clients.TESTS / "setup", "librdkafka"], check=True)
@@ -450,9 +457,9 @@ def main():
         if cells.Log.section in options.only:
             note(f"round {turn + 1} of {options.rounds}: {sides.LOG.title}")
             measure_log(options, results)
-    http_sections = [section for name, section in HTTP_SECTIONS.items() if name in options.only]
-    for section in http_sections:
-        measure_http(section, options, results)
+    separate_sections = [section for name, section in SEPARATE_SECTIONS.items() if name in options.only]
+    for section in separate_sections:
+        measure_separately(section, options, results)
     for section, kind in cluster_cells.SECTIONS.items():
         chosen = [side for side in kind.measured_on if section in options.only and side.key in options.sides]
         if chosen and kind is cluster_cells.Replication:
@@ -463,8 +470,9 @@ def main():
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
     verdicts += [*rest.verdicts(results), *transforms.verdicts(results), *windows.verdicts(results)]
+    verdicts += [*transactions.verdicts(results), *exactly_once.verdicts(results)]
     lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
-    lines += [line for section in http_sections for line in section.tables(results)]
+    lines += [line for section in separate_sections for line in section.tables(results)]
     lines += [*cluster_report.tables(results, options.only), ""]
     lines += [line for verdict in verdicts for line in verdict.lines()]
     lines.append(f"{len(results.failures)} failed to run; {seconds / 60:.1f} minutes")

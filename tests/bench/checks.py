@@ -9,9 +9,12 @@ import cells
 import clients
 import cluster_cells
 import cluster_report
+import exactly_once
 import report
 import rest
 import sides
+import transactions
+import windows
 
 FSYNC, REPLICATED, KAFKA_FSYNC, KAFKA = sides.SIDES
 DELIVERED = (
@@ -278,6 +281,28 @@ class RestBaseline(unittest.TestCase):
         for cell in rest.BASELINE_CELLS:
             results.add(cell, rest.BASELINE, {"records_per_second": 100})
         self.assertEqual([True, False], [verdict.met for verdict in rest.verdicts(results)])
+
+
+class Transactions(unittest.TestCase):
+    def test_each_side_is_compared_with_the_kafka_of_its_durability(self):
+        results, cell = report.Results(), transactions.CELLS[0]
+        self.assertEqual([], list(transactions.verdicts(results)))
+        for side, rate, cpu in ((FSYNC, 200, 31), (KAFKA_FSYNC, 100, 100), (REPLICATED, 399, 15), (KAFKA, 200, 50)):
+            results.add(cell, side, {"transactions_per_second": rate, "cpu_microseconds": cpu})
+        self.assertEqual([True, False, False, True], [verdict.met for verdict in transactions.verdicts(results)])
+
+    def test_exactly_once_is_compared_with_at_least_once_and_with_kafka_streams(self):
+        results = report.Results()
+        self.assertEqual([], list(exactly_once.verdicts(results)))
+        for emit, guarantee, side, cpu in (
+            ("final", windows.AT_LEAST_ONCE, windows.CURRENT, 100),
+            ("final", windows.EXACTLY_ONCE, windows.CURRENT, 121),
+            ("interval", windows.AT_LEAST_ONCE, windows.CURRENT, 140),
+            ("interval", windows.EXACTLY_ONCE, windows.CURRENT, 151),
+            ("interval", windows.EXACTLY_ONCE, windows.STREAMS, 1000),
+        ):
+            results.add(exactly_once.Count(windows.FEW_KEYS, emit, guarantee), side, {exactly_once.CPU: cpu})
+        self.assertEqual([False, True, True, False], [verdict.met for verdict in exactly_once.verdicts(results)])
 
 
 if __name__ == "__main__":

@@ -71,6 +71,15 @@ def accepted_codes(command):
     return (0, 1) if command[:2] == [str(LIBRDKAFKA / "rdkafka_performance"), "-P"] else (0,)
 
 
+def compile_java(source, classes):
+    """Compiles a program against Kafka's jars, and returns the command that runs it."""
+    kafka = JAVA_TOOL.parent
+    libraries = subprocess.check_output([kafka / "fetch"], text=True).strip()
+    subprocess.run(["javac", "-proc:none", "-cp", f"{libraries}/*", "-d", classes, source], check=True)
+    logging = f"-Dlog4j2.configurationFile={kafka}/log4j2-tools.xml"
+    return ["java", "-Xmx1G", logging, "-cp", f"{classes}:{libraries}/*", source.stem]
+
+
 def librdkafka_produce(bootstrap, topic, record_bytes, records, acks, batch_bytes):
     """`batch_bytes` None: librdkafka's own default, a megabyte."""
     command = [

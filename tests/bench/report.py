@@ -266,6 +266,13 @@ class Verdict:
         return [self.line(), *(f"  not met: {detail}" for detail in self.details)]
 
 
+def ratio_verdict(text, ratio, least=None, most=None):
+    """A ratio that is missing meets no bound."""
+    if least is not None:
+        return Verdict(f"{text}: {ratio_text(ratio)} (at least {least}×)", ratio is not None and ratio >= least)
+    return Verdict(f"{text}: {ratio_text(ratio)} (at most {most}×)", ratio is not None and ratio <= most)
+
+
 READY_MS_MAX = 150
 RESIDENT_MIB_MAX = 50
 # To a floor run beside it.

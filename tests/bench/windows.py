@@ -24,6 +24,9 @@ RECORDS, QUICK_RECORDS = 5_000_000, 100_000
 FEW_KEYS, MANY_KEYS = 10_000, 1_000_000
 EMIT_INTERVAL_MS = 1000
 POLL_SECONDS = 0.05
+AT_LEAST_ONCE, EXACTLY_ONCE = "at_least_once", "exactly_once"
+STREAMS_GUARANTEES = {AT_LEAST_ONCE: "at_least_once", EXACTLY_ONCE: "exactly_once_v2"}
+COUNT_SOURCE = TESTS / "peers" / "bench" / "kafka-streams-count" / "src" / "main" / "java" / "Count.java"
 METRICS = {
     "records_per_second": "records/s", "cpu_seconds_per_million": "CPU s/M", "resident_mib": "peak MiB", "results": "results",
 }  # fmt: skip
@@ -33,6 +36,7 @@ METRICS = {
 class Count:
     keys: int
     emit: str
+    guarantee: str = AT_LEAST_ONCE
     section = "windows"
 
     def labels(self):
@@ -51,28 +55,27 @@ LIMITS = [
 
 
 def samples(options):
-    records = QUICK_RECORDS if options.quick else RECORDS
+    return samples_of(CELLS, QUICK_RECORDS if options.quick else RECORDS, options.rounds)
+
+
+def samples_of(cells, records, rounds):
+    """Kafka Streams runs as the last of the cells that have its emit mode."""
     with tempfile.TemporaryDirectory(prefix="millstream-bench-count-") as classes:
-        count = compile_count(classes)
-        for keys in (FEW_KEYS, MANY_KEYS):
+        count = clients.compile_java(COUNT_SOURCE, classes)
+        for keys in sorted({cell.keys for cell in cells}):
+            chosen = [cell for cell in cells if cell.keys == keys]
+            reference = [cell for cell in chosen if cell.emit == STREAMS_EMIT][-1]
             # Kafka Streams takes minutes, so it runs once. Its results are the reference.
-            sample, expected = measure_streams(count, keys, records)
-            yield Count(keys, STREAMS_EMIT), STREAMS, sample
+            sample, expected = measure_streams(count, reference, records)
+            yield reference, STREAMS, sample
             with http_node.running("unused", 1) as node:
                 java(count, "gen", node.bootstrap, TOPIC, PARTITIONS, records, keys)
-                for turn in range(options.rounds):
-                    for cell in (cell for cell in CELLS if cell.keys == keys):
+                if reference.guarantee == EXACTLY_ONCE:
+                    # The first transaction creates the internal topics, which every later start then loads.
+                    measure_processor(node, count, reference, "warm-up", records, expected)
+                for turn in range(rounds):
+                    for cell in chosen:
                         yield cell, CURRENT, measure_processor(node, count, cell, turn, records, expected)
-
-
-def compile_count(classes):
-    """Returns the command that runs Count.java."""
-    kafka = TESTS / "peers" / "kafka"
-    libraries = subprocess.check_output([kafka / "fetch"], text=True).strip()
-    source = TESTS / "peers" / "bench" / "kafka-streams-count" / "src" / "main" / "java" / "Count.java"
-    subprocess.run(["javac", "-proc:none", "-cp", f"{libraries}/*", "-d", classes, source], check=True)
-    logging = f"-Dlog4j2.configurationFile={kafka}/log4j2-tools.xml"
-    return ["java", "-Xmx1G", logging, "-cp", f"{classes}:{libraries}/*", "Count"]
 
 
 def java(count, *arguments):
@@ -81,17 +84,18 @@ def java(count, *arguments):
 
 
 def digest(count, bootstrap, topic):
-    """The number of results, and a summary of the last ones in the closed windows."""
+    """The number of committed results, and a summary of the last ones in the closed windows."""
     results, *summary = map(int, java(count, "digest", bootstrap, topic).split())
     return results, summary
 
 
-def measure_streams(count, keys, records):
+def measure_streams(count, cell, records):
     with tempfile.TemporaryDirectory(prefix="millstream-bench-streams-") as directory, contextlib.ExitStack() as stack:
         broker = sides.start(sides.KAFKA, pathlib.Path(directory) / "node")
         stack.callback(broker.kill)
-        java(count, "gen", broker.bootstrap, TOPIC, PARTITIONS, records, keys)
-        load = clients.run([*count, "run", broker.bootstrap, TOPIC, records, "at_least_once", 1], broker.process_id())
+        java(count, "gen", broker.bootstrap, TOPIC, PARTITIONS, records, cell.keys)
+        command = [*count, "run", broker.bootstrap, TOPIC, records, STREAMS_GUARANTEES[cell.guarantee], 1]
+        load = clients.run(command, broker.process_id())
         found = re.search(r"rate=(\d+) .* VmHWM: (\d+) kB", load.output)
         if not found:
             raise ClientError(f"Kafka Streams printed no result: {load.output[-600:]}")
@@ -111,12 +115,13 @@ def measure_processor(node, count, cell, turn, records, expected):
         return time.monotonic(), measure.cpu_seconds(node.process_id()), measure.machine_busy_seconds()
 
     module = pathlib.Path(os.environ.get("PLUGINS_FOLDER", harness.ROOT / "target" / "plugins")) / "window-aggregates.wasm"
-    name = f"{cell.emit}-{turn}"
+    name = f"{cell.emit}-{cell.guarantee.replace('_', '-')}-{turn}"
     specification = {
         "module": json.loads(node.api("POST", "modules", module.read_bytes()))["sha256"],
         "input": TOPIC, "from": "earliest", "output": name, "config": {"aggregate": "count"}, "emit": cell.emit,
         "window": {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0},
         **({"emit_interval_ms": EMIT_INTERVAL_MS} if cell.emit == "interval" else {}),
+        **({"guarantee": cell.guarantee} if cell.guarantee == EXACTLY_ONCE else {}),
     }  # fmt: skip
     # A new process has its own peak of memory.
     node.stop()
