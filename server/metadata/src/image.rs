@@ -15,8 +15,10 @@ mod features;
 mod security;
 mod snapshot;
 mod topics;
+mod transactions;
 
 pub use client_quotas::{ClientQuotasImage, QuotaEntity};
+pub(crate) use cluster::takes_markers;
 pub use cluster::{BrokerEpoch, BrokerRegistration, ClusterImage, ControllerRegistration, Endpoint, SupportedRange};
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage, texts};
 pub use features::FeaturesImage;
@@ -24,6 +26,7 @@ pub use security::SecurityImage;
 pub use topics::{
     ElectionEpoch, LOST_DIRECTORY, LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage,
 };
+pub use transactions::TransactionsDisabled;
 
 pub(crate) const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
 

@@ -26,6 +26,6 @@ pub use config_description::describe_resource;
 pub use controller::{Controller, ControllerOptions, Entropy, OpContext, Outcome, Refusal, mark_millstream_broker};
 pub use delta::{Delta, Replay, TopicDelta};
 pub use forwarding::FORWARDED_APIS;
-pub use image::{Image, ReplayError};
+pub use image::{Image, ReplayError, TransactionsDisabled};
 pub use log_report::{LogReports, LogSummary};
 pub use record::{MetadataVersion, RecordError, SealedRecord, seal};

@@ -22,8 +22,8 @@ const SILENCE: Duration = Duration::from_secs(3);
 
 impl Controller {
     /// # Errors
-    /// If the broker belongs to another cluster, its id is in use, it does not support the finalized features, or it must
-    /// wait for other brokers.
+    /// If the broker belongs to another cluster, its id is in use, it does not support the features that the cluster
+    /// uses, or it must wait for other brokers.
     pub fn register_broker(
         &mut self,
         request: &BrokerRegistrationRequest,
@@ -64,6 +64,7 @@ impl Controller {
         self.check_directories(id, &request.log_dirs)?;
         self.check_supports_features(request)?;
         let mut record = registration_record(request);
+        self.check_takes_markers(&record)?;
         let mut records = Vec::new();
         match same {
             Some(same) => {

@@ -1,12 +1,14 @@
-//! Checks that a registering node supports the cluster's finalized features.
+//! Checks that a registering node supports the cluster's finalized features, and transactions once they are in use.
 
 use bytes::Bytes;
 use model::ErrorCode;
+use protocol::internal_records::metadata::RegisterBrokerRecord;
 use protocol::messages::broker_registration_request::BrokerRegistrationRequest;
 
+use super::internal_topics::TRANSACTION_TOPIC;
 use super::{Controller, Refusal};
 use crate::MetadataVersion;
-use crate::image::FeaturesImage;
+use crate::image::{FeaturesImage, takes_markers};
 
 /// The tagged field that marks a Millstream broker's registration. Kafka numbers its own tags from 0 and ignores others.
 const MILLSTREAM_TAG: u32 = 0x4d53;
@@ -60,6 +62,22 @@ impl Controller {
             }
         }
         Ok(())
+    }
+
+    /// Transactions are in use if they are enabled and their topic exists. They are not enabled while any broker has an
+    /// old registration, so such a broker can restart at any point of a rolling upgrade.
+    ///
+    /// # Errors
+    /// If the broker cannot take markers, and transactions are in use.
+    pub(super) fn check_takes_markers(&self, record: &RegisterBrokerRecord) -> Result<(), Refusal> {
+        let image = self.image();
+        let is_in_use = image.check_transactions().is_ok() && image.topics.by_name(TRANSACTION_TOPIC).is_some();
+        if takes_markers(record) || !is_in_use {
+            return Ok(());
+        }
+        let message = "The cluster uses transactions, and the broker runs a Millstream version without them. It would show \
+                       aborted records and leave transactions open. Upgrade the broker.";
+        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 
     fn check_range(&self, feature: &str, least: i16, greatest: i16) -> Result<(), Refusal> {

@@ -13,6 +13,7 @@ use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicCo
 use super::{Controller, Refusal};
 use crate::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
 
+pub(super) const TRANSACTION_TOPIC: &str = "__transaction_state";
 const CLEANUP_POLICY: &str = "cleanup.policy";
 /// The replication factor that internal topics grow to if the operator sets none.
 const REPLICATION_FACTOR: usize = 3;
@@ -44,7 +45,7 @@ static INTERNAL_TOPICS: [InternalTopic; 8] = [
         ],
     },
     InternalTopic {
-        name: "__transaction_state",
+        name: TRANSACTION_TOPIC,
         partitions: Source::BrokerKey("transaction.state.log.num.partitions"),
         replication_factor_key: "transaction.state.log.replication.factor",
         cleanup_policy: "compact",

@@ -25,6 +25,7 @@ mod reassignment;
 mod replaying;
 mod restarts;
 mod topics;
+mod transactions;
 
 /// SplitMix64.
 pub(crate) struct Seeded(pub(crate) u64);

@@ -11,7 +11,7 @@ use protocol::internal_records::metadata::{
     UnregisterControllerRecord, register_broker_record, register_controller_record,
 };
 
-use super::{ReplayError, broker_id};
+use super::{FeaturesImage, ReplayError, broker_id};
 
 /// Identifies one broker registration and fences earlier ones. It is the metadata log's end offset at registration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -78,9 +78,16 @@ pub struct BrokerRegistration {
     /// `None` until the broker reports that it has caught up.
     pub cordoned_directories: Option<Vec<DirectoryId>>,
     is_migrating_zk_broker: bool,
+    takes_markers: bool,
 }
 
 impl BrokerRegistration {
+    /// Whether the broker writes transaction markers and hides aborted records.
+    #[must_use]
+    pub fn takes_markers(&self) -> bool {
+        self.takes_markers
+    }
+
     /// Whether it may lead and be in sync.
     #[must_use]
     pub fn is_active(&self) -> bool {
@@ -242,6 +249,7 @@ impl ClusterImage {
             directories: sorted(&record.log_dirs),
             cordoned_directories: record.cordoned_log_dirs.as_deref().map(sorted),
             is_migrating_zk_broker: record.is_migrating_zk_broker,
+            takes_markers: takes_markers(record),
         };
         self.brokers.insert(id, Arc::new(registration));
         Ok(())
@@ -326,6 +334,16 @@ impl ClusterImage {
             None => Err(ReplayError::UnknownController(id)),
         }
     }
+}
+
+/// A Millstream broker without transactions registers `transaction.version` with level 0 only, and every controller stores
+/// that range as it is. A Kafka broker registers a higher level. Before Kafka 4.0 it omits the feature.
+///
+/// The first Millstream release registered Kafka's ranges. It ran only as a single node, so an upgrade replaces that
+/// registration before the node serves a request.
+pub(crate) fn takes_markers(record: &RegisterBrokerRecord) -> bool {
+    let mut features = record.features.iter();
+    !features.any(|it| &*it.name == FeaturesImage::TRANSACTION && it.max_supported_version == 0)
 }
 
 /// Sorts the ranges by feature name. Their encoded order is arbitrary and varies between Kafka's records.

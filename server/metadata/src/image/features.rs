@@ -26,7 +26,7 @@ impl FeaturesImage {
     pub const SERVED: [(&str, i16, i16); 7] = [
         (MetadataVersion::FEATURE, 7, 33),
         (Self::KRAFT, 0, 1),
-        (Self::TRANSACTION, 0, 0),
+        (Self::TRANSACTION, 0, 2),
         (Self::GROUP, 0, 0),
         (Self::ELIGIBLE_LEADER_REPLICAS, 0, 1),
         (Self::SHARE, 0, 0),

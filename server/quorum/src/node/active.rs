@@ -107,6 +107,12 @@ impl Active {
             entropy,
         };
         let decided = decide(&mut self.controller, &call.request, call.version, &mut context);
+        // The response has no field for the cause.
+        if let (Request::BrokerRegistration(request), Err(refusal)) = (&call.request, &decided)
+            && refusal.code == ErrorCode::UnsupportedVersion
+        {
+            tracing::warn!(broker_id = request.broker_id, %refusal, "refusing to register a broker");
+        }
         let response = match decided.and_then(|it| self.append(it.records, now).map(|()| it.response)) {
             Ok(response) => Some(response),
             Err(refusal) => refused(&call.request, call.version, &refusal),
