@@ -24,6 +24,7 @@ mod config_layers;
 mod configs;
 mod controller_registration;
 mod directory_assignment;
+mod feature_updates;
 mod features;
 mod in_sync_changes;
 mod internal_topics;

@@ -14,6 +14,7 @@ pub const FORWARDED_APIS: &[(ApiKey, RangeInclusive<i16>)] = &[
     (ApiKey::AlterPartitionReassignments, 0..=1),
     (ApiKey::ListPartitionReassignments, 0..=0),
     (ApiKey::DescribeQuorum, 0..=2),
+    (ApiKey::UpdateFeatures, 0..=2),
     (ApiKey::UnregisterBroker, 0..=0),
     (ApiKey::AddRaftVoter, 0..=1),
     (ApiKey::RemoveRaftVoter, 0..=0),

@@ -42,6 +42,12 @@ impl MetadataVersion {
         self.0 < 12
     }
 
+    /// Whether controllers register (3.7-IV0).
+    #[must_use]
+    pub const fn has_controller_registration(self) -> bool {
+        self.0 >= 15
+    }
+
     /// Whether partitions record the directory of each replica (3.7-IV2).
     #[must_use]
     pub const fn has_directories(self) -> bool {
@@ -52,6 +58,14 @@ impl MetadataVersion {
     #[must_use]
     pub const fn has_cordoned_directories(self) -> bool {
         self.0 >= 30
+    }
+
+    /// Whether the metadata at this level may hold something that the `lower` level cannot.
+    #[must_use]
+    pub fn has_changed_metadata_since(self, lower: MetadataVersion) -> bool {
+        // The levels that Kafka 4.4.0 marks as changing the metadata.
+        let changes = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
+        changes.into_iter().any(|level| lower.0 < level && level <= self.0)
     }
 }
 

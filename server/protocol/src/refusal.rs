@@ -20,8 +20,8 @@ use crate::messages::{
     leave_group_response::*, list_groups_response::*, list_offsets_response::*,
     list_partition_reassignments_response::*, offset_commit_response::*, offset_delete_response::*,
     offset_fetch_response::*, offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*,
-    sync_group_response::*, unregister_broker_response::*, update_raft_voter_response::UpdateRaftVoterResponse,
-    vote_response::VoteResponse,
+    sync_group_response::*, unregister_broker_response::*, update_features_response::UpdateFeaturesResponse,
+    update_raft_voter_response::UpdateRaftVoterResponse, vote_response::VoteResponse,
 };
 use crate::{Request, Response, Text};
 
@@ -76,6 +76,7 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::RemoveRaftVoter(_) => new!(RemoveRaftVoterResponse { error_code, error_message }).into(),
         Request::SyncGroup(_) => new!(SyncGroupResponse { error_code }).into(),
         Request::UnregisterBroker(_) => new!(UnregisterBrokerResponse { error_code, error_message }).into(),
+        Request::UpdateFeatures(_) => new!(UpdateFeaturesResponse { error_code, error_message }).into(),
         Request::UpdateRaftVoter(_) => new!(UpdateRaftVoterResponse { error_code }).into(),
         Request::Vote(_) => new!(VoteResponse { error_code }).into(),
         _ => return None,

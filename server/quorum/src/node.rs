@@ -154,7 +154,7 @@ impl<D: Disk> Node<D> {
             (Request::CreateTopics(_) | Request::CreatePartitions(_), ..) if !self.log.accepts_new_data() => {
                 Some(call.refuse(&disk_refused()))
             }
-            (_, Some(_), Role::Active(active)) => active.decide(call, now, entropy),
+            (_, Some(_), Role::Active(active)) => active.decide(call, self.log.voters(), now, entropy),
         };
         self.outputs.extend(response);
         self.proceed(now)

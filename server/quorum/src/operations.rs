@@ -3,8 +3,9 @@
 use std::ops::RangeInclusive;
 
 use metadata::{Controller, OpContext, Outcome, Refusal};
-use model::ErrorCode;
+use model::{BrokerId, ErrorCode};
 use protocol::{ApiKey, Request, Response};
+use raft::VoterSet;
 
 pub(crate) struct Operation {
     pub(crate) api_key: ApiKey,
@@ -27,6 +28,7 @@ pub(crate) const OPERATIONS: &[Operation] = &[
     from_clients(ApiKey::AlterPartitionReassignments, 0..=1),
     from_clients(ApiKey::ListPartitionReassignments, 0..=0),
     from_clients(ApiKey::ElectLeaders, 0..=2),
+    from_clients(ApiKey::UpdateFeatures, 0..=2),
     from_clients(ApiKey::UnregisterBroker, 0..=0),
 ];
 
@@ -49,6 +51,7 @@ pub(crate) fn decide(
     controller: &mut Controller,
     request: &Request,
     version: i16,
+    voters: &VoterSet,
     context: &mut OpContext<'_>,
 ) -> Result<Outcome<Response>, Refusal> {
     match request {
@@ -65,6 +68,10 @@ pub(crate) fn decide(
         Request::AlterPartitionReassignments(it) => Ok(general(controller.alter_partition_reassignments(it))),
         Request::ListPartitionReassignments(it) => Ok(general(controller.list_partition_reassignments(it))),
         Request::ElectLeaders(it) => controller.elect_leaders(it).map(general),
+        Request::UpdateFeatures(it) => {
+            let voters: Vec<BrokerId> = voters.iter().map(|voter| voter.key.id).collect();
+            controller.update_features(it, &voters).map(general)
+        }
         Request::UnregisterBroker(it) => controller.unregister_broker(it).map(general),
         _ => Err(Refusal::bare(ErrorCode::UnsupportedVersion)),
     }
@@ -102,6 +109,7 @@ pub fn is_not_controller(response: &Response) -> bool {
         Response::AlterPartitionReassignments(it) => it.error_code == moved,
         Response::ListPartitionReassignments(it) => it.error_code == moved,
         Response::ElectLeaders(it) => it.error_code == moved,
+        Response::UpdateFeatures(it) => it.error_code == moved,
         Response::UnregisterBroker(it) => it.error_code == moved,
         Response::CreateTopics(it) => it.topics.iter().any(|it| it.error_code == moved),
         Response::DeleteTopics(it) => it.responses.iter().any(|it| it.error_code == moved),

@@ -87,7 +87,7 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
 
         Request::DescribeLogDirs(_) | Request::DescribeQuorum(_) | Request::ListPartitionReassignments(_) => needs.right(Describe, Cluster),
         Request::AlterReplicaLogDirs(_) | Request::AlterPartitionReassignments(_) | Request::ElectLeaders(_)
-        | Request::UnregisterBroker(_) | Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => needs.right(Alter, Cluster),
+        | Request::UpdateFeatures(_) | Request::UnregisterBroker(_) | Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => needs.right(Alter, Cluster),
         // The request inside an envelope is then judged for the client that made it.
         Request::Envelope(_) | Request::BrokerRegistration(_) | Request::BrokerHeartbeat(_) | Request::ControllerRegistration(_)
         | Request::AllocateProducerIds(_) | Request::AlterPartition(_) | Request::AssignReplicasToDirs(_) | Request::Vote(_)

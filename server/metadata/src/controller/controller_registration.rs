@@ -8,9 +8,6 @@ use protocol::messages::controller_registration_response::ControllerRegistration
 
 use super::{Controller, Outcome, Refusal};
 
-/// The metadata version that introduced controller registration.
-const NEEDS_METADATA_VERSION: i16 = 15;
-
 impl Controller {
     /// # Errors
     /// If the metadata version is too old, or the id is negative.
@@ -19,7 +16,7 @@ impl Controller {
         request: &ControllerRegistrationRequest,
     ) -> Result<Outcome<ControllerRegistrationResponse>, Refusal> {
         let version = self.image().features.metadata_version();
-        if version.is_none_or(|version| version.level() < NEEDS_METADATA_VERSION) {
+        if version.is_none_or(|version| !version.has_controller_registration()) {
             let message = "The current MetadataVersion is too old to support controller registrations.";
             return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
         }

@@ -27,7 +27,7 @@ fn is_millstream_broker(request: &BrokerRegistrationRequest) -> bool {
 
 impl Controller {
     /// The finalized level of any feature, `kraft.version` included.
-    fn finalized_level(&self, feature: &str) -> i16 {
+    pub(super) fn finalized_level(&self, feature: &str) -> i16 {
         if feature == FeaturesImage::KRAFT {
             self.options.kraft_version
         } else {

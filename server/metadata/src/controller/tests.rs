@@ -16,6 +16,7 @@ use crate::image::{ConfigResource, FeaturesImage, PartitionImage};
 mod brokers;
 mod configs;
 mod elections;
+mod feature_updates;
 mod golden;
 mod in_sync;
 mod internal_topics;

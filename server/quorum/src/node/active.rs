@@ -12,7 +12,7 @@ use model::{ControllerEpoch, ErrorCode, Monotonic, Offset};
 use protocol::internal_records::control::ControlRecord;
 use protocol::internal_records::metadata::{BeginTransactionRecord, EndTransactionRecord, MetadataRecord, NoOpRecord};
 use protocol::{Request, Response};
-use raft::{CallId, Log};
+use raft::{CallId, Log, VoterSet};
 use storage::Disk;
 
 use super::output::{NodeError, Output};
@@ -94,7 +94,13 @@ impl Active {
     }
 
     /// Decides a request. Returns the response if it need not wait.
-    pub(super) fn decide(&mut self, call: Call, now: Moment, entropy: &mut dyn Entropy) -> Option<Output> {
+    pub(super) fn decide(
+        &mut self,
+        call: Call,
+        voters: &VoterSet,
+        now: Moment,
+        entropy: &mut dyn Entropy,
+    ) -> Option<Output> {
         if self.waiting.len() >= WAITING_MAX {
             let message = Some("too many requests wait for the controller quorum".to_owned());
             return Some(call.refuse(&Refusal {
@@ -106,7 +112,7 @@ impl Active {
             now: now.monotonic,
             entropy,
         };
-        let decided = decide(&mut self.controller, &call.request, call.version, &mut context);
+        let decided = decide(&mut self.controller, &call.request, call.version, voters, &mut context);
         // The response has no field for the cause.
         if let (Request::BrokerRegistration(request), Err(refusal)) = (&call.request, &decided)
             && refusal.code == ErrorCode::UnsupportedVersion

@@ -89,6 +89,7 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
         ApiKey::DescribeQuorum => Request::DescribeQuorum(Default::default()),
         ApiKey::ListPartitionReassignments => Request::ListPartitionReassignments(Default::default()),
         ApiKey::AlterPartitionReassignments => Request::AlterPartitionReassignments(Default::default()),
+        ApiKey::UpdateFeatures => Request::UpdateFeatures(Default::default()),
         ApiKey::UnregisterBroker => Request::UnregisterBroker(Default::default()),
         ApiKey::AddRaftVoter => Request::AddRaftVoter(Default::default()),
         ApiKey::RemoveRaftVoter => Request::RemoveRaftVoter(Default::default()),

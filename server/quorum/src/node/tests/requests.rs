@@ -4,6 +4,7 @@ use protocol::Writer;
 use protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use protocol::messages::vote_request::{self, VoteRequest};
 
 use super::*;
@@ -106,12 +107,42 @@ fn invalid_requests_get_their_error_and_leave_the_leader_in_place() {
     }
 }
 
+fn lower_transaction_version(max_version_level: i16) -> Request {
+    let update = FeatureUpdateKey {
+        feature: "transaction.version".into(),
+        max_version_level,
+        upgrade_type: 2,
+        ..Default::default()
+    };
+    Request::from(UpdateFeaturesRequest {
+        feature_updates: vec![update],
+        ..Default::default()
+    })
+}
+
+#[test]
+fn a_feature_update_is_committed_or_refused_as_a_whole() {
+    let mut node = leader();
+    for (level, expected) in [(1, ErrorCode::None), (2, ErrorCode::InvalidUpdateVersion)] {
+        let Response::UpdateFeatures(response) = call(&mut node, lower_transaction_version(level), at(2)).unwrap()
+        else {
+            panic!("update")
+        };
+        assert_eq!(response.error_code, expected.code());
+        assert_eq!(node.image().features.level("transaction.version"), 1);
+    }
+    let moved = operations::refused(&lower_transaction_version(1), 2, &not_controller());
+    assert!(operations::is_not_controller(&moved.unwrap()));
+}
+
 #[test]
 fn responses_can_be_encoded_in_every_served_version() {
     let mut node = leader();
     for (request, versions) in [
         (fetch(1, 0, 0).into(), 13..=18),
         (vote(2, 1), 0..=2),
+        (lower_transaction_version(2), 0..=2),
+        (lower_transaction_version(-1), 0..=2),
         (describe_quorum::request().into(), describe_quorum::VERSIONS),
     ] {
         for version in versions {
