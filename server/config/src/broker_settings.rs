@@ -149,6 +149,16 @@ pub struct GroupSettings {
     pub offset_commit_timeout: Duration,
 }
 
+/// The limits of the transaction coordinator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TransactionSettings {
+    /// The longest transaction timeout that a producer can request.
+    pub timeout_max: Duration,
+    /// How long an unused transactional id is kept.
+    pub id_expiration: Duration,
+    pub expiration_check_interval: Duration,
+}
+
 /// The settings used to create an internal topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct InternalTopicSettings {
@@ -174,6 +184,8 @@ pub struct BrokerSettings {
     pub replication: ReplicationSettings,
     pub groups: GroupSettings,
     pub offsets_topic: InternalTopicSettings,
+    pub transactions: TransactionSettings,
+    pub transaction_topic: InternalTopicSettings,
     /// The default partition count for new topics.
     pub partitions: u32,
     pub replication_factor: u16,
@@ -233,6 +245,12 @@ impl BrokerSettings {
                 partitions: values.count("offsets.topic.num.partitions")?,
                 replication_factor: factor(values, "offsets.topic.replication.factor")?,
                 segment_bytes: values.count("offsets.topic.segment.bytes")?,
+            },
+            transactions: transactions(values)?,
+            transaction_topic: InternalTopicSettings {
+                partitions: values.count("transaction.state.log.num.partitions")?,
+                replication_factor: factor(values, "transaction.state.log.replication.factor")?,
+                segment_bytes: values.count("transaction.state.log.segment.bytes")?,
             },
             partitions: values.count("num.partitions")?,
             replication_factor: factor(values, "default.replication.factor")?,
@@ -426,6 +444,14 @@ fn groups(values: &BrokerValues) -> Result<GroupSettings, ConfigError> {
     })
 }
 
+fn transactions(values: &BrokerValues) -> Result<TransactionSettings, ConfigError> {
+    Ok(TransactionSettings {
+        timeout_max: millis(values, "transaction.max.timeout.ms")?,
+        id_expiration: millis(values, "transactional.id.expiration.ms")?,
+        expiration_check_interval: millis(values, "transaction.remove.expired.transaction.cleanup.interval.ms")?,
+    })
+}
+
 fn http_listeners(values: &BrokerValues) -> Result<Vec<SocketAddr>, ConfigError> {
     let name = "millstream.http.listeners";
     let entries = values.list(name)?;
@@ -509,6 +535,14 @@ mod tests {
         assert_eq!(settings.log.cleaner_bytes_per_second, None);
         assert_eq!(settings.offsets_topic.partitions, 50);
         assert_eq!(settings.offsets_topic.replication_factor, 3);
+        assert_eq!(
+            settings.transactions,
+            TransactionSettings {
+                timeout_max: Duration::from_mins(15),
+                id_expiration: Duration::from_mins(7 * 24 * 60),
+                expiration_check_interval: Duration::from_mins(60),
+            }
+        );
         assert_eq!(settings.connections.idle_max, Some(Duration::from_mins(10)));
         assert_eq!(settings.heartbeat.session_timeout, Duration::from_secs(9));
         assert_eq!(settings.http_listeners, ["127.0.0.1:8080".parse().expect("an address")]);

@@ -78,6 +78,8 @@ pub enum KeySupport {
     NotYet,
     /// Applies only to the JVM or to Java classes.
     NotApplicable,
+    /// Without effect, for the given reason.
+    Ignored(&'static str),
 }
 
 /// One key of one scope.
@@ -193,6 +195,11 @@ impl KeyDefinition {
 
     pub(crate) const fn not_applicable(mut self) -> Self {
         self.support = KeySupport::NotApplicable;
+        self
+    }
+
+    pub(crate) const fn ignored(mut self, reason: &'static str) -> Self {
+        self.support = KeySupport::Ignored(reason);
         self
     }
 

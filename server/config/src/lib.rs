@@ -27,7 +27,7 @@ pub use address::Address;
 pub use alter::{Change, Changed, Operation, Target, alter, check_broker, check_topic, replace};
 pub use broker_settings::{
     BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, FetchSettings, GroupSettings, InternalTopicSettings,
-    LogSettings, NodeRoles, QuorumSettings, ReplicationSettings, Voter,
+    LogSettings, NodeRoles, QuorumSettings, ReplicationSettings, TransactionSettings, Voter,
 };
 pub use check::Check;
 pub use compatibility::compatibility_table;

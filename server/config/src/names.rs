@@ -14,6 +14,8 @@ pub enum Notice {
     NotApplicable(String),
     /// The key was removed from Kafka.
     Removed(String, &'static str),
+    /// The key has no effect, for the given reason.
+    Ignored(String, &'static str),
     /// Read, but without effect so far.
     NotYet(String),
     /// A key in the file that resembles no known key.
@@ -30,7 +32,7 @@ impl std::fmt::Display for Notice {
             Notice::NotApplicable(name) => {
                 write!(f, "{name} is ignored: it applies only to the JVM or to Java classes")
             }
-            Notice::Removed(name, since) => write!(f, "{name} is ignored: {since}"),
+            Notice::Removed(name, reason) | Notice::Ignored(name, reason) => write!(f, "{name} is ignored: {reason}"),
             Notice::NotYet(name) => write!(f, "{name} is accepted but not yet in effect"),
             Notice::OneReplica(name) => write!(
                 f,
@@ -186,6 +188,7 @@ pub(crate) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
             KeySupport::InEffect => None,
             KeySupport::NotYet => Some(Notice::NotYet(name.to_owned())),
             KeySupport::NotApplicable => Some(Notice::NotApplicable(name.to_owned())),
+            KeySupport::Ignored(reason) => Some(Notice::Ignored(name.to_owned(), reason)),
         });
     }
     if let Some((_, since)) = REMOVED.iter().find(|(removed, _)| *removed == name) {

@@ -194,6 +194,11 @@ pub(crate) fn warn_about_replication(settings: &BrokerSettings, static_configs: 
             settings.offsets_topic.replication_factor,
             "the offsets topic for consumer groups",
         ),
+        (
+            "transaction.state.log.replication.factor",
+            settings.transaction_topic.replication_factor,
+            "the topic for transactions",
+        ),
     ] {
         if factor > 1 && static_configs.contains_key(key) {
             warn!(

@@ -6,15 +6,6 @@ use crate::layers::Configs;
 /// `log.dirs` of a node whose configuration names no directory.
 pub const DEFAULT_LOG_DIRECTORY: &str = "./millstream-data/log";
 
-/// Kafka's defaults for these keys need three brokers.
-pub(super) const ONE_REPLICA: [&str; 5] = [
-    "offsets.topic.replication.factor",
-    "share.coordinator.state.topic.min.isr",
-    "share.coordinator.state.topic.replication.factor",
-    "transaction.state.log.min.isr",
-    "transaction.state.log.replication.factor",
-];
-
 /// Whether a file leaves out something that a node with both roles needs. A complete KRaft file keeps Kafka's defaults.
 pub(super) fn is_partial(values: &Configs) -> bool {
     let roles: Vec<&str> = entries(values, "process.roles").collect();
@@ -47,10 +38,8 @@ pub(super) fn complete(values: &mut Configs, has_file: bool, controller_port: u1
     if names_controllers(values) {
         return added;
     }
-    // The replication factors stay unset, so that the controller adds replicas when brokers join.
-    for name in ONE_REPLICA.iter().filter(|name| name.ends_with(".min.isr")) {
-        fill(values, name, "1");
-    }
+    // The replication factors and minimums of internal topics stay unset, so that the controller raises them when brokers
+    // join.
     if let Some(address) = controller_address(values) {
         let host = if address.starts_with(':') { "127.0.0.1" } else { "" };
         let address = format!("{host}{address}");

@@ -313,14 +313,45 @@ fn old_address_keys_bind_no_more_than_the_file_asks_for() {
 
 #[test]
 fn replication_factors_of_a_zookeeper_mode_file_are_lowered_with_a_notice() {
-    let key = "offsets.topic.replication.factor";
-    let loaded = load(&format!("{key}=3")).unwrap();
-    assert_eq!(loaded.configs.static_values.get(key), None);
-    let member = load(&format!("controller.quorum.voters=1@a:1,2@b:1\n{key}=3")).unwrap();
-    assert_eq!(member.configs.static_values[key], "3");
-    assert_eq!(loaded.notices, [Notice::OneReplica(key)]);
-    let kraft = load(&format!("process.roles=broker,controller\n{key}=3")).unwrap();
-    assert_eq!(kraft.configs.static_values[key], "3");
+    for key in [
+        "offsets.topic.replication.factor",
+        "transaction.state.log.replication.factor",
+    ] {
+        let loaded = load(&format!("{key}=3")).unwrap();
+        assert_eq!(loaded.configs.static_values.get(key), None);
+        let member = load(&format!("controller.quorum.voters=1@a:1,2@b:1\n{key}=3")).unwrap();
+        assert_eq!(member.configs.static_values[key], "3");
+        assert_eq!(loaded.notices, [Notice::OneReplica(key)]);
+        let kraft = load(&format!("process.roles=broker,controller\n{key}=3")).unwrap();
+        assert_eq!(kraft.configs.static_values[key], "3");
+    }
+}
+
+#[test]
+fn transaction_keys_without_effect_say_why() {
+    for (line, reason) in [
+        (
+            "transaction.two.phase.commit.enable=true",
+            "two-phase commit is not supported",
+        ),
+        ("transaction.partition.verification.enable=false", "always verified"),
+        (
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms=1",
+            "as soon as it times out",
+        ),
+    ] {
+        let notices: Vec<String> = load(line).unwrap().notices.iter().map(ToString::to_string).collect();
+        assert!(
+            matches!(notices.as_slice(), [notice] if notice.contains(reason)),
+            "{notices:?}"
+        );
+    }
+    assert_eq!(
+        load("transaction.max.timeout.ms=1\ntransaction.state.log.min.isr=3")
+            .unwrap()
+            .notices,
+        []
+    );
 }
 
 #[test]

@@ -3,7 +3,11 @@
 use crate::layers::Configs;
 use crate::names::Notice;
 
-const REPLICATION_FACTORS: [&str; 2] = ["default.replication.factor", "offsets.topic.replication.factor"];
+const REPLICATION_FACTORS: [&str; 3] = [
+    "default.replication.factor",
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+];
 
 pub(super) fn adapt(values: &mut Configs) -> Vec<Notice> {
     if !values.contains_key("listeners") {
@@ -13,8 +17,8 @@ pub(super) fn adapt(values: &mut Configs) -> Vec<Notice> {
     if super::single_node::names_controllers(values) {
         return notices;
     }
-    // With more replicas than brokers, no topic and no consumer group could be created. Unset, both keys give a single
-    // node one replica.
+    // With more replicas than brokers, no topic, consumer group or transaction could be created. Unset, these keys give a
+    // single node one replica.
     for key in REPLICATION_FACTORS {
         if values
             .get(key)

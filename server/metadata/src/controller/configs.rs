@@ -16,7 +16,7 @@ use super::internal_topics::check_cleanup_policy;
 use super::{Controller, Outcome, Refusal, check_batch, duplicates};
 use crate::image::{ConfigResource, ConfigResourceType, wire_ids};
 
-const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
+pub(super) const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 /// Kafka limits values to a 16-bit length, although the log format allows 32 bits.
 const VALUE_BYTES_MAX: usize = 32_767;
 
@@ -99,14 +99,23 @@ impl Controller {
             check_cleanup_policy(&resource, &name, value.as_deref())?;
             records.push(resource.record(name.into(), value.map(Text::from)));
         }
+        Ok(self.with_eligible_cleared(&resource, records))
+    }
+
+    /// Adds to the config `records` of a resource what a new `min.insync.replicas` among them requires.
+    pub(super) fn with_eligible_cleared(
+        &self,
+        resource: &ConfigResource,
+        mut records: Vec<MetadataRecord>,
+    ) -> Vec<MetadataRecord> {
         if self.image().features.has_eligible_leader_replicas()
-            && let Some(clear) = clear_eligible(&resource, &records)
+            && let Some(clear) = clear_eligible(resource, &records)
         {
             let restored = self.restore_leaderless(&clear);
             records.push(clear.into());
             records.extend(restored);
         }
-        Ok(records)
+        records
     }
 
     /// Undoes `clear` for partitions without a leader. They commit nothing under the new minimum, so their eligible

@@ -12,6 +12,7 @@ use protocol::internal_records::metadata::{FeatureLevelRecord, MetadataRecord};
 use protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use protocol::messages::update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
 
+use super::configs::MIN_IN_SYNC_REPLICAS;
 use super::{Controller, Outcome, Refusal, check_batch};
 use crate::MetadataVersion;
 use crate::image::{ConfigResource, ConfigResourceType, FeaturesImage, SupportedRange};
@@ -19,7 +20,6 @@ use crate::image::{ConfigResource, ConfigResourceType, FeaturesImage, SupportedR
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
-const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 /// The `metadata.version` whose partition records hold eligible leader replicas (4.0-IV1).
 const FIRST_WITH_ELIGIBLE: i16 = 23;
 /// The characters of a client's feature name that an error repeats.

@@ -4,14 +4,19 @@
 //! topics is fixed: with another one, retention would delete committed offsets, modules and deployments.
 //!
 //! Unless the operator sets its replication factor, an internal topic has a replica on each broker, up to three.
+//!
+//! The transaction topic has its own `min.insync.replicas`, and so has the share topic. The default of 2 is meant for three
+//! replicas: with two, it would stop all transactions whenever one broker restarts. Unless the operator sets the key, such
+//! a topic uses the cluster's minimum, like the offsets topic, until it has three replicas.
 
 use config::{BrokerConfigs, Configs};
 use model::ErrorCode;
 use protocol::internal_records::metadata::MetadataRecord;
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
+use super::configs::MIN_IN_SYNC_REPLICAS;
 use super::{Controller, Refusal};
-use crate::image::{ConfigResource, ConfigResourceType, Image, TopicImage};
+use crate::image::{ConfigResource, ConfigResourceType, Image, PartitionImage, TopicImage};
 
 pub(super) const TRANSACTION_TOPIC: &str = "__transaction_state";
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -51,10 +56,7 @@ static INTERNAL_TOPICS: [InternalTopic; 8] = [
         cleanup_policy: "compact",
         default_configs: &[
             ("compression.type", Source::Fixed("uncompressed")),
-            (
-                "min.insync.replicas",
-                Source::BrokerKey("transaction.state.log.min.isr"),
-            ),
+            (MIN_IN_SYNC_REPLICAS, Source::BrokerKey("transaction.state.log.min.isr")),
             (
                 "segment.bytes",
                 Source::BrokerKey("transaction.state.log.segment.bytes"),
@@ -70,7 +72,7 @@ static INTERNAL_TOPICS: [InternalTopic; 8] = [
         default_configs: &[
             ("compression.type", Source::Fixed("producer")),
             (
-                "min.insync.replicas",
+                MIN_IN_SYNC_REPLICAS,
                 Source::BrokerKey("share.coordinator.state.topic.min.isr"),
             ),
             ("retention.ms", Source::Fixed("-1")),
@@ -125,7 +127,13 @@ pub fn complete_internal_topic(
     }
     topic.configs.retain(|config| &*config.name != CLEANUP_POLICY);
     let is_set = |name: &str| requested.configs.iter().any(|config| &*config.name == name);
-    for (name, value) in internal.configs_to_set(&layers, is_set) {
+    let replicas = match topic.assignments.first() {
+        Some(assignment) => assignment.broker_ids.len(),
+        None => usize::try_from(topic.replication_factor).unwrap_or(0),
+    };
+    let is_explicit = internal.min_in_sync().is_some_and(|source| source.is_explicit(&layers));
+    let is_deferred = |name: &str| name == MIN_IN_SYNC_REPLICAS && replicas < REPLICATION_FACTOR && !is_explicit;
+    for (name, value) in internal.configs_to_set(&layers, |name| is_set(name) || is_deferred(name)) {
         topic.configs.push(CreatableTopicConfig {
             name: name.into(),
             value: Some(value.into()),
@@ -149,6 +157,26 @@ impl Controller {
         })
     }
 
+    /// The records that give internal topics their own `min.insync.replicas`, once all their partitions have three replicas.
+    pub(super) fn protect_grown_topics(&self) -> Vec<MetadataRecord> {
+        let has_grown = |it: &PartitionImage| it.replicas.len() >= REPLICATION_FACTOR && !it.is_reassigning();
+        let mut records = Vec::new();
+        for internal in &INTERNAL_TOPICS {
+            let (Some(source), Some(topic)) = (internal.min_in_sync(), self.image().topics.by_name(internal.name))
+            else {
+                continue;
+            };
+            let resource = ConfigResource::topic(internal.name);
+            let is_set = self.image().configs.get(&resource, MIN_IN_SYNC_REPLICAS).is_some();
+            if !is_set && topic.partitions.values().all(|it| has_grown(it)) {
+                let value = source.value(&self.own_layers());
+                let record = resource.record(MIN_IN_SYNC_REPLICAS.into(), Some(value.into()));
+                records.extend(self.with_eligible_cleared(&resource, vec![record]));
+            }
+        }
+        records
+    }
+
     /// The records that correct stored internal topics with a wrong cleanup policy. Partition counts stay as they are,
     /// because another count would move groups away from their committed offsets.
     pub(super) fn repair_internal_topics(&self) -> Vec<MetadataRecord> {
@@ -163,7 +191,9 @@ impl Controller {
             if is_right || self.image().topics.by_name(internal.name).is_none() {
                 continue;
             }
-            for (name, value) in internal.configs_to_set(&layers, |name| stored.contains_key(name)) {
+            // Maintenance sets the minimum when it is due.
+            let is_settled = |name: &str| stored.contains_key(name) || name == MIN_IN_SYNC_REPLICAS;
+            for (name, value) in internal.configs_to_set(&layers, is_settled) {
                 records.push(resource.record(name.into(), Some(value.into())));
             }
         }
@@ -217,6 +247,14 @@ impl InternalTopic {
         static_configs.get(self.replication_factor_key)?.trim().parse().ok()
     }
 
+    fn min_in_sync(&self) -> Option<Source> {
+        let default = self
+            .default_configs
+            .iter()
+            .find(|(name, _)| *name == MIN_IN_SYNC_REPLICAS);
+        default.map(|(_, source)| *source)
+    }
+
     fn named(name: &str) -> Option<&'static Self> {
         INTERNAL_TOPICS.iter().find(|topic| topic.name == name)
     }
@@ -231,6 +269,11 @@ impl InternalTopic {
 }
 
 impl Source {
+    /// Whether the operator has chosen the value.
+    fn is_explicit(self, layers: &BrokerConfigs) -> bool {
+        matches!(self, Source::BrokerKey(key) if layers.static_values.contains_key(key))
+    }
+
     fn value(self, layers: &BrokerConfigs) -> String {
         match self {
             Source::Fixed(value) => value.to_owned(),

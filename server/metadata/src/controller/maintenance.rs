@@ -1,5 +1,5 @@
-//! What the controller does without a request: elections for partitions that have no leader, more replicas for
-//! internal topics, and the periodic return of leadership to preferred replicas.
+//! What the controller does without a request: elections for partitions that have no leader, more replicas and
+//! a higher minimum for internal topics, and the periodic return of leadership to preferred replicas.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -92,6 +92,9 @@ impl Controller {
                 records.extend(self.grow(topic, factor, context.entropy));
             }
             records.truncate(CHANGES_MAX);
+            if records.is_empty() {
+                records = self.protect_grown_topics();
+            }
             if !records.is_empty() {
                 return records;
             }

@@ -1,5 +1,7 @@
 //! Internal topics get their settings at creation and keep their cleanup policy.
 
+use protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
+
 use super::configs::{APPEND, DELETE, SET, SUBTRACT, alter};
 use super::reassignment::reassign;
 use super::*;
@@ -142,4 +144,79 @@ fn a_drained_broker_gets_no_replicas_until_its_cordon_is_lifted() {
     assert_eq!((cluster.maintain(), shares(&cluster)[2]), (0, (0, 0)));
     alter(&mut cluster, (4, "2"), DELETE, "cordoned.log.dirs", None);
     assert_eq!(cluster.maintain(), 1);
+}
+
+const TRANSACTIONS: &str = "__transaction_state";
+
+fn own_minimum(cluster: &Cluster) -> Option<String> {
+    configs(cluster, TRANSACTIONS).remove("min.insync.replicas")
+}
+
+/// Reports all replicas of the transaction topic's first partition as in sync.
+fn catch_up(cluster: &mut Cluster) {
+    let partition = cluster.partition(TRANSACTIONS, 0);
+    let states = partition.replicas.iter().map(|id| BrokerState {
+        broker_id: id.get(),
+        broker_epoch: -1,
+        ..Default::default()
+    });
+    let proposal = PartitionData {
+        leader_epoch: partition.leader_epoch.get(),
+        partition_epoch: partition.partition_epoch.get(),
+        new_isr_with_epochs: states.collect(),
+        ..Default::default()
+    };
+    let leader = partition.leader.unwrap().get();
+    let request = AlterPartitionRequest {
+        broker_id: leader,
+        broker_epoch: cluster.epoch_of(leader),
+        topics: vec![TopicData {
+            topic_id: cluster.image().topics.by_name(TRANSACTIONS).unwrap().id,
+            partitions: vec![proposal],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    cluster
+        .op(|controller, _| controller.alter_partition(&request, 3))
+        .unwrap();
+    assert!(!cluster.partition(TRANSACTIONS, 0).is_reassigning());
+}
+
+#[test]
+fn the_transaction_topic_starts_with_its_own_minimum_on_three_brokers_or_on_request() {
+    for (brokers, explicit, expected) in [
+        (1, None, None),
+        (2, None, None),
+        (3, None, Some("2")),
+        (2, Some("2"), Some("2")),
+    ] {
+        let mut cluster = Cluster::with_brokers(brokers);
+        let key = "transaction.state.log.min.isr".to_owned();
+        let static_configs = &mut cluster.controller.options.static_configs;
+        static_configs.extend(explicit.map(|value: &str| (key, value.to_owned())));
+        cluster.create(vec![topic(TRANSACTIONS, -1, -1)]);
+        assert_eq!(cluster.maintain(), 0);
+        assert_eq!(own_minimum(&cluster).as_deref(), expected, "{brokers} brokers");
+    }
+}
+
+#[test]
+fn a_grown_transaction_topic_ends_as_if_it_were_created_on_three_brokers() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create(vec![topic(TRANSACTIONS, 1, -1)]);
+    for id in [1, 2] {
+        cluster.join(id);
+        assert_eq!((cluster.maintain(), cluster.maintain()), (1, 0));
+        assert_eq!(own_minimum(&cluster), None, "broker {id} is still copying");
+        catch_up(&mut cluster);
+    }
+    cluster.fail_over();
+    assert!(cluster.maintain() > 0);
+    assert!(matches!(cluster.log.last(), Some(MetadataRecord::ClearElr(_))));
+    let mut three = Cluster::with_brokers(3);
+    three.create(vec![topic(TRANSACTIONS, 1, -1)]);
+    assert_eq!(configs(&cluster, TRANSACTIONS), configs(&three, TRANSACTIONS));
+    alter(&mut cluster, (2, TRANSACTIONS), SET, "min.insync.replicas", Some("1"));
+    assert_eq!((cluster.maintain(), own_minimum(&cluster).as_deref()), (0, Some("1")));
 }
