@@ -18,7 +18,6 @@ pub mod verify;
 
 pub use batch_file::{BATCH_BYTES_MAX, BatchAt, BatchFile, ReadBatchError, Step, Unreadable, UnreadableRange};
 pub use finding::{Fault, Finding, Severity};
-pub(crate) use slots::TRANSACTION_ENTRY_BYTES;
 pub use slots::{
     OffsetIndexEntry, TimeIndexEntry, TransactionIndexEntry, visit_offset_index, visit_time_index,
     visit_transaction_index,

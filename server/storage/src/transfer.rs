@@ -18,7 +18,7 @@ use crate::checkpoint::CheckpointError;
 use crate::disk::{Disk, File, OpenMode};
 use crate::log_directory::LOCK_FILE;
 
-pub use inventory::{FileToCopy, Inventory, LeftOut, OpenTransaction, PartitionFolder, stock};
+pub use inventory::{FileToCopy, Inventory, LeftOut, PartitionFolder, stock};
 pub use staging::{CopyOptions, Staging, Tally, unfinished_directory};
 
 /// An empty directory that the file system creates, owned by root.

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use metadata::image::{ConfigResource, ConfigResourceType};
 use model::{BrokerId, TopicPartition};
-use storage::transfer::OpenTransaction;
 
 /// One migration notice.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -32,24 +31,8 @@ pub enum Notice {
     ShareGroups(usize),
     #[error("{0} groups use the streams protocol: their offsets remain available, but the protocol is not supported")]
     StreamsGroups(usize),
-    #[error("{topic} is kept, but transactions are not supported")]
-    TransactionState { topic: String },
     #[error("{topic} is kept, but share groups are not supported")]
     ShareState { topic: String },
-    #[error(
-        "{partition} holds {count} aborted transactions: consumers will see their records, even with read_committed"
-    )]
-    AbortedTransactions { partition: TopicPartition, count: u64 },
-    #[error(
-        "{partition} holds an open transaction of producer {} that began at offset {}: Millstream will not complete \
-         it, and consumers will see its records",
-        .transaction.producer,
-        .transaction.first_offset
-    )]
-    OpenTransaction {
-        partition: TopicPartition,
-        transaction: OpenTransaction,
-    },
     /// Millstream has found corrupt records in the partition.
     #[error(
         "{partition} holds damaged records, which are migrated unchanged: run `millstream log verify` to list them"
@@ -93,10 +76,7 @@ impl Notice {
             Notice::ConsumerGroups(_) => "consumer-groups",
             Notice::ShareGroups(_) => "share-groups",
             Notice::StreamsGroups(_) => "streams-groups",
-            Notice::TransactionState { .. } => "transaction-state",
             Notice::ShareState { .. } => "share-state",
-            Notice::AbortedTransactions { .. } => "aborted-transactions",
-            Notice::OpenTransaction { .. } => "open-transaction",
             Notice::Damaged { .. } => "damaged",
             Notice::OwnTopic { .. } => "own-topic",
             Notice::Stray { .. } => "stray",

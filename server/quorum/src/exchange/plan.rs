@@ -12,14 +12,13 @@ use storage::log_directory::{FolderKind, MetaProperties};
 use storage::transfer::{Inventory, LeftOut, PartitionFolder};
 
 use super::Direction;
-use super::groups::{OFFSETS_TOPIC, OtherGroups};
+use super::groups::OtherGroups;
 use super::notice::Notice;
 use super::source::SourceMetadata;
 
 /// The lowest metadata.version that can store the voter set in the log (3.9-IV0).
 const LEAST_WITH_VOTERS: i16 = 21;
 const REMOTE_STORAGE: &str = "remote.storage.enable";
-const TRANSACTION_TOPIC: &str = "__transaction_state";
 const SHARE_TOPIC: &str = "__share_group_state";
 /// The prefixes of Millstream-specific topics and configuration keys.
 const OWN_TOPICS: &str = "__millstream_";
@@ -383,31 +382,9 @@ fn notices_of_import(source: &Source<'_>, notices: &mut Vec<Notice>) {
     notices.extend(some(source.groups.consumer.len()).map(Notice::ConsumerGroups));
     notices.extend(some(source.groups.share.len()).map(Notice::ShareGroups));
     notices.extend(some(source.groups.streams.len()).map(Notice::StreamsGroups));
-    let topic = |name: &str| image.topics.by_name(name).map(|topic| topic.name.to_string());
-    notices.extend(topic(TRANSACTION_TOPIC).map(|topic| Notice::TransactionState { topic }));
-    notices.extend(topic(SHARE_TOPIC).map(|topic| Notice::ShareState { topic }));
-    for folder in &source.inventory.partitions {
-        let partition = &folder.folder.partition;
-        // The group coordinator resolves transactions itself when it loads the partition.
-        if partition.topic.as_str() == OFFSETS_TOPIC {
-            continue;
-        }
-        if folder.aborted_transactions > 0 {
-            notices.push(Notice::AbortedTransactions {
-                partition: partition.clone(),
-                count: folder.aborted_transactions,
-            });
-        }
-        notices.extend(
-            folder
-                .open_transactions
-                .iter()
-                .map(|transaction| Notice::OpenTransaction {
-                    partition: partition.clone(),
-                    transaction: *transaction,
-                }),
-        );
-    }
+    notices.extend(image.topics.by_name(SHARE_TOPIC).map(|topic| Notice::ShareState {
+        topic: topic.name.to_string(),
+    }));
 }
 
 fn notices_of_export(image: &Image, notices: &mut Vec<Notice>) {

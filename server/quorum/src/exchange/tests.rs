@@ -199,6 +199,29 @@ fn a_node_that_is_started_from_a_taken_directory_knows_what_the_old_one_knew() {
 }
 
 #[test]
+fn the_files_of_aborted_and_open_transactions_travel_in_both_directions() {
+    let names = [
+        "first-0/00000000000000000000.txnindex",
+        "first-0/00000000000000000001.snapshot",
+    ];
+    for direction in [Direction::Import, Direction::Export] {
+        let Stopped { disk, .. } = stopped();
+        for name in names {
+            replace_file(&disk, &directory().join(name), &[7; 34]).unwrap();
+        }
+        let plan = take_over(&disk, direction).unwrap();
+        assert!(
+            plan.notices.iter().all(|it| *it == Notice::ShareGroups(1)),
+            "{:?}",
+            plan.notices
+        );
+        for name in names {
+            assert_eq!(read_small_file(&disk, &taken().join(name), 1 << 20).unwrap(), [7; 34]);
+        }
+    }
+}
+
+#[test]
 fn a_taken_directory_can_be_taken_again() {
     let Stopped {
         disk,

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use model::{LeaderEpoch, Offset, ProducerId, TopicId};
+use model::{LeaderEpoch, TopicId};
 
 use super::{LOST_AND_FOUND, TransferError};
 use crate::checkpoint::{
@@ -15,13 +15,11 @@ use crate::file_names::{
     ARRIVAL_TIMES, CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY,
     REMOVED_TOMBSTONES, SEGMENT_LIST, SWAP_SUFFIX, TEMPORARY_SUFFIX,
 };
-use crate::inspect::TRANSACTION_ENTRY_BYTES;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_directory::{
     CLEAN_SHUTDOWN_FILE, Folder, FolderKind, KNOWN_TIME_FILE, LOCK_FILE, META_PROPERTIES, PARTITION_METADATA,
     SMALL_FILE_BYTES_MAX, parse_partition_metadata,
 };
-use crate::producer_state::{ProducerStates, SNAPSHOT_BYTES_MAX};
 use crate::quarantine::QUARANTINE_FILE;
 use crate::relocation::MOVE_FILE;
 
@@ -47,20 +45,9 @@ pub struct PartitionFolder {
     pub topic_id: Option<TopicId>,
     /// The leader epoch of the last write.
     pub latest_epoch: Option<LeaderEpoch>,
-    /// The number of entries in the transaction indexes. The cleaner removes them along with the records.
-    pub aborted_transactions: u64,
-    /// As of the newest producer snapshot.
-    pub open_transactions: Vec<OpenTransaction>,
     /// Whether a Millstream node has quarantined part of the log.
     pub is_quarantined: bool,
     pub files: Vec<FileToCopy>,
-}
-
-/// A transaction that has not been committed or aborted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OpenTransaction {
-    pub producer: ProducerId,
-    pub first_offset: Offset,
 }
 
 /// A file of a partition.
@@ -162,20 +149,15 @@ fn partition<D: Disk>(
     let mut partition = PartitionFolder {
         topic_id: None,
         latest_epoch: None,
-        aborted_transactions: 0,
-        open_transactions: Vec::new(),
         is_quarantined: entries.iter().any(|entry| entry.name == QUARANTINE_FILE),
         files: Vec::new(),
         folder,
     };
-    let of_kind = |wanted: Kind| {
-        let parsed = entries.iter().filter_map(|entry| Kind::parse(&entry.name));
-        parsed
-            .filter(|(kind, _)| *kind == wanted)
-            .map(|(_, offset)| offset)
-            .max()
-    };
-    let last_log = of_kind(Kind::Log);
+    let parsed = entries.iter().filter_map(|entry| Kind::parse(&entry.name));
+    let last_log = parsed
+        .filter(|(kind, _)| *kind == Kind::Log)
+        .map(|(_, offset)| offset)
+        .max();
     for entry in &entries {
         let file = path.join(&entry.name);
         let kind = Kind::parse(&entry.name);
@@ -190,9 +172,6 @@ fn partition<D: Disk>(
             .open(&file, OpenMode::Read)
             .and_then(|opened| opened.size_bytes())
             .map_err(TransferError::io(&file))?;
-        if let Some((Kind::TransactionIndex, _)) = kind {
-            partition.aborted_transactions += size_bytes / TRANSACTION_ENTRY_BYTES as u64;
-        }
         partition.files.push(FileToCopy {
             name: entry.name.clone(),
             size_bytes,
@@ -208,18 +187,6 @@ fn partition<D: Disk>(
         // A malformed checkpoint is rebuilt from the batches when the log is opened.
         let epochs = LeaderEpochs::from_text(&String::from_utf8_lossy(&bytes));
         partition.latest_epoch = epochs.and_then(|epochs| Some(epochs.latest()?.epoch));
-    }
-    if let Some(offset) = of_kind(Kind::ProducerSnapshot)
-        && let Some(bytes) = read_if_there(disk, &Kind::ProducerSnapshot.path(path, offset), SNAPSHOT_BYTES_MAX)?
-        && let Ok(states) = ProducerStates::from_snapshot(&bytes)
-    {
-        let open = states.active().filter_map(|producer| {
-            Some(OpenTransaction {
-                producer: producer.id,
-                first_offset: producer.transaction_start_offset?,
-            })
-        });
-        partition.open_transactions = open.collect();
     }
     Ok(partition)
 }

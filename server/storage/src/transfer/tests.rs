@@ -3,7 +3,7 @@
 use std::io::IoSlice;
 use std::path::Path;
 
-use model::{LeaderEpoch, Offset, ProducerId, Uuid};
+use model::{LeaderEpoch, Uuid};
 
 use super::*;
 use crate::checkpoint::RECOVERY_POINT_CHECKPOINT;
@@ -92,7 +92,12 @@ fn stock_tells_partitions_from_what_stays_behind() {
     let first = &inventory.partitions[0];
     assert_eq!(first.topic_id, Some(Uuid::from_bytes([7; 16])));
     assert_eq!(first.latest_epoch, Some(LeaderEpoch::new(5)));
-    assert_eq!(first.aborted_transactions, 2);
+    assert!(
+        first
+            .files
+            .iter()
+            .any(|it| it.name.ends_with(".txnindex") && !it.is_own)
+    );
     let complete: Vec<&str> = first
         .files
         .iter()
@@ -112,28 +117,6 @@ fn stock_tells_partitions_from_what_stays_behind() {
             r#"Unknown("/d/readme")"#,
         ]
     );
-}
-
-#[test]
-fn a_transaction_that_nobody_ended_is_seen() {
-    let disk = source();
-    // Version 1, checksum, one producer: id 9, epoch 0, its last batch, the offset at which its transaction began.
-    let mut body = 1i32.to_be_bytes().to_vec();
-    body.extend(9i64.to_be_bytes());
-    body.extend([0, 0, 0, 0, 0, 1]);
-    body.extend(31i64.to_be_bytes());
-    body.extend([0; 16]);
-    body.extend(30i64.to_be_bytes());
-    let mut bytes = vec![0, 1];
-    bytes.extend(model::checksum::crc32c(&body).to_be_bytes());
-    bytes.extend(&body);
-    put(&disk, "/d/first-0/00000000000000000033.snapshot", &bytes);
-    let inventory = stock(&disk, Path::new(SOURCE), APART).unwrap();
-    let open = OpenTransaction {
-        producer: ProducerId::new(9),
-        first_offset: Offset::new(30),
-    };
-    assert_eq!(inventory.partitions[0].open_transactions, [open]);
 }
 
 #[test]

@@ -17,8 +17,8 @@ const NODE_ID_DEFAULT: i32 = 1;
 
 /// Import the data of a cleanly stopped, single-node Apache Kafka cluster (combined broker and controller).
 ///
-/// Imports topics with their IDs, configuration, records, producer state and committed offsets. The source is not
-/// changed. Data that is kept but has no effect in Millstream is reported.
+/// Imports topics with their IDs, configuration, records, producer state, transactions and committed offsets. The
+/// source is not changed. Data that is kept but has no effect in Millstream is reported.
 #[derive(Args, Debug)]
 #[command(after_help = IMPORT_EXAMPLES)]
 pub(crate) struct ImportArgs {

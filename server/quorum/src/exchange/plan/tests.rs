@@ -1,13 +1,12 @@
 //! Tests of the plans and errors for different sources.
 
 use metadata::{MetadataVersion, Replay};
-use model::{Offset, PartitionIndex, ProducerId, Timestamp, TopicName};
+use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use protocol::internal_records::metadata::{
     AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, PartitionRecord,
     RegisterBrokerRecord, RegisterControllerRecord, TopicRecord, client_quota_record, register_controller_record,
 };
 use storage::log_directory::Folder;
-use storage::transfer::OpenTransaction;
 
 use super::*;
 
@@ -96,8 +95,6 @@ fn folder(name: &str, topic_id: Option<Uuid>) -> PartitionFolder {
         folder: Folder::parse(name).unwrap(),
         topic_id,
         latest_epoch: Some(LeaderEpoch::new(2)),
-        aborted_transactions: 0,
-        open_transactions: Vec::new(),
         is_quarantined: false,
         files: Vec::new(),
     }
@@ -295,19 +292,12 @@ fn nothing_that_has_no_effect_here_goes_unsaid() {
             config(2, "first", "retention.ms", "1000"),
             config(2, "first", "no.such.key", "1"),
             config(16, "subscription", "interval.ms", "1000"),
-            topic("__transaction_state", OTHER),
+            topic("__share_group_state", OTHER),
             broker(6, true, OTHER),
         ]);
         found.groups.share.insert("s".to_owned());
         found.groups.consumer.insert("c".to_owned());
-        let first = &mut found.inventory.partitions[0];
-        first.aborted_transactions = 2;
-        first.open_transactions.push(OpenTransaction {
-            producer: ProducerId::new(3),
-            first_offset: Offset::new(11),
-        });
-        let mut offsets = folder("__consumer_offsets-0.0123456789abcdef0123456789abcdef-stray", None);
-        offsets.aborted_transactions = 1;
+        let offsets = folder("__consumer_offsets-0.0123456789abcdef0123456789abcdef-stray", None);
         found.inventory.partitions.push(offsets);
         found.inventory.partitions.push(folder("gone-0", Some(OTHER)));
         found.inventory.left_out.push(LeftOut::Unknown("/d/readme".into()));
@@ -322,15 +312,29 @@ fn nothing_that_has_no_effect_here_goes_unsaid() {
         "interval.ms of client metrics subscription subscription",
         "1 groups use the consumer protocol",
         "1 share groups",
-        "__transaction_state is kept",
-        "first-0 holds 2 aborted transactions",
-        "first-0 holds an open transaction of producer 3 that began at offset 11",
+        "__share_group_state is kept",
         "__consumer_offsets-0.0123",
         "/d/readme is omitted: it is not a known part",
     ];
     assert_eq!(told.len(), begins.len(), "{told:#?}");
     for (told, begin) in told.iter().zip(begins) {
         assert!(told.starts_with(begin), "{told}");
+    }
+}
+
+#[test]
+fn the_transaction_topic_needs_no_notice() {
+    for direction in [Direction::Import, Direction::Export] {
+        let told = notices(direction, |found| {
+            found
+                .records
+                .extend([topic("__transaction_state", OTHER), partition(OTHER, 5, DIRECTORY)]);
+            found
+                .inventory
+                .partitions
+                .push(folder("__transaction_state-0", Some(OTHER)));
+        });
+        assert!(told.is_empty(), "{told:?}");
     }
 }
 
