@@ -22,8 +22,8 @@ use crate::messages::{
     list_partition_reassignments_response::*, list_transactions_response::ListTransactionsResponse,
     offset_commit_response::*, offset_delete_response::*, offset_fetch_response::*,
     offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*, sync_group_response::*,
-    txn_offset_commit_response::*, unregister_broker_response::*, update_raft_voter_response::UpdateRaftVoterResponse,
-    vote_response::VoteResponse, write_txn_markers_response::*,
+    txn_offset_commit_response::*, unregister_broker_response::*, update_features_response::UpdateFeaturesResponse,
+    update_raft_voter_response::UpdateRaftVoterResponse, vote_response::VoteResponse, write_txn_markers_response::*,
 };
 use crate::{Request, Response, Text};
 
@@ -81,6 +81,7 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::RemoveRaftVoter(_) => new!(RemoveRaftVoterResponse { error_code, error_message }).into(),
         Request::SyncGroup(_) => new!(SyncGroupResponse { error_code }).into(),
         Request::UnregisterBroker(_) => new!(UnregisterBrokerResponse { error_code, error_message }).into(),
+        Request::UpdateFeatures(_) => new!(UpdateFeaturesResponse { error_code, error_message }).into(),
         Request::UpdateRaftVoter(_) => new!(UpdateRaftVoterResponse { error_code }).into(),
         Request::Vote(_) => new!(VoteResponse { error_code }).into(),
         _ => return None,

@@ -16,6 +16,7 @@ use crate::image::{ConfigResource, FeaturesImage, PartitionImage};
 mod brokers;
 mod configs;
 mod elections;
+mod feature_updates;
 mod golden;
 mod in_sync;
 mod internal_topics;
@@ -25,6 +26,7 @@ mod reassignment;
 mod replaying;
 mod restarts;
 mod topics;
+mod transactions;
 
 /// SplitMix64.
 pub(crate) struct Seeded(pub(crate) u64);
