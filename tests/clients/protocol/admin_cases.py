@@ -8,6 +8,18 @@ CASES = Suite()
 TOPIC_OPERATIONS, GROUP_OPERATIONS = 3576, 3400
 # EndTxn, ConsumerGroupHeartbeat, ShareGroupHeartbeat and StreamsGroupHeartbeat.
 FEATURE_API_KEYS = {"transaction.version": 26, "group.version": 68, "share.version": 76, "streams.version": 88}
+TRANSACTION_APIS = {
+    22: (0, 5),  # InitProducerId
+    24: (0, 5),  # AddPartitionsToTxn
+    25: (0, 4),  # AddOffsetsToTxn
+    26: (0, 5),  # EndTxn
+    27: (1, 2),  # WriteTxnMarkers
+    28: (0, 6),  # TxnOffsetCommit
+    57: (0, 2),  # UpdateFeatures
+    61: (0, 0),  # DescribeProducers
+    65: (0, 0),  # DescribeTransactions
+    66: (0, 2),  # ListTransactions
+}
 
 
 def check_api_versions(listener, identity, mismatch):
@@ -36,6 +48,9 @@ def api_versions_lists_a_feature_only_with_its_requests(broker):
     listed = finalized.keys() | {it["Name"] for it in response["SupportedFeatures"]}
     for feature, key in FEATURE_API_KEYS.items():
         equal(key in keys, feature in listed, feature)
+    equal(2, finalized.get("transaction.version"), "transaction.version")
+    served = {it["ApiKey"]: (it["MinVersion"], it["MaxVersion"]) for it in response["ApiKeys"]}
+    equal(TRANSACTION_APIS, {key: served.get(key) for key in TRANSACTION_APIS}, "versions")
     if broker.is_millstream:
         equal(1, finalized.get("kraft.version"), "kraft.version")
 

@@ -11,7 +11,7 @@ from messages import unsigned_varint
 from wire import crc32c, varint
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
-LOG_APPEND_TIME = 0x08
+LOG_APPEND_TIME, TRANSACTIONAL = 0x08, 0x10
 LZ4_HEADER = bytes.fromhex("04224d18604082")
 LZ4_LINKED_HEADER = bytes.fromhex("04224d184040c0")
 # Declares a window of 8 MiB, as streaming encoders do at high levels.
@@ -45,8 +45,9 @@ def batch(value=b"value", codec="none", **header):
     return batch_around(compress(codec, record(value)), codec, **header)
 
 
-def batch_around(payload, codec, count=1, flags=0, timestamp=None, max_timestamp=None):
+def batch_around(payload, codec, count=1, flags=0, timestamp=None, max_timestamp=None, producer=(-1, -1, -1)):
+    """`producer` is the producer id, its epoch and the first sequence number."""
     timestamp = timestamp or now()
-    fields = (CODECS.index(codec) | flags, count - 1, timestamp, max_timestamp or timestamp, -1, -1, -1, count)
+    fields = (CODECS.index(codec) | flags, count - 1, timestamp, max_timestamp or timestamp, *producer, count)
     checked = struct.pack(">hiqqqhii", *fields) + payload
     return struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked

@@ -13,6 +13,7 @@ TIMEOUT_MS = 60_000
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
 TOPIC_OVERRIDE = 1
 LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
+READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 OPERATIONS_NOT_REQUESTED = -(2**31)
 
 
@@ -24,18 +25,43 @@ class Error(enum.IntEnum):
     UNKNOWN_TOPIC_OR_PARTITION = 3
     LEADER_NOT_AVAILABLE = 5
     MESSAGE_TOO_LARGE = 10
+    OFFSET_METADATA_TOO_LARGE = 12
+    COORDINATOR_LOAD_IN_PROGRESS = 14
+    COORDINATOR_NOT_AVAILABLE = 15
+    NOT_COORDINATOR = 16
+    INVALID_TOPIC_EXCEPTION = 17
     RECORD_LIST_TOO_LARGE = 18
     NOT_ENOUGH_REPLICAS = 19
+    ILLEGAL_GENERATION = 22
+    INVALID_GROUP_ID = 24
+    UNKNOWN_MEMBER_ID = 25
+    TOPIC_AUTHORIZATION_FAILED = 29
     INVALID_TIMESTAMP = 32
     INVALID_PARTITIONS = 37
     INVALID_CONFIG = 40
     INVALID_REQUEST = 42
     POLICY_VIOLATION = 44
+    OUT_OF_ORDER_SEQUENCE_NUMBER = 45
+    INVALID_PRODUCER_EPOCH = 47
+    INVALID_TXN_STATE = 48
+    INVALID_PRODUCER_ID_MAPPING = 49
+    INVALID_TRANSACTION_TIMEOUT = 50
+    CONCURRENT_TRANSACTIONS = 51
+    TRANSACTION_COORDINATOR_FENCED = 52
+    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
+    OPERATION_NOT_ATTEMPTED = 55
+    GROUP_ID_NOT_FOUND = 69
     LISTENER_NOT_FOUND = 72
     TOPIC_DELETION_DISABLED = 73
     UNSUPPORTED_COMPRESSION_TYPE = 76
+    FENCED_INSTANCE_ID = 82
     INVALID_RECORD = 87
+    UNSTABLE_OFFSET_COMMIT = 88
+    PRODUCER_FENCED = 90
     UNKNOWN_TOPIC_ID = 100
+    TRANSACTIONAL_ID_NOT_FOUND = 105
+    TRANSACTION_ABORTABLE = 120
+    INVALID_REGULAR_EXPRESSION = 128
     REBOOTSTRAP_REQUIRED = 129
 
 
@@ -115,14 +141,15 @@ class Broker:
         response = self.call("metadata", version, Topics=[{"Name": topic}], AllowAutoTopicCreation=False)
         return response["Topics"][0]["Partitions"]
 
-    def offset(self, topic, timestamp):
+    def offset(self, topic, timestamp, isolation=READ_UNCOMMITTED):
         topics = [{"Name": topic, "Partitions": [{"Timestamp": timestamp}]}]
-        return self.call("list_offsets", 7, ReplicaId=-1, Topics=topics)["Topics"][0]["Partitions"][0]["Offset"]
+        response = self.call("list_offsets", 7, ReplicaId=-1, IsolationLevel=isolation, Topics=topics)
+        return response["Topics"][0]["Partitions"][0]["Offset"]
 
-    def produce(self, topic, records, version=9, acks=-1):
+    def produce(self, topic, records, version=9, acks=-1, **fields):
         """Returns the result of partition 0."""
         data = [{"Name": topic, "TopicId": self.topic_ids[topic], "PartitionData": [{"Records": records}]}]
-        response = self.call("produce", version, Acks=acks, TimeoutMs=TIMEOUT_MS, TopicData=data)
+        response = self.call("produce", version, Acks=acks, TimeoutMs=TIMEOUT_MS, TopicData=data, **fields)
         return response["Responses"][0]["PartitionResponses"][0]
 
     def append(self, topic, records):

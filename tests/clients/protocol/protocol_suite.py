@@ -14,6 +14,9 @@ import fetch_cases
 import produce_cases
 import second_node_cases
 import server as harness
+import transaction_cases
+import transaction_log_cases
+import transaction_offset_cases
 from broker import Broker
 from suite import Suite
 
@@ -40,7 +43,8 @@ def start_second_node(stack):
 
 def main():
     suite = Suite()
-    for module in (produce_cases, fetch_cases, admin_cases):
+    transactions = (transaction_cases, transaction_log_cases, transaction_offset_cases)
+    for module in (produce_cases, fetch_cases, admin_cases, *transactions):
         for name, (part, case) in module.CASES.cases.items():
             suite.add(part, name, functools.partial(run_on_bootstrap, case))
     with contextlib.ExitStack() as stack:
