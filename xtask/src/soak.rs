@@ -18,6 +18,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ),
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),
     ("demo", &["tests/acceptance/demo.py"], &[]),
+    ("go-modules", &["tests/clients/go/module-tests"], &[]),
     ("sandbox", &["tests/acceptance/sandbox.py"], &[]),
     ("languages", &["tests/acceptance/languages.py"], &[]),
     (
