@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 func main() {
@@ -39,6 +40,10 @@ func cases() []testCase {
 		testCase{"groups", "franz_members_share_partitions_cooperatively", share(kgo.CooperativeStickyBalancer())},
 		testCase{"groups", "franz_members_share_partitions_by_range", share(kgo.RangeBalancer())},
 		testCase{"groups", "franz_describes_and_deletes_a_group", describeGroup},
+		testCase{"core", "franz_commits_and_aborts_transactions", commitAndAbort(kversion.Stable())},
+		testCase{"core", "franz_commits_and_aborts_transactions_before_kip_890", commitAndAbort(kversion.V3_7_0())},
+		testCase{"core", "franz_transactional_producer_is_fenced_by_its_successor", fencing},
+		testCase{"groups", "franz_group_transact_session_copies_each_record_once", transactSession},
 		testCase{"configs", "franz_adds_partitions_and_deletes_records", partitionsAndRecords},
 		testCase{"configs", "franz_alters_and_describes_configs", alterConfigs},
 	)

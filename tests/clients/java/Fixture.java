@@ -3,12 +3,15 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.OffsetSpec;
+import org.apache.kafka.clients.admin.TransactionDescription;
+import org.apache.kafka.clients.admin.TransactionState;
 import org.apache.kafka.clients.consumer.CloseOptions;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -86,6 +89,23 @@ final class Fixture {
         return new KafkaProducer<>(settings(overrides), new ByteArraySerializer(), new ByteArraySerializer());
     }
 
+    /** A producer that is ready for its first transaction. */
+    KafkaProducer<byte[], byte[]> transactionalProducer(String id, String... overrides) {
+        List<String> all = new ArrayList<>(List.of("transactional.id", id, "transaction.timeout.ms", "600000"));
+        all.addAll(List.of(overrides));
+        KafkaProducer<byte[], byte[]> producer = producer(all.toArray(String[]::new));
+        producer.initTransactions();
+        return producer;
+    }
+
+    /** Waits for a state. A commit or abort returns before the markers are written and the state is complete. */
+    TransactionDescription awaitTransaction(String id, TransactionState state) throws Exception {
+        Callable<TransactionDescription> describe =
+                () -> admin().describeTransactions(List.of(id)).description(id).get();
+        Check.eventually(id + " is " + state, () -> describe.call().state() == state);
+        return describe.call();
+    }
+
     KafkaConsumer<byte[], byte[]> consumer(String... overrides) {
         Map<String, Object> settings = settings("auto.offset.reset", "earliest", "enable.auto.commit", "false");
         settings.putAll(settings(overrides));
@@ -153,6 +173,11 @@ final class Fixture {
             });
             return records;
         }
+    }
+
+    /** The committed values, up to the last stable offsets at the time of the call. */
+    List<String> readCommitted(String topic) throws Exception {
+        return values(readAll(topic, "isolation.level", "read_committed", "fetch.max.wait.ms", "20"));
     }
 
     /** Polls until enough has come. */

@@ -262,6 +262,8 @@ final class TopicCases {
     private void features() throws Exception {
         var features = fixture.admin().describeFeatures().featureMetadata().get();
         Check.that(features.finalizedFeatures().containsKey("metadata.version"), "metadata.version is finalized");
+        var transactions = features.finalizedFeatures().get("transaction.version");
+        Check.equal((short) 2, transactions.maxVersionLevel(), "transaction.version");
         Check.that(features.finalizedFeaturesEpoch().isPresent(), "features have an epoch");
     }
 }

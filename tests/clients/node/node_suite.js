@@ -229,6 +229,58 @@ add("groups", "kafkajs_describes_and_deletes_a_group", async (bootstrap) => {
   });
 });
 
+const values = (messages) => messages.map((message) => text(message.value));
+
+/** Runs the body with a function that connects producers with the same transactional id. */
+async function withTransactionalProducers(bootstrap, body) {
+  const settings = { transactionalId: name("transactional"), idempotent: true, maxInFlightRequests: 1 };
+  const producers = [];
+  try {
+    await body(async () => {
+      producers.push(client(bootstrap).producer(settings));
+      await producers.at(-1).connect();
+      return producers.at(-1);
+    });
+  } finally {
+    await Promise.all(producers.map((producer) => producer.disconnect()));
+  }
+}
+
+add("groups", "kafkajs_commits_and_aborts_transactions_with_offsets", async (bootstrap) => {
+  const [input, output] = [await topic(bootstrap), await topic(bootstrap)];
+  const consumerGroupId = name("g");
+  await send(bootstrap, input, numbered(5));
+  await withTransactionalProducers(bootstrap, async (connect) => {
+    const producer = await connect();
+    for (const [offset, ending] of [["1", "abort"], ["2", "commit"], ["3", "commit"], ["4", "abort"]]) {
+      const transaction = await producer.transaction();
+      await transaction.send({ topic: output, messages: [{ value: offset }] });
+      const topics = [{ topic: input, partitions: [{ partition: 0, offset }] }];
+      await transaction.sendOffsets({ consumerGroupId, topics });
+      await transaction[ending]();
+    }
+    // The next transaction begins only when the markers of the previous one are written.
+    const last = await producer.transaction();
+    await last.send({ topic: output, messages: [{ value: "last" }] });
+    await last.commit();
+  });
+  assert.deepEqual(values(await take(bootstrap, name("g"), output, 3)), ["2", "3", "last"]);
+  assert.deepEqual(values(await take(bootstrap, consumerGroupId, input, 1)), ["v3"]);
+});
+
+add("groups", "kafkajs_transactional_producer_is_fenced_by_its_successor", async (bootstrap) => {
+  const to = await topic(bootstrap);
+  await withTransactionalProducers(bootstrap, async (connect) => {
+    const fenced = await (await connect()).transaction();
+    await fenced.send({ topic: to, messages: [{ value: "fenced" }] });
+    const successor = await (await connect()).transaction();
+    await assert.rejects(fenced.commit(), { type: "INVALID_PRODUCER_EPOCH" });
+    await successor.send({ topic: to, messages: [{ value: "successor" }] });
+    await successor.commit();
+  });
+  assert.deepEqual(values(await take(bootstrap, name("g"), to, 1)), ["successor"]);
+});
+
 add("configs", "kafkajs_describes_configs", async (bootstrap) => {
   const to = await topic(bootstrap);
   await withAdmin(bootstrap, async (admin) => {

@@ -2,6 +2,7 @@
 
 import kafka_python_cases
 import librdkafka_cases
+import transaction_client_cases
 from suite import Suite
 
 
@@ -9,6 +10,7 @@ def main():
     suite = Suite()
     librdkafka_cases.add_to(suite)
     kafka_python_cases.add_to(suite)
+    transaction_client_cases.add_to(suite)
     suite.main()
 
 

@@ -9,6 +9,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.kafka.clients.admin.TransactionState;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -37,6 +38,7 @@ final class LogToolCases {
         suite.add("core", "what_was_written_is_not_written_again", cases::appendOnly);
         suite.add("core", "segment_ends_by_the_times_of_its_records", cases::rolledByTime);
         suite.add("groups", "dump_log_decodes_committed_offsets", cases::committedOffsets);
+        suite.add("core", "dump_log_decodes_markers_aborted_transactions_and_the_transaction_log", cases::transactions);
     }
 
     private Path partition(String topic, int number) {
@@ -271,21 +273,54 @@ final class LogToolCases {
             }
             consumer.commitSync();
         }
-        StringBuilder printed = new StringBuilder();
-        try (Stream<Path> folders = Files.list(logs)) {
-            for (Path folder : folders.filter(one -> one.getFileName().toString().startsWith("__consumer_offsets-"))
-                    .toList()) {
-                for (Path segment : files(folder, ".log")) {
-                    if (Files.size(segment) > 0) {
-                        printed.append(dumpLog(segment, "--offsets-decoder"));
-                    }
-                }
-            }
-        }
-        List<String> lines = printed.toString().lines().filter(line -> line.contains(group)).toList();
+        List<String> lines = decodedLines("__consumer_offsets", "--offsets-decoder", group);
         Check.that(lines.stream().anyMatch(line -> line.contains("\"topic\":\"" + topic + "\"")
                 && line.contains("\"offset\":1")), "the committed offset in " + lines);
         Check.that(lines.stream().anyMatch(line -> line.contains("\"protocolType\":\"consumer\"")),
                 "the group's metadata in " + lines);
+    }
+
+    /** The lines that contain the text, from all partitions of an internal topic. */
+    private List<String> decodedLines(String topic, String decoder, String text) throws Exception {
+        StringBuilder printed = new StringBuilder();
+        try (Stream<Path> folders = Files.list(logs)) {
+            for (Path folder : folders.filter(one -> one.getFileName().toString().startsWith(topic + "-")).toList()) {
+                for (Path segment : files(folder, ".log")) {
+                    if (Files.size(segment) > 0) {
+                        printed.append(dumpLog(segment, decoder));
+                    }
+                }
+            }
+        }
+        return printed.toString().lines().filter(line -> line.contains(text)).toList();
+    }
+
+    private static List<String> matches(String pattern, String text) {
+        return Pattern.compile(pattern).matcher(text).results().map(match -> match.group(1)).toList();
+    }
+
+    private void transactions() throws Exception {
+        String topic = fixture.topic(1);
+        String id = Fixture.name("dumped");
+        try (KafkaProducer<byte[], byte[]> producer = fixture.transactionalProducer(id)) {
+            for (Runnable end : List.<Runnable>of(producer::commitTransaction, producer::abortTransaction)) {
+                producer.beginTransaction();
+                producer.send(Fixture.record(topic, 0, null, "v")).get();
+                end.run();
+            }
+        }
+        long producerId = fixture.awaitTransaction(id, TransactionState.COMPLETE_ABORT).producerId();
+        String log = dumpLog(partition(topic, 0).resolve(FIRST + ".log"), "--print-data-log");
+        Check.equal(List.of("COMMIT", "ABORT"), matches("endTxnMarker: (\\w+)", log), "markers");
+        Check.equal(List.of("0", "1", "1", "2"), matches("producerEpoch: (\\d+)", log), "epochs of the batches");
+        Check.contains(dump(partition(topic, 0).resolve(FIRST + ".txnindex")),
+                "version: 0 producerId: " + producerId + " firstOffset: 2 lastOffset: 3 lastStableOffset: 4");
+
+        String records = String.join("\n",
+                decodedLines("__transaction_state", "--transaction-log-decoder", "\"" + id + "\""));
+        Check.equal("Empty Ongoing PrepareCommit CompleteCommit Ongoing PrepareAbort CompleteAbort",
+                String.join(" ", matches("\"transactionStatus\":\"(\\w+)", records)), "states");
+        Check.contains(records, "\"producerId\":" + producerId + ",");
+        Check.contains(records, "{\"topic\":\"" + topic + "\",\"partitionIds\":[0]}");
     }
 }

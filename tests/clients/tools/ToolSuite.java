@@ -8,6 +8,7 @@ final class ToolSuite {
         TopicToolCases.addTo(suite, fixture);
         RecordToolCases.addTo(suite, fixture);
         GroupToolCases.addTo(suite, fixture);
+        TransactionToolCases.addTo(suite, fixture);
         if (suite.logDirectory != null) {
             LogToolCases.addTo(suite, fixture);
         }

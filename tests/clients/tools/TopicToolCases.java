@@ -83,7 +83,10 @@ final class TopicToolCases {
     }
 
     private void features() throws Exception {
-        Check.contains(Tool.ok("FeatureCommand", "", with("describe")), "Feature: metadata.version");
+        String printed = Tool.ok("FeatureCommand", "", with("describe")).replaceAll("[ \t]+", " ");
+        Check.contains(printed, "Feature: metadata.version");
+        Check.contains(printed,
+                "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2");
     }
 
     private void quorum() throws Exception {
