@@ -122,7 +122,7 @@ impl BrokerDispatch {
             Request::ApiVersions(request) => api_versions::handle(broker, context, &request, &self.versions),
             Request::FindCoordinator(request) => find_coordinator::handle(broker, context, request).await,
             Request::DeleteRecords(request) => delete_records::handle(broker, request).await,
-            Request::InitProducerId(it) if it.transactional_id.is_none() => init_producer_id::handle(workers).await,
+            Request::InitProducerId(it) if it.transactional_id.is_none() => init_producer_id::handle(workers, &it).await,
             Request::InitProducerId(_) | Request::AddPartitionsToTxn(_) | Request::AddOffsetsToTxn(_) | Request::EndTxn(_) | Request::DescribeTransactions(_) | Request::ListTransactions(_) => transactions::handle(workers, context, request).await,
             Request::TxnOffsetCommit(request) => txn_offset_commit::handle(workers, context, request).await,
             Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),

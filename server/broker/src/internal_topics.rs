@@ -8,13 +8,13 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Whether the topic is one of Kafka's internal topics, to which no request can write.
-pub(crate) fn is_internal(topic: &TopicName) -> bool {
-    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"].contains(&topic.as_str())
+pub(crate) fn is_internal(topic: &str) -> bool {
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"].contains(&topic)
 }
 
 /// Whether clients should leave the topic out of their lists and patterns.
 pub(crate) fn is_marked_internal(topic: &TopicName) -> bool {
-    is_internal(topic) || is_own(topic)
+    is_internal(topic.as_str()) || is_own(topic)
 }
 
 /// Whether the nodes keep their own state in the topic. They write to it with Produce requests.

@@ -27,6 +27,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use add_partitions::with_partition_codes;
 pub use config::TransactionConfig;
 pub use end::STALE_CONNECTION;
 pub use init_producer::NEEDS_PRODUCER_ID;

@@ -8,14 +8,19 @@ use std::sync::Arc;
 
 use model::{ErrorCode, ProducerId};
 use network::Answer;
+use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
 
-pub(crate) async fn handle(workers: &Arc<Workers>) -> Answer {
-    let (code, producer_id, producer_epoch) = match workers.new_producer_id().await {
+pub(crate) async fn handle(workers: &Arc<Workers>, request: &InitProducerIdRequest) -> Answer {
+    let drawn = match (request.producer_id < 0) == (request.producer_epoch < 0) {
+        true => workers.new_producer_id().await,
+        false => Err(ErrorCode::InvalidRequest),
+    };
+    let (code, producer_id, producer_epoch) = match drawn {
         Ok(id) => (ErrorCode::None, id.get(), 0),
         Err(code) => (code, -1, -1),
     };

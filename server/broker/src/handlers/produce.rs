@@ -239,7 +239,10 @@ fn append_in_order(workers: &Workers, together: &[Accepted], started: &mut [Star
         return append(workers, together, started);
     }
     for accepted in together {
-        let check = |batch| workers.producer_order.check(batch, history(batch), now);
+        let check = |batch| {
+            transactional::check_first_sequence(accepted, history(batch), &started[accepted.position.0])?;
+            workers.producer_order.check(batch, history(batch), now)
+        };
         match accepted.sequence.map_or(Ok(()), check) {
             Ok(()) => append(workers, std::slice::from_ref(accepted), started),
             Err(refusal) => {

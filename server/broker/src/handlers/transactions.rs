@@ -5,18 +5,18 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use coordinator::routing::partition_for;
-use coordinator::transaction::{NEEDS_PRODUCER_ID, STALE_CONNECTION};
+use coordinator::transaction::{NEEDS_PRODUCER_ID, STALE_CONNECTION, with_partition_codes};
 use coordinator::{TopicLookup, refusal};
 use model::ErrorCode;
 use network::{Answer, RequestContext};
 use protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
 use protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
-use protocol::{ApiKey, Request, Response};
+use protocol::{ApiKey, Request, Response, Text};
 use regex_lite::{Regex, RegexBuilder};
 
 use crate::coordinators::Extras;
-use crate::internal_topics::OFFSETS_TOPIC;
+use crate::internal_topics::{OFFSETS_TOPIC, is_internal};
 use crate::topic_creation::create_coordinator_topic;
 use crate::workers::Workers;
 
@@ -37,6 +37,13 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
     let (broker, version) = (&workers.broker, context.api_version);
     let pattern = match &request {
         Request::AddOffsetsToTxn(request) => return add_offsets(workers, context, request).await,
+        Request::AddPartitionsToTxn(it) if it.v3_and_below_topics.iter().any(|it| is_internal(&it.name)) => {
+            let code = |topic: &Text, _| match is_internal(topic) {
+                true => ErrorCode::TopicAuthorizationFailed,
+                false => ErrorCode::OperationNotAttempted,
+            };
+            return Answer::now(with_partition_codes(refusal(&request, version, ErrorCode::None), code));
+        }
         Request::ListTransactions(it) => it.transactional_id_pattern.as_deref().filter(|it| !it.is_empty()),
         _ => None,
     };

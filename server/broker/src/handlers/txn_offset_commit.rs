@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use coordinator::routing::partition_for;
-use coordinator::{Producer, refusal};
+use coordinator::{Producer, TopicLookup, refusal};
 use model::ErrorCode;
 use network::{Answer, RequestContext};
 use protocol::Request;
@@ -44,7 +44,16 @@ async fn verify(
     let broker = &workers.broker;
     let producer = Producer::from_wire(request.producer_id, request.producer_epoch);
     let producer = producer.ok_or(ErrorCode::InvalidProducerIdMapping)?;
-    let partitions = broker.view().partition_count(OFFSETS_TOPIC);
+    let view = broker.view();
+    let has_known_partition = request.topics.iter().any(|topic| {
+        let name = view.name(topic.topic_id).unwrap_or_else(|| topic.name.to_string());
+        topic.partitions.iter().any(|it| view.has_partition(&name, it.partition_index))
+    });
+    if !has_known_partition {
+        // Nothing will be written, so no transaction begins.
+        return Ok(None);
+    }
+    let partitions = view.partition_count(OFFSETS_TOPIC);
     let index = partition_for(&request.group_id, partitions.ok_or(ErrorCode::NotCoordinator)?).get();
     let partition = broker.leader(TopicKey::Name(OFFSETS_TOPIC), index, None);
     let partition = partition.or(Err(ErrorCode::NotCoordinator))?;

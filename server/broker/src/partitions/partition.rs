@@ -128,7 +128,7 @@ impl Partition {
         queues: Arc<Queues>,
     ) -> Arc<Self> {
         Arc::new(Partition {
-            internal: crate::internal_topics::is_internal(&topic),
+            internal: crate::internal_topics::is_internal(topic.as_str()),
             topic,
             topic_id,
             index,

@@ -67,7 +67,7 @@ impl TransactionShard {
                 true => ErrorCode::None,
                 false => ErrorCode::TransactionAbortable,
             };
-            return Ok(Some(with_codes(caller.response(ErrorCode::None), verdict)));
+            return Ok(Some(with_partition_codes(caller.response(ErrorCode::None), verdict)));
         }
         if !is_ongoing || !addition.partitions().all(|partition| is_added(&partition)) {
             let mut transaction = known.clone();
@@ -99,14 +99,14 @@ pub(super) fn refuse_unknown_partitions(call: &Call<'_>) -> Option<Response> {
         return None;
     }
     let response = crate::refusal(call.request, call.version, ErrorCode::None);
-    Some(with_codes(response, |topic, index| match exists(topic, index) {
+    Some(with_partition_codes(response, |topic, index| match exists(topic, index) {
         true => ErrorCode::OperationNotAttempted,
         false => ErrorCode::UnknownTopicOrPartition,
     }))
 }
 
-/// Sets the error code of each partition.
-fn with_codes(mut response: Response, code: impl Fn(&Text, i32) -> ErrorCode) -> Response {
+/// Sets the error code of each partition in an AddPartitionsToTxn response.
+pub fn with_partition_codes(mut response: Response, code: impl Fn(&Text, i32) -> ErrorCode) -> Response {
     if let Response::AddPartitionsToTxn(response) = &mut response {
         let transactions = response.results_by_transaction.iter_mut();
         let topics = transactions.flat_map(|it| &mut it.topic_results);

@@ -4,6 +4,7 @@ use coordinator::Producer;
 use model::ErrorCode;
 use model::record_batch::BatchHeader;
 use protocol::Text;
+use replication::ProducerHistory;
 
 use super::{Accepted, Started, note_outcome};
 use crate::coordinators::{Joining, Verdicts};
@@ -58,6 +59,16 @@ pub(super) async fn verify(workers: &Workers, id: &Text, started: &mut Started, 
         retain(&mut batches, &mut |accepted| judge(&verdicts, accepted, version));
     }
     batches
+}
+
+/// With transactions V2, each transaction has its own epoch. Its first batch is missing unless the sequence begins at 0.
+pub(super) fn check_first_sequence(accepted: &Accepted, history: ProducerHistory, started: &Started) -> Result<(), Refusal> {
+    let is_first = accepted.guard.is_some() && history != ProducerHistory::Known;
+    let has_gap = || BatchHeader::parse(&accepted.batch).is_ok_and(|it| it.base_sequence != 0);
+    match is_first && started.context.api_version >= FIRST_THAT_ADDS && has_gap() {
+        true => Err(ErrorCode::OutOfOrderSequenceNumber.into()),
+        false => Ok(()),
+    }
 }
 
 fn judge(verdicts: &Verdicts, accepted: &Accepted, version: i16) -> Result<(), Refusal> {
