@@ -1,4 +1,4 @@
-//! Admin operations on the cluster, its replicas and voters, topics, configurations, offsets and groups.
+//! Admin operations on the cluster, its replicas and voters, topics, configurations, offsets, groups and transactions.
 //!
 //! Each call performs one operation and returns a typed result. Operations that are safe to repeat are retried on
 //! transient errors. An unknown topic or group fails immediately.
@@ -15,8 +15,10 @@ mod http_listeners;
 mod moves;
 mod node_report;
 mod offsets;
+mod open_transactions;
 mod plan;
 mod probe;
+mod producers;
 mod reported_faults;
 mod sample;
 mod state;
@@ -25,6 +27,7 @@ mod survey;
 mod tests;
 mod throttles;
 mod topics;
+mod transactions;
 mod voters;
 
 pub(crate) use groups::commit_request;
@@ -40,13 +43,16 @@ pub use health::{ClusterFault, FaultKind};
 pub use moves::MoveOptions;
 pub use node_report::{NodeReport, Warning};
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
+pub use open_transactions::{OpenTransaction, OpenTransactions, TransactionStatus};
 pub use plan::{Destination, Move};
+pub use producers::ActiveProducer;
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,
     ReplicaLog, Selection,
 };
 pub use topics::{CreatedTopic, NewTopic};
+pub use transactions::{TransactionAbort, TransactionDescription, TransactionList, TransactionListing};
 
 use model::ErrorCode;
 use protocol::{Request, Response};

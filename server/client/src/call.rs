@@ -27,11 +27,18 @@ use tokio::time::{Instant, timeout};
 
 use crate::Boxed;
 use crate::Error;
+use crate::fetcher::Findings;
 use crate::routing::Routing;
 
 /// From version 10, OffsetFetch and OffsetCommit identify topics only by id. This client uses names, which stay valid
 /// when a topic is recreated.
 const OFFSETS_BY_NAME_VERSION_MAX: i16 = 9;
+/// The same holds for TxnOffsetCommit from version 6.
+const TRANSACTION_OFFSETS_BY_NAME_VERSION_MAX: i16 = 5;
+/// Later versions of AddPartitionsToTxn are for brokers.
+const ADD_PARTITIONS_VERSION_MAX: i16 = 3;
+/// Version 6 of InitProducerId is for two-phase commits.
+const INIT_PRODUCER_VERSION_MAX: i16 = 5;
 /// Extra time for the overall call timeout. The request's own timeout must fire first, because it discards the
 /// unresponsive connection.
 const LIMIT_SLACK: Duration = Duration::from_millis(100);
@@ -72,6 +79,8 @@ pub enum Target {
     Controller,
     LeaderOf(TopicPartition),
     CoordinatorOf(GroupId),
+    /// The coordinator of a transactional id.
+    TransactionCoordinatorOf(Arc<str>),
 }
 
 struct Local {
@@ -95,6 +104,7 @@ struct Inner {
     /// A Produce request waits for followers, so other requests must not queue behind it.
     produce_pool: Pool,
     routing: Routing,
+    findings: Findings,
 }
 
 /// The resolved destination of a request.
@@ -138,6 +148,7 @@ impl Client {
                 local,
                 bootstrap,
                 routing,
+                findings: Findings::default(),
             }),
         }
     }
@@ -189,6 +200,10 @@ impl Client {
         &self.inner.routing
     }
 
+    pub(crate) fn findings(&self) -> &Findings {
+        &self.inner.findings
+    }
+
     /// The broker in which this client runs.
     #[must_use]
     pub fn local_id(&self) -> Option<BrokerId> {
@@ -215,6 +230,18 @@ impl Client {
         request: Request,
         wait: Duration,
     ) -> Boxed<'a, Result<Response, Error>> {
+        self.call_up_to(context, target, request, i16::MAX, wait)
+    }
+
+    /// Like [`Client::call_within`], for a request whose meaning changes in the versions above `version_limit`.
+    pub(crate) fn call_up_to<'a>(
+        &'a self,
+        context: &'a CallContext,
+        target: Target,
+        request: Request,
+        version_limit: i16,
+        wait: Duration,
+    ) -> Boxed<'a, Result<Response, Error>> {
         Box::pin(async move {
             let api_key = request.api_key();
             let start = Instant::now();
@@ -223,7 +250,7 @@ impl Client {
                 let left = wait.saturating_sub(start.elapsed());
                 tokio::select! {
                     biased;
-                    answer = self.exchange(context, &route, request, left) => answer,
+                    answer = self.exchange_up_to(context, &route, request, version_limit, left) => answer,
                     fenced = self.until_fenced(context, &route) => Err(fenced),
                 }
             };
@@ -249,6 +276,7 @@ impl Client {
         match target {
             Target::LeaderOf(partition) => self.inner.routing.forget_topic(&partition.topic),
             Target::CoordinatorOf(group) => self.inner.routing.forget_coordinator(group),
+            Target::TransactionCoordinatorOf(id) => self.inner.routing.forget_transaction_coordinator(id),
             Target::Controller | Target::Broker(_) => self.inner.routing.forget_brokers(),
             Target::AnyBroker => {}
         }
@@ -271,6 +299,10 @@ impl Client {
                 let coordinator = self.coordinator(context, group).await?;
                 self.broker(context, coordinator).await
             }
+            Target::TransactionCoordinatorOf(id) => {
+                let coordinator = self.transaction_coordinator(context, id).await?;
+                self.broker(context, coordinator).await
+            }
         }
     }
 
@@ -290,11 +322,23 @@ impl Client {
         request: Request,
         wait: Duration,
     ) -> Boxed<'a, Result<Response, Error>> {
+        self.exchange_up_to(context, route, request, i16::MAX, wait)
+    }
+
+    fn exchange_up_to<'a>(
+        &'a self,
+        context: &'a CallContext,
+        route: &'a Route,
+        request: Request,
+        version_limit: i16,
+        wait: Duration,
+    ) -> Boxed<'a, Result<Response, Error>> {
         Box::pin(async move {
+            let version_max = version_max(request.api_key()).min(version_limit);
             match (route, &self.inner.local) {
                 (Route::Local, Some(local)) => {
                     let what = format!("in-process {:?} request", request.api_key());
-                    let call = local.call(context, &self.inner.options, request);
+                    let call = local.call(context, &self.inner.options, request, version_max);
                     let answer = timeout(wait, call).await;
                     answer.map_err(|_| Error::Timeout { what, waited: wait })?
                 }
@@ -305,8 +349,7 @@ impl Client {
                         Request::Produce(_) => &self.inner.produce_pool,
                         _ => &self.inner.pool,
                     };
-                    let (lane, version_max) = (lane(&request), version_max(request.api_key()));
-                    let mut answer = pool.call(address, lane, request, version_max, wait).await;
+                    let mut answer = pool.call(address, lane(&request), request, version_max, wait).await;
                     answer.iter_mut().for_each(|it| self.filter_incoming(context, it));
                     answer.map_err(|source| match source {
                         CallError::Unsupported { api_key, .. } => Error::Unsupported(api_key),
@@ -322,11 +365,17 @@ impl Client {
 }
 
 impl Local {
-    async fn call(&self, context: &CallContext, options: &Options, request: Request) -> Result<Response, Error> {
+    async fn call(
+        &self,
+        context: &CallContext,
+        options: &Options,
+        request: Request,
+        version_max: i16,
+    ) -> Result<Response, Error> {
         let api_key = request.api_key();
         let served = self.node.api_versions().iter().find(|range| range.api_key == api_key);
         let api_version = served
-            .map(|range| (*range.served.start(), (*range.served.end()).min(version_max(api_key))))
+            .map(|range| (*range.served.start(), (*range.served.end()).min(version_max)))
             .filter(|(low, high)| low <= high)
             .map(|(_, high)| high)
             .ok_or(Error::Unsupported(api_key))?;
@@ -352,6 +401,9 @@ impl Local {
 pub(crate) fn version_max(api_key: ApiKey) -> i16 {
     match api_key {
         ApiKey::OffsetFetch | ApiKey::OffsetCommit => OFFSETS_BY_NAME_VERSION_MAX,
+        ApiKey::TxnOffsetCommit => TRANSACTION_OFFSETS_BY_NAME_VERSION_MAX,
+        ApiKey::AddPartitionsToTxn => ADD_PARTITIONS_VERSION_MAX,
+        ApiKey::InitProducerId => INIT_PRODUCER_VERSION_MAX,
         _ => i16::MAX,
     }
 }
@@ -371,6 +423,13 @@ fn lane(request: &Request) -> Lane {
     match request {
         Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::Exclusive,
         Request::JoinGroup(_) | Request::SyncGroup(_) => Lane::Exclusive,
+        // These wait for replication, and some for the markers of the previous transaction.
+        Request::InitProducerId(init) if init.transactional_id.is_some() => Lane::Exclusive,
+        Request::AddPartitionsToTxn(_)
+        | Request::AddOffsetsToTxn(_)
+        | Request::TxnOffsetCommit(_)
+        | Request::EndTxn(_)
+        | Request::WriteTxnMarkers(_) => Lane::Exclusive,
         _ => Lane::Shared,
     }
 }

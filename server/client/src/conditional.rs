@@ -11,13 +11,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::record_batch::{DecompressionLimit, records};
 use model::{ErrorCode, Offset, TopicId, TopicPartition};
-use protocol::ApiKey;
 use protocol::messages::produce_request::PartitionProduceData;
+use protocol::{ApiKey, Request};
 
 use crate::admin::answer_of;
 use crate::producer::produce_request;
 use crate::retry::Retry;
-use crate::{CallContext, Client, Error, FetchLimits, Start, Target};
+use crate::{CallContext, Client, Error, FetchLimits, Isolation, Start, Target};
 
 /// Kafka numbers its own tags from 0.
 const EXPECTED_OFFSET_TAG: u32 = 0x4d53;
@@ -55,6 +55,12 @@ pub fn expected_offset(data: &PartitionProduceData) -> Result<Option<Offset>, Er
     field
         .map(|field| read(field).ok_or(ErrorCode::InvalidRequest))
         .transpose()
+}
+
+/// Adds the condition to a request.
+pub(crate) fn expect_offset(data: &mut PartitionProduceData, offset: Offset) {
+    let offset = Bytes::copy_from_slice(&offset.get().to_be_bytes());
+    data.unknown_tagged_fields.push(EXPECTED_OFFSET_TAG, offset);
 }
 
 impl Client {
@@ -97,9 +103,8 @@ impl Client {
             records: Some(batch.batch.clone()),
             ..Default::default()
         };
-        let offset = Bytes::copy_from_slice(&batch.offset.get().to_be_bytes());
-        data.unknown_tagged_fields.push(EXPECTED_OFFSET_TAG, offset);
-        let request = produce_request(&partition.topic, batch.topic_id, data, wait);
+        expect_offset(&mut data, batch.offset);
+        let request = Request::from(produce_request(&partition.topic, batch.topic_id, data, wait));
         let response = self.call(context, Target::LeaderOf(partition.clone()), request).await?;
         let response = answer_of!(response, Produce);
         let mut rows = response.responses.iter().flat_map(|topic| &topic.partition_responses);
@@ -129,6 +134,8 @@ impl Client {
         let limits = FetchLimits {
             records_max: usize::MAX,
             wait,
+            // Another writer's open transaction would hide the batch.
+            isolation: Isolation::ReadUncommitted,
             ..FetchLimits::default()
         };
         let stored = self

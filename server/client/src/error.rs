@@ -8,8 +8,8 @@ use network::CallError;
 use protocol::ApiKey;
 use security::Denial;
 
-const NO_COORDINATOR_HINT: &str =
-    "if this persists, check that offsets.topic.replication.factor does not exceed the number of brokers";
+const NO_COORDINATOR_HINT: &str = "if this persists, check that offsets.topic.replication.factor (for transactions, \
+    transaction.state.log.replication.factor) does not exceed the number of brokers";
 const TOO_FEW_REPLICAS_HINT: &str = "the partition has fewer in-sync replicas than min.insync.replicas";
 
 /// An error from a client operation.
@@ -151,6 +151,16 @@ impl Error {
             code: known.unwrap_or(ErrorCode::UnknownServerError),
             message,
         }
+    }
+
+    /// An error with the same code and text, for a cause that is reported more than once.
+    pub(crate) fn duplicate(&self) -> Error {
+        let (what, message) = match self {
+            Error::Refused { what, message, .. } => (what.clone(), message.clone()),
+            other => (model::causes::describe(other), None),
+        };
+        let code = self.code();
+        Error::Refused { what, code, message }
     }
 
     /// The error code from the response, or the closest match for a client-side error.

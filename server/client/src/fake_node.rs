@@ -2,6 +2,7 @@
 
 mod groups;
 mod log;
+mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,11 +11,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
-use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
+use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse, FinalizedFeatureKey};
 use protocol::messages::create_topics_response::{CreatableTopicResult, CreateTopicsResponse};
 use protocol::messages::describe_log_dirs_response::{DescribeLogDirsResponse, DescribeLogDirsResult};
 use protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
-use protocol::messages::init_producer_id_response::InitProducerIdResponse;
 use protocol::messages::metadata_request::MetadataRequest;
 use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -25,6 +25,9 @@ use tokio::sync::Notify;
 use crate::{Client, Options};
 use groups::Group;
 use log::Log;
+use transactions::Transaction;
+
+pub(crate) use transactions::Flavor;
 
 pub(crate) const NODE_ID: i32 = 1;
 
@@ -39,6 +42,8 @@ pub(crate) enum Fault {
     Close,
     /// Executes the request, then closes the connection without a response.
     CloseAfter,
+    /// Executes the request after this time.
+    Delay(Duration),
 }
 
 pub(crate) struct FakeNode {
@@ -52,6 +57,10 @@ pub(crate) struct State {
     pub(crate) address: Option<(String, i32)>,
     pub(crate) topics: BTreeMap<TopicName, FakeTopic>,
     pub(crate) groups: BTreeMap<String, Group>,
+    pub(crate) transactions: BTreeMap<String, Transaction>,
+    pub(crate) flavor: Flavor,
+    /// The most batches of a partition in one Fetch response.
+    pub(crate) fetch_batches_max: Option<usize>,
     pub(crate) faults: BTreeMap<ApiKey, VecDeque<Fault>>,
     /// API, version and principal of every request, in order.
     pub(crate) asked: Vec<(ApiKey, i16, String)>,
@@ -147,19 +156,40 @@ impl FakeNode {
         self.state().topics[&topic("first")].partitions[index].values()
     }
 
+    /// The values of the committed records in a partition of `first`.
+    pub(crate) fn committed_values(&self, index: i32) -> Vec<String> {
+        self.state().log("first", index).committed_values()
+    }
+
+    /// Appends a transactional record to a partition of `first`, without a coordinator.
+    pub(crate) fn append_transactional(&self, index: i32, producer_id: i64, value: &str) {
+        self.state()
+            .log("first", index)
+            .append_transactional(producer_id, value);
+        self.wake();
+    }
+
+    /// Ends a transaction of [`FakeNode::append_transactional`].
+    pub(crate) fn append_marker(&self, index: i32, producer_id: i64, commits: bool) {
+        self.state()
+            .log("first", index)
+            .append_marker((producer_id, 0), commits);
+        self.wake();
+    }
+
     /// Wakes pending fetches.
     pub(crate) fn wake(&self) {
         self.appended.notify_waiters();
     }
 
-    fn respond(&self, request: Request, fault: Option<&Fault>) -> Response {
+    fn respond(&self, request: Request, version: i16, fault: Option<&Fault>) -> Response {
         let refusal = match fault {
             Some(Fault::Refuse(code)) => Some(*code),
             _ => None,
         };
         let mut state = self.state();
         match request {
-            Request::ApiVersions(_) => self.api_versions_response().into(),
+            Request::ApiVersions(_) => self.api_versions_response(state.flavor).into(),
             Request::Metadata(request) => state.metadata(&request, refusal).into(),
             Request::CreateTopics(request) => {
                 drop(state);
@@ -182,17 +212,6 @@ impl FakeNode {
                 }
                 .into()
             }
-            Request::InitProducerId(request) => {
-                assert_eq!(request.transactional_id, None);
-                state.producer_ids += 1;
-                InitProducerIdResponse {
-                    error_code: code(refusal),
-                    producer_id: state.producer_ids,
-                    producer_epoch: 0,
-                    ..Default::default()
-                }
-                .into()
-            }
             Request::FindCoordinator(request) => {
                 let row = |key: &Text| Coordinator {
                     key: key.clone(),
@@ -207,31 +226,43 @@ impl FakeNode {
                 }
                 .into()
             }
-            Request::Produce(request) => state.produce(&request, refusal).into(),
+            Request::Produce(request) => state.produce(&request, version, refusal).into(),
             Request::Fetch(request) => state.fetch(&request, refusal).into(),
             Request::ListOffsets(request) => state.list_offsets(&request, refusal).into(),
             Request::DescribeLogDirs(_) => state.directories().into(),
-            request => state.group_request(request, refusal),
+            request => state.transaction_request(request, version, refusal),
         }
     }
 
-    fn api_versions_response(&self) -> ApiVersionsResponse {
+    fn api_versions_response(&self, flavor: Flavor) -> ApiVersionsResponse {
         let row = |range: &ApiVersionRange| ApiVersion {
             api_key: range.api_key.code(),
             min_version: *range.advertised.start(),
-            max_version: *range.advertised.end(),
+            max_version: match (range.api_key, flavor) {
+                (ApiKey::AddPartitionsToTxn, Flavor::Unverified) => 3,
+                _ => *range.advertised.end(),
+            },
+            ..Default::default()
+        };
+        let feature = FinalizedFeatureKey {
+            name: "transaction.version".into(),
+            max_version_level: if flavor == Flavor::V2 { 2 } else { 1 },
             ..Default::default()
         };
         ApiVersionsResponse {
             api_keys: self.versions.iter().map(row).collect(),
+            finalized_features: vec![feature],
             ..Default::default()
         }
     }
 
     /// A fetch that finds nothing waits for something to be appended.
-    async fn answer(&self, request: Request, fault: Option<Fault>) -> Answer {
+    async fn answer(&self, request: Request, version: i16, fault: Option<Fault>) -> Answer {
         if matches!(fault, Some(Fault::Close)) {
             return Answer::Close;
+        }
+        if let Some(Fault::Delay(wait)) = fault {
+            tokio::time::sleep(wait).await;
         }
         if let Request::Fetch(fetch) = &request
             && fault.is_none()
@@ -243,7 +274,7 @@ impl FakeNode {
                 let _ = tokio::time::timeout(wait, appended).await;
             }
         }
-        let mut response = self.respond(request, fault.as_ref());
+        let mut response = self.respond(request, version, fault.as_ref());
         self.wake();
         match fault {
             Some(Fault::CloseAfter) => Answer::Close,
@@ -254,6 +285,9 @@ impl FakeNode {
                         .iter_mut()
                         .flat_map(|topic| &mut topic.partition_responses);
                     rows.for_each(|row| row.error_code = refused.code());
+                }
+                if let Response::EndTxn(response) = &mut response {
+                    response.error_code = refused.code();
                 }
                 Answer::now(response)
             }
@@ -340,6 +374,7 @@ impl Dispatch for FakeNode {
         let principal = context.caller.principal.name.to_string();
         self.state().asked.push((api_key, context.api_version, principal));
         let fault = self.state().faults.get_mut(&api_key).and_then(VecDeque::pop_front);
-        Box::pin(async move { self.answer(request, fault).await })
+        let version = context.api_version;
+        Box::pin(async move { self.answer(request, version, fault).await })
     }
 }

@@ -1,14 +1,16 @@
 //! Reads records, either once from one partition or continuously from several.
 //!
 //! The read position only moves forward. It advances past returned records, control batches, aborted transactions and
-//! gaps left by compaction.
+//! gaps left by compaction. Readers see only committed records, unless they ask for [`Isolation::ReadUncommitted`].
 //!
 //! A position comes with the latest leader epoch that the reader has seen. After an unclean election, the new leader uses the
 //! offsets of the lost records again. It then reports that the epoch ends below the position (KIP-320), so that the reader does
 //! not skip the new records.
 
+mod caught_up;
 mod decode;
 mod fetch;
+mod last_records;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -27,12 +29,16 @@ use crate::{CallContext, Client, Error, Target};
 use decode::Decoded;
 use fetch::{PartitionAnswer, PartitionFetch};
 
+pub use caught_up::CaughtUp;
+pub(crate) use caught_up::Findings;
 pub use tail::{Chunk, OutOfRange, Tail, TailOptions};
 
 /// The maximum decompressed size of one batch.
 const BATCH_DECOMPRESSED: DecompressionLimit = DecompressionLimit::bytes(64 * 1024 * 1024);
 /// How long a failed read is retried, even if the caller does not wait for records.
 const RETRY_WAIT: Duration = Duration::from_secs(10);
+/// The pause between fetches from beyond the visible end. A leader may answer those without waiting.
+const AHEAD_PAUSE: Duration = Duration::from_millis(100);
 
 /// The position at which reading starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,20 +48,22 @@ pub enum Start {
     Resume(Offset, Option<LeaderEpoch>),
     /// The log start offset.
     Earliest,
-    /// The end of the log.
+    /// The end of the log that is visible at the isolation level.
     Latest,
     /// The first record at or after this timestamp, or the end of the log if there is none.
     Time(Timestamp),
-    /// This many offsets before the end, but not before the log start offset.
+    /// This many records before the end, but not before the log start offset. More than 100,000 offsets before the end, each
+    /// offset counts as a record.
     Last(u64),
 }
 
 /// The isolation level of a reader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Isolation {
-    #[default]
+    /// Reads up to the high watermark, including the records of open and aborted transactions.
     ReadUncommitted,
-    /// Hides records of open and aborted transactions.
+    /// Hides aborted records, and reads up to the last stable offset, where the oldest open transaction starts.
+    #[default]
     ReadCommitted,
 }
 
@@ -103,6 +111,9 @@ pub struct Fetched {
     /// The high watermark or the last stable offset, depending on the isolation level. A new leader may report less
     /// than is committed. [`Start::Latest`] never does.
     pub end: Offset,
+    /// The two differ while an open transaction holds the partition back.
+    pub last_stable_offset: Offset,
+    pub high_watermark: Offset,
     /// The log start offset, if the leader reported it.
     pub log_start: Option<Offset>,
     /// When the records arrived. Apache Kafka and releases before 0.3.0 do not tell.
@@ -127,7 +138,7 @@ impl Client {
             let (mut position, mut epoch) = self.locate(context, partition, start, limits.isolation).await?;
             let until = Instant::now() + limits.wait;
             let mut retry = Retry::within(limits.wait.max(RETRY_WAIT));
-            let mut was_fenced = false;
+            let (mut was_fenced, mut first_end) = (false, None);
             loop {
                 let left = until.saturating_duration_since(Instant::now());
                 let wanted = PartitionFetch {
@@ -161,16 +172,23 @@ impl Client {
                 epoch = epoch.max(decoded.epoch);
                 let nothing_skipped = next == position;
                 position = next;
-                let is_over = left.is_zero() && (nothing_skipped || position >= answer.end);
+                // Aborted records that keep arriving must not prolong the call.
+                let end = answer.end.min(*first_end.get_or_insert(answer.end));
+                let is_over = left.is_zero() && (nothing_skipped || position >= end);
                 if !records.is_empty() || is_over {
                     return Ok(Fetched {
                         records,
                         next,
                         epoch,
                         end: answer.end,
+                        last_stable_offset: answer.last_stable_offset,
+                        high_watermark: answer.high_watermark,
                         log_start: answer.log_start,
                         arrivals: answer.arrivals,
                     });
+                }
+                if position > answer.end {
+                    tokio::time::sleep_until(until.min(Instant::now() + AHEAD_PAUSE)).await;
                 }
             }
         })
@@ -190,6 +208,7 @@ impl Client {
         let limits = FetchLimits {
             records_max: 1,
             bytes_max: 1,
+            isolation: Isolation::ReadUncommitted,
             ..FetchLimits::default()
         };
         match self
@@ -261,8 +280,8 @@ impl Client {
                 Start::Last(count) => {
                     let (earliest, _) = list(OffsetSpec::Earliest).await?.unwrap_or_default();
                     let (end, epoch) = end().await?;
-                    let back = end.get().saturating_sub(i64::try_from(count).unwrap_or(i64::MAX));
-                    Ok((Offset::from_wire(back).unwrap_or_default().max(earliest), epoch))
+                    let found = self.start_of_last(context, partition, earliest..end, count, isolation);
+                    Ok((found.await?, epoch))
                 }
             }
         })

@@ -8,6 +8,10 @@
 //! ```
 //! Delivery is at least once. Records that were returned but not committed are delivered again, to this member or to
 //! another.
+//!
+//! For exactly once, turn auto-commit off and send [`GroupMember::progress`] in the transaction that has the results. Call
+//! [`GroupMember::rewind`] after an abort. Abort on [`GroupEvent::Assigned`], because the member then reads again from the
+//! committed offsets.
 
 pub mod assignor;
 mod commit;
@@ -27,12 +31,13 @@ use tokio::time::Instant;
 
 use crate::Boxed;
 use crate::fetcher::{OutOfRange, Start, Tail, TailOptions};
+use crate::retry::retrying;
 use crate::{CallContext, Chunk, Client, Error};
 use assignor::Assignor;
 use heartbeat::{GenerationEnd, Heartbeat};
 
 pub use commit::Commit;
-pub use membership::Membership;
+pub use membership::{MemberGeneration, Membership};
 pub use static_member::StaticMember;
 pub(crate) use wire::assigned_partitions;
 
@@ -92,7 +97,7 @@ impl GroupMemberOptions {
 pub enum GroupEvent {
     /// The member's new, complete assignment.
     Assigned(BTreeSet<TopicPartition>),
-    /// Records of one partition, in order. An empty list signals the end of the partition.
+    /// Records of one partition, in order. There may be none, as in a [`Chunk`].
     Records {
         partition: TopicPartition,
         records: Vec<Record>,
@@ -175,7 +180,8 @@ impl GroupMember {
                 }
                 chunk = next_chunk(&mut joined.tail) => chunk?,
             };
-            if !chunk.records.is_empty() {
+            // The position also passes the markers and aborted records that follow the last record.
+            if !chunk.records.is_empty() || self.positions.contains_key(&chunk.partition) {
                 self.positions.insert(chunk.partition.clone(), chunk.next);
                 self.epochs
                     .extend(chunk.epoch.map(|epoch| (chunk.partition.clone(), epoch)));
@@ -215,6 +221,22 @@ impl GroupMember {
             .await?;
         self.committed.extend(commit.offsets);
         Ok(())
+    }
+
+    /// The offsets after all returned records, and the generation in which they were read. `None` between generations.
+    #[must_use]
+    pub fn progress(&self) -> Option<(MemberGeneration, Commit)> {
+        let commit = Commit {
+            offsets: self.positions.clone(),
+            epochs: self.epochs.clone(),
+            ..Commit::default()
+        };
+        Some((self.joined.as_ref()?.membership.member_generation(), commit))
+    }
+
+    /// Forgets what was returned since the last commit. The next poll rejoins the group and reads from its offsets.
+    pub fn rewind(&mut self) {
+        self.joined = None;
     }
 
     /// Marks the records of `partition` from `offset` as unprocessed. They are not committed, and a later generation
@@ -292,10 +314,17 @@ impl GroupMember {
         if assigned.is_empty() {
             return Ok(Vec::new());
         }
-        let committed = self
-            .client
-            .group_offsets(&self.context, &self.options.group, Some(assigned), true)
-            .await?;
+        // The previous owner's transaction may stay open until its timeout, which is longer than that of a call.
+        let ask = || async move {
+            let found = self
+                .client
+                .group_offsets(&self.context, &self.options.group, Some(assigned), true);
+            match found.await {
+                Err(error) if error.code() == ErrorCode::UnstableOffsetCommit => Err(error),
+                found => Ok(found),
+            }
+        };
+        let committed = retrying(self.options.rebalance_timeout, ask).await??;
         let reset = match self.options.reset {
             Reset::Earliest => Start::Earliest,
             Reset::Latest => Start::Latest,

@@ -1,4 +1,4 @@
-//! A Kafka client: typed requests to any node, a producer, a fetcher, a group member and admin operations.
+//! A Kafka client: typed requests to any node, producers, a fetcher, a group member and admin operations.
 //!
 //! A [`Client`] runs inside a node ([`Client::in_process`]) or outside the cluster ([`Client::connect`]). In-process
 //! requests for the local node are not encoded. The client works with Millstream and with Kafka 3.0 or later. Each call
@@ -23,10 +23,13 @@ mod fake_node;
 
 pub use call::{Client, Options, Target};
 pub use error::Error;
-pub use fetcher::{Chunk, FetchLimits, Fetched, Isolation, OutOfRange, Start, Tail, TailOptions};
+pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, OutOfRange, Start, Tail, TailOptions};
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use network::Connector;
-pub use producer::{Acknowledged, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError};
+pub use producer::{
+    Acknowledged, BatchOutcome, EncodedBatch, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError,
+    TransactionError, TransactionalProducer,
+};
 pub use routing::{Node, Partition, Topic};
 pub use security::CallContext;
 

@@ -1,4 +1,4 @@
-//! Offset lookups for operations that need an answer from every partition.
+//! Offset lookups for operations that need an answer from every partition. They see only committed records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,7 +8,7 @@ use model::{ErrorCode, Gather, TopicPartition};
 use crate::admin::OffsetSpec;
 use crate::{CallContext, Client, Error, Isolation, Topic};
 
-/// The log start offset and the end offset of partitions.
+/// The log start offset and the last stable offset of partitions.
 pub type Bounds = BTreeMap<TopicPartition, Range<i64>>;
 
 pub fn partitions_of(topic: &Topic) -> Vec<TopicPartition> {
@@ -42,7 +42,7 @@ pub async fn offsets(
     let specs = partitions.iter().map(|name| (name.clone(), spec)).gather();
     let mut offsets = BTreeMap::new();
     for (name, found) in client
-        .list_available_offsets(context, &specs, Isolation::default())
+        .list_available_offsets(context, &specs, Isolation::ReadCommitted)
         .await
     {
         offsets.extend(found?.map(|it| (name, it.offset.get())));

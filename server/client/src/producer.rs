@@ -13,12 +13,17 @@
 //! - All records of a call share one deadline. If delivery to a partition is abandoned, the call's remaining records
 //!   for it fail too, so none is written without its predecessors.
 //! - [`ProducerOptions::buffer_bytes_max`] limits the queued records. A sender waits while the buffer is full.
+//!
+//! A [`TransactionalProducer`] uses the same lanes. There, a batch that fails takes its transaction with it.
 
 mod delivery;
 mod lane;
 pub mod partitioner;
+mod session;
 #[cfg(test)]
 mod tests;
+mod transaction;
+mod transactional;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,8 +43,10 @@ use crate::{CallContext, Client, Error, Topic};
 use delivery::Identities;
 use lane::{Collector, Lane, Pending, Ticket};
 use partitioner::Sticky;
+use transaction::{CurrentTransaction, Transaction};
 
 pub(crate) use delivery::produce_request;
+pub use transactional::{BatchOutcome, EncodedBatch, TransactionError, TransactionalProducer};
 
 /// The overhead of a record in queues and in a batch.
 const RECORD_OVERHEAD_BYTES: usize = 64;
@@ -136,6 +143,12 @@ impl RecordError {
             outcome_open: false,
         }
     }
+
+    /// Whether the topic has refused the record for its content or size, and has certainly not written it.
+    #[must_use]
+    pub fn is_rejection(&self) -> bool {
+        delivery::rejects_records(self.code) && !self.outcome_open
+    }
 }
 
 /// The delivery result of one record.
@@ -147,6 +160,8 @@ pub struct Producer {
     inner: Arc<Inner>,
     /// Must have the right to write each record. The batches go out on behalf of the producer's creator.
     caller: CallContext,
+    /// Whether a transaction may commit without the records that their topic rejects.
+    allows_rejections: bool,
 }
 
 pub(crate) struct Inner {
@@ -157,6 +172,8 @@ pub(crate) struct Inner {
     lanes: Mutex<BTreeMap<TopicPartition, Arc<Lane>>>,
     sticky: Mutex<BTreeMap<TopicName, Sticky>>,
     identities: Identities,
+    /// `None` unless this is part of a [`TransactionalProducer`].
+    transaction: Option<Arc<CurrentTransaction>>,
 }
 
 /// A record that has its partition.
@@ -171,6 +188,15 @@ struct Unqueued {
 impl Producer {
     #[must_use]
     pub fn new(client: Client, context: CallContext, options: ProducerOptions) -> Self {
+        Producer::build(client, context, options, None)
+    }
+
+    fn build(
+        client: Client,
+        context: CallContext,
+        options: ProducerOptions,
+        transaction: Option<Arc<CurrentTransaction>>,
+    ) -> Self {
         let permits = (options.buffer_bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let inner = Inner {
             client,
@@ -180,10 +206,12 @@ impl Producer {
             lanes: Mutex::default(),
             sticky: Mutex::default(),
             identities: Identities::default(),
+            transaction,
         };
         Producer {
             inner: Arc::new(inner),
             caller: context,
+            allows_rejections: false,
         }
     }
 
@@ -193,6 +221,17 @@ impl Producer {
         Producer {
             inner: self.inner.clone(),
             caller: caller.clone(),
+            allows_rejections: self.allows_rejections,
+        }
+    }
+
+    /// A clone for a caller that handles [rejected](RecordError::is_rejection) records itself, for example as dead
+    /// letters. Its transaction can commit without them.
+    #[must_use]
+    pub fn allowing_rejections(&self) -> Self {
+        Producer {
+            allows_rejections: true,
+            ..self.clone()
         }
     }
 
@@ -220,33 +259,64 @@ impl Producer {
     }
 
     /// Writes records to a topic and returns their results in the same order. Records for one partition keep their
-    /// order, including across successive calls. Cancelling the call does not withdraw queued records.
+    /// order, including across successive calls. Cancelling the call does not withdraw queued records, but it fails
+    /// their transaction.
     ///
     /// # Errors
-    /// If the topic is unknown, access is denied or there are too many records. Nothing is written in these cases.
+    /// If the topic is unknown, access is denied or there are too many records, or if the transaction has failed or is
+    /// ending. Nothing is written in these cases.
     pub fn send<'a>(
         &'a self,
         topic: &'a TopicName,
         records: Vec<ProduceRecord>,
     ) -> Boxed<'a, Result<Vec<Outcome>, Error>> {
         Box::pin(async move {
-            if records.len() > SEND_RECORDS_MAX {
-                return Err(Error::Invalid(format!(
-                    "cannot send {} records in one call: the limit is {SEND_RECORDS_MAX}",
-                    records.len()
-                )));
-            }
-            let deadline = Instant::now() + self.inner.options.delivery_wait_max;
-            let found = self.inner.topic(&self.caller, topic).await?;
-            let collector = Arc::new(Collector::new(records.len(), deadline));
-            let mut records = records.into_iter().enumerate();
-            while records.len() > 0 {
-                for (partition, group) in self.inner.group(&found, &mut records, &collector) {
-                    self.inner.enqueue(&found.name, partition, group, &collector).await;
+            let participation = self.inner.transaction.as_ref().map(|it| it.get().join()).transpose()?;
+            let transaction = participation.as_ref().map(|it| it.transaction.clone());
+            let sent = self.send_in(transaction, topic, records).await;
+            if let Some(participation) = participation {
+                match &sent {
+                    Ok(outcomes) => participation.finish(self.first_failure(topic, outcomes).as_ref()),
+                    Err(error) => participation.finish(Some(error)),
                 }
             }
-            Ok(collector.outcomes().await)
+            sent
         })
+    }
+
+    async fn send_in(
+        &self,
+        transaction: Option<Arc<Transaction>>,
+        topic: &TopicName,
+        records: Vec<ProduceRecord>,
+    ) -> Result<Vec<Outcome>, Error> {
+        if records.len() > SEND_RECORDS_MAX {
+            return Err(Error::Invalid(format!(
+                "cannot send {} records in one call: the limit is {SEND_RECORDS_MAX}",
+                records.len()
+            )));
+        }
+        let deadline = Instant::now() + self.inner.options.delivery_wait_max;
+        let found = self.inner.topic(&self.caller, topic).await?;
+        let collector = Arc::new(Collector::new(records.len(), deadline, transaction));
+        let mut records = records.into_iter().enumerate();
+        while records.len() > 0 {
+            for (partition, group) in self.inner.group(&found, &mut records, &collector) {
+                self.inner.enqueue(&found.name, partition, group, &collector).await;
+            }
+        }
+        Ok(collector.outcomes().await)
+    }
+
+    /// The first of the outcomes that keeps a transaction from committing.
+    fn first_failure(&self, topic: &TopicName, outcomes: &[Outcome]) -> Option<Error> {
+        let mut errors = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
+        let error = errors.find(|error| !(self.allows_rejections && error.is_rejection()))?;
+        Some(Error::refused(
+            error.code.code(),
+            error.message.as_deref(),
+            format!("writing to {topic}"),
+        ))
     }
 }
 
@@ -368,7 +438,8 @@ impl Inner {
         if let Some(lane) = lanes.get(&partition) {
             return lane.clone();
         }
-        if lanes.len() >= LANES_IDLE_MAX {
+        // A transaction cannot change its producer id, so its lanes are evicted after it has ended.
+        if lanes.len() >= LANES_IDLE_MAX && self.transaction.is_none() {
             // An unreferenced lane is empty. Evicting it loses its sequence number, so the producer id must be
             // discarded too.
             lanes.retain(|_, lane| Arc::strong_count(lane) > 1);

@@ -1,4 +1,4 @@
-//! The client's metadata cache: brokers, topics, partition leaders and group coordinators.
+//! The client's metadata cache: brokers, topics, partition leaders and coordinators.
 //!
 //! Entries are fetched on demand and kept until they expire or an error invalidates them. Callers share the
 //! cache, so each lookup of a topic checks that its caller may describe it.
@@ -25,10 +25,11 @@ use crate::{CallContext, Client, Error};
 
 /// The maximum number of cached topics. The oldest entry is evicted first.
 const TOPICS_MAX: usize = 20_000;
-/// The maximum number of cached group coordinators.
+/// The maximum number of cached coordinators of each kind.
 const COORDINATORS_MAX: usize = 20_000;
-/// FindCoordinator's key type for consumer groups.
+/// FindCoordinator's key types.
 const KEY_TYPE_GROUP: i8 = 0;
+const KEY_TYPE_TRANSACTION: i8 = 1;
 
 /// A broker and its address.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -119,6 +120,7 @@ struct MetadataCache {
     responsive: Option<String>,
     topics: BTreeMap<TopicName, (Arc<Topic>, Instant)>,
     coordinators: BTreeMap<GroupId, BrokerId>,
+    transaction_coordinators: BTreeMap<String, BrokerId>,
 }
 
 /// Returns the id and the partition count that a topic has now.
@@ -192,6 +194,10 @@ impl Routing {
 
     pub(crate) fn forget_coordinator(&self, group: &GroupId) {
         self.known().coordinators.remove(group);
+    }
+
+    pub(crate) fn forget_transaction_coordinator(&self, transactional_id: &str) {
+        self.known().transaction_coordinators.remove(transactional_id);
     }
 
     pub(crate) fn forget_brokers(&self) {
@@ -386,28 +392,58 @@ impl Client {
         if let Some(id) = self.routing().known().coordinators.get(group) {
             return Ok(*id);
         }
-        let key = Text::from(group.as_str());
+        let id = self.find_coordinator(context, KEY_TYPE_GROUP, group.as_str()).await?;
+        remember(&mut self.routing().known().coordinators, group.clone(), id);
+        Ok(id)
+    }
+
+    pub(crate) async fn transaction_coordinator(
+        &self,
+        context: &CallContext,
+        transactional_id: &str,
+    ) -> Result<BrokerId, Error> {
+        if let Some(id) = self.routing().known().transaction_coordinators.get(transactional_id) {
+            return Ok(*id);
+        }
+        let id = self
+            .find_coordinator(context, KEY_TYPE_TRANSACTION, transactional_id)
+            .await?;
+        remember(
+            &mut self.routing().known().transaction_coordinators,
+            transactional_id.to_owned(),
+            id,
+        );
+        Ok(id)
+    }
+
+    async fn find_coordinator(&self, context: &CallContext, key_type: i8, key: &str) -> Result<BrokerId, Error> {
         let request = FindCoordinatorRequest {
-            key_type: KEY_TYPE_GROUP,
-            coordinator_keys: vec![key.clone()],
+            key_type,
+            coordinator_keys: vec![Text::from(key)],
             ..Default::default()
         };
         let response = self.ask_any(context, Request::from(request)).await?;
         let response = answer_of!(response, FindCoordinator);
         let row = response.coordinators.iter().find(|row| row.key == key);
-        let lacking = || Error::lacking(ApiKey::FindCoordinator, format!("the coordinator of group {group}"));
+        let noun = if key_type == KEY_TYPE_GROUP {
+            "group"
+        } else {
+            "transactional id"
+        };
+        let lacking = || Error::lacking(ApiKey::FindCoordinator, format!("the coordinator of {noun} {key}"));
         let row = row.ok_or_else(lacking)?;
         Error::check(row.error_code, row.error_message.as_deref(), || {
-            format!("looking up the coordinator of group {group}")
+            format!("looking up the coordinator of {noun} {key}")
         })?;
-        let id = BrokerId::from_wire(row.node_id).ok_or_else(lacking)?;
-        let mut known = self.routing().known();
-        if known.coordinators.len() >= COORDINATORS_MAX {
-            known.coordinators.clear();
-        }
-        known.coordinators.insert(group.clone(), id);
-        Ok(id)
+        BrokerId::from_wire(row.node_id).ok_or_else(lacking)
     }
+}
+
+fn remember<K: Ord>(coordinators: &mut BTreeMap<K, BrokerId>, key: K, id: BrokerId) {
+    if coordinators.len() >= COORDINATORS_MAX {
+        coordinators.clear();
+    }
+    coordinators.insert(key, id);
 }
 
 /// The error for a response of another API, which indicates a bug in the node or the codec.

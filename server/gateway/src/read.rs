@@ -350,8 +350,16 @@ impl<'a> Reader<'a> {
         let (mut positions, mut epochs) = (cursor.positions.clone(), cursor.epochs.clone());
         positions.retain(|index, _| !selected.offline.contains(index));
         for (index, log_start) in starts {
-            let log_end = ends.get(&index).copied().unwrap_or(log_start);
+            let mut log_end = ends.get(&index).copied().unwrap_or(log_start);
             let offset = *positions.entry(index).or_insert(log_start);
+            if offset > log_end {
+                // An offset behind an open transaction is valid, although it cannot be read yet.
+                let (partition, isolation) = (self.partition(index), Isolation::ReadUncommitted);
+                log_end = self
+                    .client()
+                    .position(self.context, &partition, Start::Latest, isolation)
+                    .await?;
+            }
             if offset < log_start || offset > log_end {
                 return Err(Error::from(client::Error::OutOfRange {
                     partition: self.partition(index),
@@ -674,6 +682,8 @@ mod tests {
             next: Offset::new(next),
             epoch: None,
             end: Offset::new(end),
+            last_stable_offset: Offset::new(end),
+            high_watermark: Offset::new(end),
         }
     }
 

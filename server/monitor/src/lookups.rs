@@ -111,7 +111,7 @@ pub(crate) async fn date_topics(client: &Client, stats: &RwLock<Stats>) {
         }
     }
     let listed = client
-        .list_available_offsets(&CallContext::node(), &specs, Isolation::default())
+        .list_available_offsets(&CallContext::node(), &specs, Isolation::ReadUncommitted)
         .await;
     let stats = &mut *stats.write().await;
     for (partition, found) in listed {

@@ -1373,6 +1373,7 @@ export interface components {
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
+             *     `hanging_transaction`, `long_transaction`,
              *     `uncleanable_partitions`, `stray_partitions`, `unenforced_validator` or `processor_fault`.
              */
             code: string;

@@ -24,6 +24,8 @@ pub(super) struct Progress {
     /// Only looked up if there is no committed offset.
     start: Option<Offset>,
     pub(super) end: Option<Offset>,
+    /// Only markers and aborted records follow the committed offset.
+    is_caught_up: bool,
     pub(super) member: Option<String>,
 }
 
@@ -49,6 +51,7 @@ impl GroupProgress {
             committed: offsets.get(&partition).map(|committed| committed.offset),
             start: None,
             end: None,
+            is_caught_up: false,
             member: reader(&partition).map(|it| it.id.clone()),
             partition,
         });
@@ -67,7 +70,15 @@ pub(super) async fn add_log_offsets(session: &Session, rows: Vec<&mut Progress>)
         log_offsets(session, uncommitted.map(|row| &row.partition), OffsetSpec::Earliest),
         log_offsets(session, rows.iter().map(|row| &row.partition), OffsetSpec::Latest),
     );
+    let unread = rows
+        .iter()
+        .filter_map(|row| Some((row.partition.clone(), row.committed?..*ends.get(&row.partition)?)));
+    let unread: Vec<_> = unread.collect();
+    let caught_up = session.client.caught_up(unread).await;
     for row in rows {
+        row.is_caught_up = row
+            .committed
+            .is_some_and(|offset| caught_up.contains(&row.partition, offset));
         row.start = starts.get(&row.partition).copied();
         row.end = ends.get(&row.partition).copied();
     }
@@ -90,6 +101,9 @@ async fn log_offsets(
 
 impl Progress {
     pub(super) fn lag(&self) -> Option<i64> {
+        if self.is_caught_up {
+            return Some(0);
+        }
         Some(self.end?.since(self.committed?)).filter(|lag| *lag >= 0)
     }
 
@@ -154,6 +168,7 @@ mod tests {
                 committed,
                 start,
                 end,
+                is_caught_up: false,
                 member: None,
             }
         });

@@ -159,7 +159,10 @@ impl Client {
         others.retain(|it| !found.contains(it));
         let bounds = |spec| {
             let specs: BTreeMap<_, _> = others.iter().map(|it| (it.clone(), spec)).gather();
-            async move { self.list_available_offsets(context, &specs, Isolation::default()).await }
+            async move {
+                self.list_available_offsets(context, &specs, Isolation::ReadUncommitted)
+                    .await
+            }
         };
         let (starts, ends) = (bounds(OffsetSpec::Earliest).await, bounds(OffsetSpec::Latest).await);
         let offset =

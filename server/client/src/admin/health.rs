@@ -1,14 +1,21 @@
 //! The rules that find faults in a [`ClusterState`]. Each fault says what is wrong and what to do.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use model::{BrokerId, TopicPartition};
+use model::{BrokerId, Gather, TopicPartition};
 
+use super::open_transactions::{OpenTransaction, TransactionStatus};
 use super::state::{BrokerState, ClusterState, NodeSettings, PartitionState, Quorum, QuorumMember, except};
 
 /// A disk is full if less than a hundredth of it is free, and less than this.
 const FULL_BELOW_BYTES: u64 = 1 << 30;
 const FAULT_TOLERANT_VOTERS: usize = 3;
+/// A transaction is reported once it has been open for longer than this.
+const TRANSACTION_AGE_USUAL_MAX: Duration = Duration::from_secs(60);
+/// The time that a coordinator gets to abort a transaction after its timeout, including a move to another broker.
+const TRANSACTION_ABORT_WAIT_MAX: Duration = Duration::from_secs(60);
+const TRANSACTIONS_NAMED_MAX: usize = 3;
 const LOCAL_HOSTS: [&str; 4] = ["localhost", "127.0.0.1", "0.0.0.0", "[::1]"];
 
 /// The kinds of faults, worst first.
@@ -17,6 +24,7 @@ pub enum FaultKind {
     NoQuorum,
     OfflinePartitions,
     UnderMinInSync,
+    HangingTransaction,
     CorruptRecords,
     TruncatedRecords,
     DuplicateAddress,
@@ -25,6 +33,7 @@ pub enum FaultKind {
     FencedBroker,
     UnreachableBroker,
     UnderReplicated,
+    LongTransaction,
     ReplacedVoter,
     LaggingVoter,
     StandaloneConfiguration,
@@ -42,6 +51,7 @@ impl FaultKind {
             FaultKind::NoQuorum => "no_quorum",
             FaultKind::OfflinePartitions => "offline_partitions",
             FaultKind::UnderMinInSync => "under_min_isr_partitions",
+            FaultKind::HangingTransaction => "hanging_transaction",
             FaultKind::CorruptRecords => "corrupt_records",
             FaultKind::TruncatedRecords => "truncated_records",
             FaultKind::DuplicateAddress => "duplicate_address",
@@ -50,6 +60,7 @@ impl FaultKind {
             FaultKind::FencedBroker => "fenced_broker",
             FaultKind::UnreachableBroker => "unreachable_broker",
             FaultKind::UnderReplicated => "under_replicated_partitions",
+            FaultKind::LongTransaction => "long_transaction",
             FaultKind::ReplacedVoter => "replaced_voter",
             FaultKind::LaggingVoter => "lagging_voter",
             FaultKind::StandaloneConfiguration => "standalone_configuration",
@@ -60,10 +71,10 @@ impl FaultKind {
         }
     }
 
-    /// Whether requests fail now. Other faults reduce the margin for the next failure.
+    /// Whether requests fail or readers are stuck now. Other faults reduce the margin for the next failure.
     #[must_use]
     pub fn is_critical(self) -> bool {
-        self <= FaultKind::UnderMinInSync
+        self <= FaultKind::HangingTransaction
     }
 }
 
@@ -95,6 +106,11 @@ const ELECT_REMEDY: &str = "If that data is gone, `millstream cluster elect --un
     other logs, and loses the records that it lacks.";
 const ONLY_REPLICA_REMEDY: &str = "If a partition's only replica is gone, delete the topic. Or restart the partition \
     empty: run a broker with the same node.id, and set unclean.leader.election.enable=true on the topic.";
+const HANGING_TRANSACTION_REMEDY: &str = "If no coordinator knows a transaction, abort it by partition and offset with \
+    `millstream transaction abort`. Otherwise its markers cannot be written: bring its partitions and those of \
+    __transaction_state back in sync.";
+const LONG_TRANSACTION_REMEDY: &str = "Check the producer. The coordinator aborts the transaction at its timeout. To abort it \
+    now and fence the producer, run `millstream transaction abort` with its transactional id.";
 
 impl ClusterState {
     /// The faults, worst first. A healthy cluster has none.
@@ -109,6 +125,8 @@ impl ClusterState {
             }
         }
         faults.extend(self.address_faults());
+        faults.extend(self.transaction_fault(FaultKind::HangingTransaction, HANGING_TRANSACTION_REMEDY));
+        faults.extend(self.transaction_fault(FaultKind::LongTransaction, LONG_TRANSACTION_REMEDY));
         faults.extend(self.reported_faults.iter().cloned());
         match &self.quorum {
             Some(quorum) => {
@@ -222,6 +240,33 @@ impl ClusterState {
         faults.collect()
     }
 
+    /// One fault for all transactions of a kind. It names the oldest ones.
+    fn transaction_fault(&self, kind: FaultKind, remedy: &str) -> Option<ClusterFault> {
+        let mut found: Vec<(Duration, &OpenTransaction)> = Vec::new();
+        for transaction in &self.open_transactions {
+            let judged = judge_transaction(&transaction.status).filter(|(its_kind, _)| *its_kind == kind);
+            found.extend(judged.map(|(_, age)| (age, transaction)));
+        }
+        if found.is_empty() {
+            return None;
+        }
+        found.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
+        let held: BTreeSet<TopicPartition> = found.iter().map(|(_, it)| it.partition.clone()).gather();
+        let mut partitions: Vec<TopicPartition> = held.into_iter().collect();
+        sort_for_reports(&mut partitions);
+        let mut detail = match partitions.len() {
+            1 => "Consumers with read_committed cannot read on in 1 partition.".to_owned(),
+            count => format!("Consumers with read_committed cannot read on in {count} partitions."),
+        };
+        for (_, transaction) in found.iter().take(TRANSACTIONS_NAMED_MAX) {
+            detail += &format!(" {}", transaction_detail(transaction));
+        }
+        Some(ClusterFault {
+            partitions,
+            ..ClusterFault::new(kind, &[], detail, remedy)
+        })
+    }
+
     /// One fault for each kind, with all its partitions.
     fn partition_faults(&self) -> Vec<ClusterFault> {
         let mut found: BTreeMap<FaultKind, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
@@ -333,6 +378,54 @@ fn worst_fault(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)>
     Some((kind, except(&original, &partition.in_sync)))
 }
 
+/// The fault that an open transaction is, if any, and the age by which it ranks.
+fn judge_transaction(status: &TransactionStatus) -> Option<(FaultKind, Duration)> {
+    let age = match status {
+        TransactionStatus::Hanging => return Some((FaultKind::HangingTransaction, Duration::MAX)),
+        TransactionStatus::Coordinated { age, timeout, .. } if *age > *timeout + TRANSACTION_ABORT_WAIT_MAX => {
+            return Some((FaultKind::HangingTransaction, *age));
+        }
+        TransactionStatus::Coordinated { age, .. } => *age,
+        TransactionStatus::Unknown { last_record_age } => (*last_record_age)?,
+    };
+    (age > TRANSACTION_AGE_USUAL_MAX).then_some((FaultKind::LongTransaction, age))
+}
+
+fn transaction_detail(transaction: &OpenTransaction) -> String {
+    let OpenTransaction {
+        partition,
+        first_offset,
+        producer,
+        status,
+    } = transaction;
+    let rest = match status {
+        TransactionStatus::Coordinated {
+            transactional_id,
+            age,
+            timeout,
+        } => {
+            let name = transactional_id
+                .as_ref()
+                .map(|id| format!(" ({id})"))
+                .unwrap_or_default();
+            format!(
+                "{name}, open for {} s with a timeout of {} s",
+                age.as_secs(),
+                timeout.as_secs()
+            )
+        }
+        TransactionStatus::Hanging => ", which no coordinator knows".to_owned(),
+        TransactionStatus::Unknown { last_record_age } => format!(
+            ", whose coordinator does not answer and whose last record is dated {} s ago",
+            last_record_age.unwrap_or_default().as_secs()
+        ),
+    };
+    format!(
+        "{partition} is held back at offset {first_offset} by a transaction of producer {}{rest}.",
+        producer.id
+    )
+}
+
 fn broker_faults(broker: &BrokerState) -> Vec<ClusterFault> {
     let id = broker.node.id;
     let Some(directories) = &broker.directories else {
@@ -426,9 +519,10 @@ fn brokers(ids: &[BrokerId]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use model::{Offset, ProducerEpoch, ProducerId};
 
     use super::*;
+    use crate::admin::ActiveProducer;
     use crate::admin::state::LogDirectory;
     use crate::admin::state::fixture::{cluster, ids};
 
@@ -483,6 +577,65 @@ mod tests {
             assert_eq!(found(&state), ["under_min_isr_partitions [3]", "fenced_broker [3]"]);
             assert!(state.faults()[1].detail.contains("Writes fail on 1 of them"));
         }
+    }
+
+    fn held_back(statuses: Vec<TransactionStatus>) -> ClusterState {
+        let mut state = cluster("aaa", &[]);
+        let producer = ActiveProducer {
+            id: ProducerId::new(7),
+            epoch: ProducerEpoch::ZERO,
+            last_sequence: None,
+            last_timestamp: None,
+            coordinator_epoch: None,
+            open_since: Some(Offset::new(5)),
+        };
+        for (index, status) in (0..).zip(statuses) {
+            state.open_transactions.push(OpenTransaction {
+                partition: crate::fake_node::partition("t", index),
+                first_offset: Offset::new(5),
+                producer,
+                status,
+            });
+        }
+        state
+    }
+
+    fn coordinated(age_seconds: u64, timeout_seconds: u64) -> TransactionStatus {
+        TransactionStatus::Coordinated {
+            transactional_id: Some("billing".to_owned()),
+            age: Duration::from_secs(age_seconds),
+            timeout: Duration::from_secs(timeout_seconds),
+        }
+    }
+
+    #[test]
+    fn an_open_transaction_is_a_fault_by_its_age_its_timeout_and_its_coordinator() {
+        let unknown = |seconds| TransactionStatus::Unknown {
+            last_record_age: Some(Duration::from_secs(seconds)),
+        };
+        for (status, expected) in [
+            (coordinated(5, 60), None),
+            (coordinated(20, 10), None),
+            (coordinated(61, 900), Some(("long_transaction", false))),
+            (coordinated(100, 60), Some(("long_transaction", false))),
+            (coordinated(121, 60), Some(("hanging_transaction", true))),
+            (TransactionStatus::Hanging, Some(("hanging_transaction", true))),
+            (unknown(5), None),
+            (unknown(100_000), Some(("long_transaction", false))),
+        ] {
+            let faults = held_back(vec![status.clone()]).faults();
+            let kind = faults.first().map(|it| (it.kind.code(), it.kind.is_critical()));
+            assert_eq!(kind, expected, "{status:?}");
+        }
+    }
+
+    #[test]
+    fn a_transaction_fault_names_the_oldest_partition_first_with_its_producer_and_age() {
+        let faults = held_back(vec![coordinated(70, 900), coordinated(1, 900), coordinated(90, 900)]).faults();
+        assert_eq!((faults.len(), faults[0].partitions.len()), (1, 2));
+        let start = "Consumers with read_committed cannot read on in 2 partitions. t-2 is held back at offset 5 by a \
+                     transaction of producer 7 (billing), open for 90 s with a timeout of 900 s. t-0 is";
+        assert!(faults[0].detail.starts_with(start), "{}", faults[0].detail);
     }
 
     #[test]

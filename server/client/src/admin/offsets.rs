@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
+use model::{BrokerId, ErrorCode, Gather, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::answer_of;
+use super::probe::{Session, partition_from};
 use super::state::refusal;
 use crate::topic_rows::{by_topic, with_partitions};
 use crate::{CallContext, Client, Error, Isolation, Target};
@@ -204,7 +205,7 @@ impl Client {
     /// # Errors
     /// As for [`Client::list_offset`].
     pub async fn log_end_offset(&self, context: &CallContext, partition: &TopicPartition) -> Result<Offset, Error> {
-        let mut request = request(&[(partition.clone(), OffsetSpec::Latest)], Isolation::default());
+        let mut request = request(&[(partition.clone(), OffsetSpec::Latest)], Isolation::ReadUncommitted);
         // Only a consumer gets the high watermark.
         request.replica_id = self.local_id().map_or(0, BrokerId::get);
         let found = self.list_by(context, partition, request).await?;
@@ -271,7 +272,25 @@ fn lacking(api_key: ApiKey, partition: &TopicPartition) -> Error {
     Error::lacking(api_key, format!("partition {partition}"))
 }
 
-pub(super) fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> ListOffsetsRequest {
+/// Asks one leader once. Leaves out the partitions for which it has no answer.
+pub(super) async fn probe_offsets(
+    session: &mut Session,
+    led: &[TopicPartition],
+    spec: OffsetSpec,
+    isolation: Isolation,
+) -> BTreeMap<TopicPartition, Offset> {
+    let specs: Vec<_> = led.iter().map(|name| (name.clone(), spec)).collect();
+    let Some(protocol::Response::ListOffsets(response)) = session.ask(request(&specs, isolation).into()).await else {
+        return BTreeMap::new();
+    };
+    let found = response.topics.iter().flat_map(|topic| {
+        let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
+        rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
+    });
+    found.gather()
+}
+
+fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> ListOffsetsRequest {
     let rows = specs.iter().map(|(partition, spec)| {
         let row = ListOffsetsPartition {
             partition_index: partition.partition.get(),

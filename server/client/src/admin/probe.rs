@@ -17,7 +17,7 @@ use super::configs::ConfigResource;
 use crate::call::{Route, version_max};
 use crate::{CallContext, Client, Node};
 
-const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
+pub(super) const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The non-empty configuration values of a resource, by key.
 pub(super) type Values = BTreeMap<String, String>;

@@ -1,9 +1,11 @@
 //! Collects a [`ClusterSample`]: the offsets and retention of all topics, and the members and offsets of all groups.
 //!
-//! Each broker gets a few bulk requests, never one for each topic or group. None of them reads a log. Nothing is retried:
-//! what a broker does not answer is left out, and the next sample asks again.
+//! Each broker gets a few bulk requests, never one for each topic or group. Logs are read only to tell whether a
+//! group has [caught up](Client::caught_up). Nothing is retried: what a broker does not answer is left out, and the next sample
+//! asks again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
 use model::{BrokerId, Gather, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
@@ -23,15 +25,17 @@ use super::ClusterFault;
 use super::configs::ConfigResource;
 use super::groups::{GroupDescription, classic_group, committed, consumer_group};
 use super::node_report::NodeReport;
-use super::offsets::{self, OffsetSpec};
+use super::offsets::{OffsetSpec, probe_offsets};
 use super::probe::{Session, partition_from, values_from, values_request};
 use super::state::ClusterState;
-use crate::{CallContext, Client, Error, Isolation};
+use crate::{CallContext, CaughtUp, Client, Error, Isolation};
 
 /// The most topics or groups in one request. It bounds the size of a response and the time that a broker spends on it.
 const NAMES_PER_REQUEST_MAX: usize = 2000;
 /// How many past leader epochs of a partition a sample looks up. Each costs a request.
 const EPOCHS_PER_PARTITION_MAX: usize = 32;
+/// A group that is further behind and still commits has records to read, or stops committing by the next sample.
+const MOVING_LAG_CHECKED_MAX: i64 = 16;
 const RETENTION_KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
@@ -41,8 +45,10 @@ pub struct ClusterSample {
     pub state: ClusterState,
     pub retention: BTreeMap<TopicName, Retention>,
     pub starts: BTreeMap<TopicPartition, Offset>,
+    /// The high watermarks.
     pub ends: BTreeMap<TopicPartition, Offset>,
     pub groups: BTreeMap<GroupId, GroupSample>,
+    pub caught_up: CaughtUp,
     /// The end offsets of the past leader epochs that groups have committed in.
     pub epoch_ends: BTreeMap<TopicPartition, BTreeMap<LeaderEpoch, Offset>>,
     /// Whether every coordinator answered. Only then is a missing group a deleted one.
@@ -123,6 +129,7 @@ impl Client {
         for (name, epoch, end) in asked.join_all().await.into_iter().flatten() {
             sample.epoch_ends.entry(name).or_default().insert(epoch, end);
         }
+        sample.caught_up = self.caught_up(sample.doubtful_lags(previous)).await;
         Ok(sample)
     }
 }
@@ -130,6 +137,25 @@ impl Client {
 type Epochs = BTreeSet<(TopicPartition, LeaderEpoch)>;
 
 impl ClusterSample {
+    /// The ranges from a committed offset to the end that may have no records.
+    fn doubtful_lags(&self, previous: &BTreeMap<GroupId, GroupSample>) -> Vec<(TopicPartition, Range<Offset>)> {
+        let mut unread = Vec::new();
+        for (id, group) in &self.groups {
+            let before = previous.get(id).map_or(&[][..], |it| &it.committed);
+            for (name, commit) in &group.committed {
+                let Some(&end) = self.ends.get(name).filter(|end| commit.offset < **end) else {
+                    continue;
+                };
+                let found = before.binary_search_by(|(of, _)| of.cmp(name));
+                let is_moving = found.is_ok_and(|at| before[at].1.offset != commit.offset);
+                if !is_moving || end.since(commit.offset) <= MOVING_LAG_CHECKED_MAX {
+                    unread.push((name.clone(), commit.offset..end));
+                }
+            }
+        }
+        unread
+    }
+
     /// Gives each commit an epoch, and returns those that have ended by leader.
     fn date_commits(&mut self, previous: &BTreeMap<GroupId, GroupSample>) -> BTreeMap<BrokerId, Epochs> {
         let mut ended = BTreeMap::<_, Epochs>::new();
@@ -209,8 +235,8 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
     let mut part = ClusterSample {
         has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
         reports: report.map(|(it, _)| (id, it)).into_iter().gather(),
-        starts: bounds(&mut session, &led, OffsetSpec::Earliest).await,
-        ends: bounds(&mut session, &led, OffsetSpec::Latest).await,
+        starts: probe_offsets(&mut session, &led, OffsetSpec::Earliest, Isolation::ReadUncommitted).await,
+        ends: probe_offsets(&mut session, &led, OffsetSpec::Latest, Isolation::ReadUncommitted).await,
         ..ClusterSample::default()
     };
     if let Some(Response::ListGroups(mut listed)) = session.ask(ListGroupsRequest::default().into()).await {
@@ -240,20 +266,6 @@ async fn report(session: &mut Session) -> Option<(NodeReport, bool)> {
     let fields = response.unknown_tagged_fields;
     let report = NodeReport::decode(fields.get(NodeReport::TAG)?)?;
     Some((report, fields.get(ClusterFault::TAG).is_some()))
-}
-
-async fn bounds(session: &mut Session, led: &[TopicPartition], spec: OffsetSpec) -> BTreeMap<TopicPartition, Offset> {
-    let specs: Vec<_> = led.iter().map(|name| (name.clone(), spec)).collect();
-    let Some(Response::ListOffsets(response)) =
-        session.ask(offsets::request(&specs, Isolation::default()).into()).await
-    else {
-        return BTreeMap::new();
-    };
-    let found = response.topics.iter().flat_map(|topic| {
-        let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
-        rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
-    });
-    found.gather()
 }
 
 async fn retention(mut session: Session, topics: Vec<TopicName>) -> BTreeMap<TopicName, Retention> {

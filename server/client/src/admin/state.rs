@@ -8,6 +8,7 @@ use model::{
 };
 
 use super::health::ClusterFault;
+use super::open_transactions::OpenTransaction;
 use crate::{Error, Node};
 
 /// How long a quorum member may be behind the active controller before it counts as lagging.
@@ -27,6 +28,8 @@ pub struct ClusterState {
     pub partitions: BTreeMap<TopicPartition, PartitionState>,
     /// The faults that brokers have found on their own disks.
     pub reported_faults: Vec<ClusterFault>,
+    /// The transactions that hold partitions back.
+    pub open_transactions: Vec<OpenTransaction>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -89,7 +89,22 @@ impl Client {
                 partition.awaited = down;
             }
         }
+        let leaders = self.running_leaders(&state);
+        state.open_transactions = self.probe_transactions(context, leaders).await.transactions;
         Ok(state)
+    }
+
+    fn running_leaders(&self, state: &ClusterState) -> Vec<(Route, Vec<TopicPartition>)> {
+        let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+        for (name, partition) in &state.partitions {
+            if let Some(leader) = partition.leader.filter(|id| state.is_running(*id)) {
+                by_leader.entry(leader).or_default().push(name.clone());
+            }
+        }
+        let leaders = by_leader.into_iter();
+        leaders
+            .filter_map(|(id, led)| Some((self.route_to(&state.brokers.get(&id)?.node), led)))
+            .collect()
     }
 
     /// The state that a move is planned on. It waits for the controller, because a plan must know the moves under way.

@@ -1,5 +1,7 @@
 //! Tests of admin operations against a node that injects errors.
 
+mod transactions;
+
 use std::collections::BTreeMap;
 
 use model::{GroupId, Offset, Timestamp, TopicPartition};

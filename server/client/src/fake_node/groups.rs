@@ -140,6 +140,8 @@ impl State {
 
     fn committed(&self, request: &OffsetFetchRequest, refusal: Option<ErrorCode>) -> OffsetFetchResponse {
         let wanted = &request.groups[0];
+        let is_unstable = request.require_stable && self.has_unstable_offsets(&wanted.group_id);
+        let refusal = refusal.or(is_unstable.then_some(ErrorCode::UnstableOffsetCommit));
         let offsets = self
             .groups
             .get(&*wanted.group_id)

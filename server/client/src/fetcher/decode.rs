@@ -152,12 +152,13 @@ impl<'a> Decoding<'a> {
             read => read?,
         };
         let header = batch.header;
+        let whole = self.bytes.slice_ref(batch.bytes());
+        // The filter sees the batches before the position too, because one of them may end an aborted transaction.
+        let is_hidden = self.filter.hides(&header, &whole);
         if header.last_offset() < position {
             return Ok(true);
         }
         decoded.epoch = decoded.epoch.max(header.leader_epoch());
-        let whole = self.bytes.slice_ref(batch.bytes());
-        let is_hidden = self.filter.hides(&header, &whole) || header.attributes.is_control();
         if !is_hidden {
             let ahead = header.next_offset().since(position).min(header.record_count.into());
             let room = records_max
@@ -196,7 +197,8 @@ fn take_records(
     Ok(true)
 }
 
-/// Filters out aborted transactions, each from its first offset to its abort marker (KIP-98).
+/// Filters out control batches and aborted transactions, each from its first offset to its abort marker (KIP-98). It needs no
+/// state from earlier fetches: each response lists all aborted transactions that overlap it.
 struct AbortFilter<'a> {
     /// By descending first offset.
     coming: Vec<&'a AbortedTransaction>,
@@ -218,7 +220,7 @@ impl<'a> AbortFilter<'a> {
             self.open.insert(transaction.producer_id);
         }
         if header.attributes.is_control() {
-            if control_type(batch) == Some(ControlType::Abort) {
+            if self.open.contains(&header.producer_id) && control_type(batch) == Some(ControlType::Abort) {
                 self.open.remove(&header.producer_id);
             }
             return true;

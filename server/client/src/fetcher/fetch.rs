@@ -34,6 +34,8 @@ pub(super) struct PartitionAnswer {
     pub(super) records: Bytes,
     /// The end offset visible at the reader's isolation level.
     pub(super) end: Offset,
+    pub(super) last_stable_offset: Offset,
+    pub(super) high_watermark: Offset,
     pub(super) log_start: Option<Offset>,
     pub(super) arrivals: Arrivals,
     pub(super) aborted: Vec<AbortedTransaction>,
@@ -134,16 +136,20 @@ fn is_of(row: &FetchableTopicResponse, topic: &Topic) -> bool {
 
 fn partition_answer(of: &TopicPartition, row: PartitionData, isolation: Isolation) -> Result<PartitionAnswer, Error> {
     Error::check(row.error_code, None, || format!("fetching from {of}"))?;
+    let high_watermark = Offset::from_wire(row.high_watermark).unwrap_or_default();
+    let last_stable_offset = Offset::from_wire(row.last_stable_offset).unwrap_or_default();
     let end = match isolation {
-        Isolation::ReadUncommitted => row.high_watermark,
-        Isolation::ReadCommitted => row.last_stable_offset,
+        Isolation::ReadUncommitted => high_watermark,
+        Isolation::ReadCommitted => last_stable_offset,
     };
     let diverging = &row.diverging_epoch;
     Ok(PartitionAnswer {
         diverging: LeaderEpoch::from_wire(diverging.epoch).zip(Offset::from_wire(diverging.end_offset)),
         arrivals: Arrivals::from_wire(row.unknown_tagged_fields.get(Arrivals::TAG)),
         records: row.records.unwrap_or_default(),
-        end: Offset::from_wire(end).unwrap_or_default(),
+        end,
+        last_stable_offset,
+        high_watermark,
         log_start: Offset::from_wire(row.log_start_offset),
         aborted: row.aborted_transactions.unwrap_or_default(),
     })

@@ -77,7 +77,8 @@ impl Default for TailOptions {
     }
 }
 
-/// Records from one partition. An empty chunk signals the end of the partition.
+/// Records from one partition. There are none if the reader has only passed markers or aborted records, or has found the end.
+/// It is at the end if `next >= end`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Chunk {
     pub partition: TopicPartition,
@@ -88,6 +89,9 @@ pub struct Chunk {
     pub epoch: Option<LeaderEpoch>,
     /// The end offset visible at the reader's isolation level.
     pub end: Offset,
+    /// As [`super::Fetched::last_stable_offset`].
+    pub last_stable_offset: Offset,
+    pub high_watermark: Offset,
 }
 
 impl Chunk {
@@ -131,7 +135,7 @@ impl Tail {
 
 impl Client {
     /// Reads the partitions from `starts` until the [`Tail`] is dropped. Transient errors are retried, and any other
-    /// error ends the tail. A chunk is emitted when a partition has records and each time its end is reached.
+    /// error ends the tail. A chunk is emitted when a position moves and each time the end is reached.
     ///
     /// # Errors
     /// If a start position cannot be resolved to an offset.
@@ -341,7 +345,12 @@ impl Driver {
                         resting.insert(partition, reading);
                     })
                 }
-                Ok(answer) => self.hand_out_one(partition, reading, &answer).await,
+                Ok(answer) => self.hand_out_one(&partition, reading, &answer).await.map(|reading| {
+                    // A leader may answer a fetch from beyond the last stable offset without waiting.
+                    let is_ahead = reading.position > answer.end;
+                    let queue = if is_ahead { &mut resting } else { &mut self.idle };
+                    queue.insert(partition, reading);
+                }),
                 Err(error) if error.is_retriable() => {
                     self.client
                         .invalidate_route(&Target::LeaderOf(partition.clone()), &error);
@@ -363,24 +372,24 @@ impl Driver {
         Ok(())
     }
 
-    /// Queues the records of one partition.
+    /// Queues the records of one partition, and returns its new state.
     async fn hand_out_one(
-        &mut self,
-        partition: TopicPartition,
+        &self,
+        partition: &TopicPartition,
         mut reading: ReadState,
         answer: &PartitionAnswer,
-    ) -> Result<(), Error> {
+    ) -> Result<ReadState, Error> {
         let end = reading.end.max(answer.end);
         let mut decoding = answer.decoding(reading.position, self.options.isolation);
         while !decoding.is_over() {
             let part = decoding.part(usize::MAX, FETCH_ROOM_BYTES as usize);
-            let mut part = part.map_err(|damage| damage.of(&partition))?;
+            let mut part = part.map_err(|damage| damage.of(partition))?;
             let epoch = reading.epoch.max(part.epoch);
             part.epoch = epoch;
             let is_at_end = part.next >= end;
-            let has_news = !part.records.is_empty() || (is_at_end && !reading.was_at_end);
+            let has_news = part.next > reading.position || (is_at_end && !reading.was_at_end);
             if has_news {
-                self.hand_out_part(&partition, part, end).await;
+                self.hand_out_part(partition, part, end, answer).await;
             }
             reading = ReadState {
                 position: decoding.position(),
@@ -389,12 +398,11 @@ impl Driver {
                 was_at_end: is_at_end,
             };
         }
-        self.idle.insert(partition, reading);
-        Ok(())
+        Ok(reading)
     }
 
     /// Splits records into chunks and queues them.
-    async fn hand_out_part(&self, partition: &TopicPartition, part: Decoded, end: Offset) {
+    async fn hand_out_part(&self, partition: &TopicPartition, part: Decoded, end: Offset, answer: &PartitionAnswer) {
         let records_max = self.options.records_max.max(1);
         let Decoded {
             records: mut rest,
@@ -410,6 +418,8 @@ impl Driver {
                 next,
                 epoch,
                 end,
+                last_stable_offset: answer.last_stable_offset,
+                high_watermark: answer.high_watermark,
             };
             self.send(chunk).await;
             if after.is_empty() {

@@ -1,5 +1,7 @@
 //! Tests of start positions, waiting and continuous reading.
 
+mod transactions;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

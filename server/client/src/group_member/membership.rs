@@ -36,7 +36,26 @@ pub struct Membership {
     pub partition_counts: BTreeMap<TopicName, i32>,
 }
 
+/// Names a member in one generation of its group. The coordinator refuses its offsets once that generation has ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct MemberGeneration {
+    pub member_id: String,
+    /// The generation, or the member epoch in a group of the consumer protocol.
+    pub generation: i32,
+    pub instance_id: Option<String>,
+}
+
 impl Membership {
+    /// For [`crate::TransactionalProducer::send_offsets`].
+    #[must_use]
+    pub fn member_generation(&self) -> MemberGeneration {
+        MemberGeneration {
+            member_id: self.member_id.clone(),
+            generation: self.generation,
+            instance_id: self.instance_id.clone(),
+        }
+    }
+
     /// Makes `request` a commit by this member, which the coordinator refuses after the generation has ended.
     pub(super) fn sign(&self, request: &mut OffsetCommitRequest) {
         request.generation_id_or_member_epoch = self.generation;

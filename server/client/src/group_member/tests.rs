@@ -8,7 +8,7 @@ use protocol::ApiKey;
 
 use super::*;
 use crate::fake_node::{FakeNode, Fault, partition, topic};
-use crate::{ProduceRecord, Producer, ProducerOptions};
+use crate::{ProduceRecord, Producer, ProducerOptions, TransactionalProducer};
 
 fn options() -> GroupMemberOptions {
     let mut options = GroupMemberOptions::new(GroupId::new("g").unwrap(), BTreeSet::from([topic("first")]));
@@ -68,6 +68,58 @@ async fn a_member_reads_from_the_committed_offset_and_commits_when_it_leaves() {
     let mut second = member(&node, options());
     assigned(&mut second).await;
     assert_eq!(read(&mut second).await, [2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_commits_beyond_the_marker_that_follows_its_last_record() {
+    let node = FakeNode::with_partitions(1);
+    node.append_transactional(0, 70, "a");
+    node.append_marker(0, 70, true);
+    let mut member = member(&node, options());
+    assigned(&mut member).await;
+    assert_eq!(read(&mut member).await, [0]);
+    node.append_transactional(0, 70, "aborted");
+    node.append_marker(0, 70, false);
+    assert!(
+        tokio::time::timeout(Duration::from_secs(20), read(&mut member))
+            .await
+            .is_err()
+    );
+    assert_eq!(committed(&node), Some(4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_resumes_only_when_the_transaction_with_its_offsets_has_ended() {
+    let node = FakeNode::with_partitions(1);
+    let (context, timeout) = (CallContext::anonymous(), Duration::from_secs(60));
+    let started = TransactionalProducer::init(node.client(), context.clone(), ProducerOptions::default(), "t", timeout);
+    let mut producer = started.await.unwrap();
+    let options = GroupMemberOptions {
+        auto_commit: None,
+        ..options()
+    };
+    let (group, mut member) = (options.group.clone(), member(&node, options));
+    write(&node, &["a", "b"]).await;
+    for commits in [false, true] {
+        assigned(&mut member).await;
+        assert_eq!(read(&mut member).await, [0, 1]);
+        let (generation, offsets) = member.progress().unwrap();
+        producer
+            .send_offsets(&context, &group, Some(&generation), &offsets)
+            .await
+            .unwrap();
+        member.rewind();
+        if !commits {
+            producer.abort().await.unwrap();
+        }
+    }
+    write(&node, &["c"]).await;
+    let commit_late = async {
+        tokio::time::sleep(Duration::from_secs(40)).await;
+        producer.commit().await.unwrap();
+    };
+    tokio::join!(assigned(&mut member), commit_late);
+    assert_eq!(read(&mut member).await, [2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,18 +5,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::record_batch::{BatchBuilder, BatchError, BatchOptions, BatchProducer};
+use model::record_batch::{Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, Compression};
 use model::{ErrorCode, Gather, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName};
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
 use protocol::{ApiKey, Request, Response, Text};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::lane::{Lane, Pending, ProducerPosition};
-use super::{Acknowledged, Inner, RecordError};
+use super::transaction::Transaction;
+use super::{Acknowledged, EncodedBatch, Inner, RecordError};
 use crate::admin::answer_of;
 use crate::clock::wire_millis;
+use crate::conditional::expect_offset;
 use crate::retry::Retry;
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Target};
@@ -24,7 +26,7 @@ use crate::{CallContext, Client, Error, Target};
 /// All in-sync replicas have to have a batch before it is acknowledged.
 const ACKS_ALL: i16 = -1;
 /// How long unknown-topic errors are retried for a known topic. A new leader may not have its metadata yet.
-const UNKNOWN_TOPIC_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const UNKNOWN_TOPIC_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// How long storage errors are retried. A full disk stays full, so the caller should get the error soon.
 const STORAGE_ERROR_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -34,6 +36,16 @@ const STORAGE_ERROR_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(super) struct Identity {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
+}
+
+impl Identity {
+    /// Reads the identity in a response of `api_key`.
+    pub(super) fn from_wire(api_key: ApiKey, id: i64, epoch: i16) -> Result<Self, Error> {
+        match (ProducerId::from_wire(id), ProducerEpoch::from_wire(epoch)) {
+            (Some(id), Some(epoch)) => Ok(Identity { id, epoch }),
+            _ => Err(Error::lacking(api_key, "a producer id")),
+        }
+    }
 }
 
 /// The current producer identity. A new one is requested after it is discarded.
@@ -79,12 +91,35 @@ async fn init_producer_id(client: &Client, context: &CallContext) -> Result<Iden
     let response = client.call(context, Target::AnyBroker, Request::from(request)).await?;
     let response = answer_of!(response, InitProducerId);
     Error::check(response.error_code, None, || "requesting a producer id".to_owned())?;
-    match (
-        ProducerId::from_wire(response.producer_id),
-        ProducerEpoch::from_wire(response.producer_epoch),
-    ) {
-        (Some(id), Some(epoch)) => Ok(Identity { id, epoch }),
-        _ => Err(Error::lacking(ApiKey::InitProducerId, "a producer id")),
+    Identity::from_wire(ApiKey::InitProducerId, response.producer_id, response.producer_epoch)
+}
+
+/// A batch on its way to the leader.
+#[derive(Clone, Copy)]
+struct Parcel<'a> {
+    content: Content<'a>,
+    record_count: i32,
+    deadline: Instant,
+    transaction: Option<&'a Transaction>,
+}
+
+#[derive(Clone, Copy)]
+enum Content<'a> {
+    Records(&'a [Pending]),
+    Encoded(&'a EncodedBatch),
+}
+
+impl<'a> Parcel<'a> {
+    /// The records belong to one transaction: the next one begins only when those of its predecessor are delivered, or
+    /// are no longer sendable.
+    fn of(batch: &'a [Pending]) -> Self {
+        let deadline = batch.iter().map(|pending| pending.collector().deadline).min();
+        Parcel {
+            content: Content::Records(batch),
+            record_count: i32::try_from(batch.len()).expect("a batch holds fewer records than an int32 can count"),
+            deadline: deadline.unwrap_or_else(Instant::now),
+            transaction: batch.first().and_then(|it| it.collector().transaction.as_deref()),
+        }
     }
 }
 
@@ -113,6 +148,13 @@ enum FailureScope {
     Calls,
     /// Also all queued records for this partition.
     Lane,
+}
+
+impl Failure {
+    fn error(&self, lane: &Lane) -> Error {
+        let what = format!("writing to {}", lane.partition);
+        Error::refused(self.code.code(), self.message.as_deref(), what)
+    }
 }
 
 impl From<Error> for Failure {
@@ -156,6 +198,31 @@ pub(super) async fn drive(producer: Arc<Inner>, lane: Arc<Lane>) {
     }
 }
 
+/// Delivers an encoded batch whole, once the lane is idle. Returns its base offset.
+pub(super) async fn deliver_encoded(
+    producer: &Inner,
+    transaction: &Transaction,
+    encoded: &EncodedBatch,
+) -> Result<Offset, Error> {
+    let wait = producer.options.delivery_wait_max;
+    let header = BatchHeader::parse(&encoded.batch).map_err(|error| Error::Invalid(error.to_string()))?;
+    let parcel = Parcel {
+        content: Content::Encoded(encoded),
+        record_count: header.record_count,
+        deadline: Instant::now() + wait,
+        transaction: Some(transaction),
+    };
+    let lane = producer.lane(encoded.partition.clone());
+    let Ok(mut position) = timeout_at(parcel.deadline, lane.position.lock()).await else {
+        let what = format!("waiting for earlier writes to {}", lane.partition);
+        return Err(Error::Timeout { what, waited: wait });
+    };
+    let appended = append(producer, &lane, &mut position, parcel).await;
+    appended
+        .map(|it| it.base_offset)
+        .map_err(|failure| failure.error(&lane))
+}
+
 /// Fails expired or abandoned records and returns the rest.
 fn retain_sendable(lane: &Lane, batch: Vec<Pending>) -> Vec<Pending> {
     let is_sendable = |call: &[Pending]| call[0].collector().abort_reason(lane.partition.partition).is_none();
@@ -176,7 +243,7 @@ fn retain_sendable(lane: &Lane, batch: Vec<Pending>) -> Vec<Pending> {
 async fn deliver(producer: &Inner, lane: &Lane, position: &mut Option<ProducerPosition>, batch: Vec<Pending>) {
     let mut parts = vec![batch];
     while let Some(mut part) = parts.pop() {
-        let failure = match append(producer, lane, position, &part).await {
+        let failure = match append(producer, lane, position, Parcel::of(&part)).await {
             Ok(appended) => {
                 acknowledge(lane, &appended, &part);
                 continue;
@@ -255,16 +322,35 @@ fn refuse(lane: &Lane, failure: &Failure, message: Option<Arc<str>>, pending: Pe
     pending.settle(Err(error));
 }
 
-/// Retries a batch until it is appended, fails permanently or times out.
+/// Appends a batch, and tells its transaction the result.
 async fn append(
     producer: &Inner,
     lane: &Lane,
     position: &mut Option<ProducerPosition>,
-    batch: &[Pending],
+    parcel: Parcel<'_>,
+) -> Result<Appended, Failure> {
+    let result = append_with_retries(producer, lane, position, parcel).await;
+    if let Some(transaction) = parcel.transaction {
+        match &result {
+            Ok(_) => transaction.note_written(),
+            // The batch may yet be split. The send call judges the records that remain.
+            Err(failure) if rejects_records(failure.code) && !failure.outcome_open => {}
+            // This must precede the lane's next batch, which the leader could take for a duplicate of this one.
+            Err(failure) => transaction.fail(&failure.error(lane)),
+        }
+    }
+    result
+}
+
+/// Retries a batch until it is appended, fails permanently or times out.
+async fn append_with_retries(
+    producer: &Inner,
+    lane: &Lane,
+    position: &mut Option<ProducerPosition>,
+    parcel: Parcel<'_>,
 ) -> Result<Appended, Failure> {
     let start = Instant::now();
-    let deadline = batch.iter().map(|pending| pending.collector().deadline).min();
-    let mut retry = Retry::within(deadline.unwrap_or(start).saturating_duration_since(start));
+    let mut retry = Retry::within(parcel.deadline.saturating_duration_since(start));
     let mut storage_retry: Option<Retry> = None;
     // The encoded batch and the producer position written into it.
     let mut sealed: Option<(ProducerPosition, Bytes)> = None;
@@ -277,7 +363,7 @@ async fn append(
             () = &mut shed => None,
             attempted = async {
                 has_begun = true;
-                attempt(producer, lane, position, &mut sealed, batch, left).await
+                attempt(producer, lane, position, &mut sealed, parcel, left).await
             } => Some(attempted),
         };
         let Some(attempted) = attempted else {
@@ -290,10 +376,8 @@ async fn append(
         let mut failure = match attempted {
             Ok(appended) => {
                 if let Some((at, _)) = sealed {
-                    let count =
-                        i32::try_from(batch.len()).expect("a batch holds fewer records than an int32 can count");
                     *position = Some(ProducerPosition {
-                        next: at.next.plus(count),
+                        next: at.next.plus(parcel.record_count),
                         ..at
                     });
                 }
@@ -307,7 +391,8 @@ async fn append(
             failure.code,
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
         ) && start.elapsed() > UNKNOWN_TOPIC_WAIT_MAX;
-        let again = (failure.is_retriable || (sequence_lost && !outcome_open)) && !unknown_for_long;
+        let starts_anew = sequence_lost && !outcome_open && parcel.transaction.is_none();
+        let again = (failure.is_retriable || starts_anew) && !unknown_for_long;
         if sequence_lost || (outcome_open && !again) {
             give_up_identity(producer, position, sealed.take());
         }
@@ -354,6 +439,10 @@ fn give_up_identity(
     position: &mut Option<ProducerPosition>,
     sealed: Option<(ProducerPosition, Bytes)>,
 ) {
+    // A transaction fails instead. Its abort raises the epoch unless nothing was sent, and then the position is still valid.
+    if producer.transaction.is_some() {
+        return;
+    }
     if let Some((at, _)) = sealed {
         producer.identities.give_up(at.identity);
     }
@@ -371,13 +460,18 @@ fn is_sequence_lost(code: ErrorCode) -> bool {
     )
 }
 
+/// Whether the error is caused by the content or size of records.
+pub(super) fn rejects_records(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp) || size_limit_key(code).is_some()
+}
+
 /// Makes one attempt. Encodes the batch if necessary.
 async fn attempt(
     producer: &Inner,
     lane: &Lane,
     position: &Option<ProducerPosition>,
     sealed: &mut Option<(ProducerPosition, Bytes)>,
-    batch: &[Pending],
+    parcel: Parcel<'_>,
     left: Duration,
 ) -> Result<Appended, Failure> {
     let Inner {
@@ -389,15 +483,14 @@ async fn attempt(
     let records = match sealed {
         Some((_, records)) => records.clone(),
         None => {
-            let asked = timeout(left, producer.identities.current(client, context)).await;
-            let identity = asked.map_err(|_| late("a producer id", left))??;
+            let identity = identity(producer, lane, parcel.transaction, left).await?;
             let at = position
                 .filter(|position| position.identity == identity)
                 .unwrap_or(ProducerPosition {
                     identity,
                     next: Sequence::ZERO,
                 });
-            let records = seal(batch, at, options.compression)?;
+            let records = seal(parcel, at, options.compression)?;
             *sealed = Some((at, records.clone()));
             records
         }
@@ -406,14 +499,28 @@ async fn attempt(
     let topic = topic.map_err(|_| late("topic metadata", left))??;
     let wait = left.min(client.options().call_wait_max);
     let batch_bytes = records.len();
-    let partition = PartitionProduceData {
+    let mut partition = PartitionProduceData {
         index: lane.partition.partition.get(),
         records: Some(records),
         ..Default::default()
     };
-    let request = produce_request(&lane.partition.topic, topic.id, partition, wait);
+    let mut topic_id = topic.id;
+    if let Content::Encoded(encoded) = parcel.content {
+        if topic_id != encoded.topic_id {
+            Box::pin(check_topic_id(producer, encoded, left)).await?;
+            topic_id = encoded.topic_id;
+        }
+        if let Some(offset) = encoded.expected_offset {
+            expect_offset(&mut partition, offset);
+        }
+    }
+    let request = produce_request(&lane.partition.topic, topic_id, partition, wait);
     let target = Target::LeaderOf(lane.partition.clone());
-    let response = client.call_within(context, target.clone(), request, wait).await?;
+    let response = match parcel.transaction {
+        None => client.call_within(context, target.clone(), Request::from(request), wait),
+        Some(transaction) => transaction.produce(target.clone(), request, wait),
+    };
+    let response = response.await?;
     let Response::Produce(response) = response else {
         return Err(unexpected(ApiKey::Produce).into());
     };
@@ -434,20 +541,58 @@ async fn attempt(
     Err(refused(error, &row))
 }
 
+/// The producer id and epoch for a batch. Adds the partition to the transaction, if there is one.
+async fn identity(
+    producer: &Inner,
+    lane: &Lane,
+    transaction: Option<&Transaction>,
+    left: Duration,
+) -> Result<Identity, Failure> {
+    let Some(transaction) = transaction else {
+        let asked = timeout(left, producer.identities.current(&producer.client, &producer.context)).await;
+        return Ok(asked.map_err(|_| late("a producer id", left))??);
+    };
+    let asked = timeout(left, transaction.include(&lane.partition)).await;
+    let included = asked.map_err(|_| late("to add the partition to the transaction", left))?;
+    included.map_err(|error| Failure {
+        outcome_open: false,
+        ..Failure::from(error)
+    })
+}
+
+/// Fails if the topic was created again. Before version 13, a Produce request does not tell the leader the id.
+async fn check_topic_id(producer: &Inner, encoded: &EncodedBatch, left: Duration) -> Result<(), Failure> {
+    let name = &encoded.partition.topic;
+    let asked = timeout(left, producer.client.ask_topic(&producer.context, name, false)).await;
+    if asked.map_err(|_| late("topic metadata", left))??.id == encoded.topic_id {
+        return Ok(());
+    }
+    let what = format!("topic {name} was deleted and created again");
+    Err(Failure {
+        is_retriable: false,
+        ..Failure::from(Error::refused(ErrorCode::UnknownTopicId.code(), None, what))
+    })
+}
+
 /// A request for one partition that waits for all in-sync replicas.
-pub(crate) fn produce_request(name: &TopicName, id: TopicId, data: PartitionProduceData, wait: Duration) -> Request {
+pub(crate) fn produce_request(
+    name: &TopicName,
+    id: TopicId,
+    data: PartitionProduceData,
+    wait: Duration,
+) -> ProduceRequest {
     let topic = TopicProduceData {
         name: Text::from(name.as_str()),
         topic_id: id,
         partition_data: vec![data],
         ..Default::default()
     };
-    Request::from(ProduceRequest {
+    ProduceRequest {
         acks: ACKS_ALL,
         timeout_ms: wire_millis(wait),
         topic_data: vec![topic],
         ..Default::default()
-    })
+    }
 }
 
 /// The topic configuration key behind an error that a smaller batch can avoid.
@@ -470,11 +615,11 @@ fn late(what: &str, waited: Duration) -> Failure {
     }
 }
 
-fn seal(
-    batch: &[Pending],
-    at: ProducerPosition,
-    compression: model::record_batch::Compression,
-) -> Result<Bytes, BatchError> {
+fn seal(parcel: Parcel<'_>, at: ProducerPosition, compression: Compression) -> Result<Bytes, BatchError> {
+    let batch = match parcel.content {
+        Content::Records(batch) => batch,
+        Content::Encoded(encoded) => return stamp(&encoded.batch, at),
+    };
     let producer = BatchProducer {
         id: at.identity.id,
         epoch: at.identity.epoch,
@@ -483,6 +628,7 @@ fn seal(
     let mut builder = BatchBuilder::new(BatchOptions {
         compression,
         producer: Some(producer),
+        transactional: parcel.transaction.is_some(),
         ..BatchOptions::default()
     });
     for (delta, pending) in (0i32..).zip(batch) {
@@ -500,6 +646,23 @@ fn seal(
         )?;
     }
     builder.build()
+}
+
+/// Copies an encoded batch, with the header of a transactional one.
+fn stamp(bytes: &[u8], at: ProducerPosition) -> Result<Bytes, BatchError> {
+    let (batch, rest) = Batch::split_first(bytes)?;
+    if !rest.is_empty() {
+        return Err(BatchError::TrailingBytes(batch.header.record_count));
+    }
+    let mut header = BatchHeader {
+        attributes: batch.header.attributes.with_transactional(),
+        producer_id: at.identity.id.get(),
+        producer_epoch: at.identity.epoch.get(),
+        base_sequence: at.next.get(),
+        ..batch.header
+    };
+    header.seal(batch.payload());
+    Ok(Bytes::from([&header.to_bytes()[..], batch.payload()].concat()))
 }
 
 fn only_row(lane: &Lane, response: ProduceResponse) -> Result<PartitionProduceResponse, Error> {

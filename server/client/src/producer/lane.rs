@@ -8,6 +8,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
 use super::delivery::Identity;
+use super::transaction::Transaction;
 use super::{Outcome, ProduceRecord, RecordError};
 
 /// How many records one batch may have.
@@ -128,6 +129,7 @@ impl Lane {
 pub(super) struct Collector {
     /// The delivery deadline for all records of the call.
     pub(super) deadline: Instant,
+    pub(super) transaction: Option<Arc<Transaction>>,
     state: Mutex<Collected>,
     complete: Notify,
 }
@@ -140,7 +142,7 @@ struct Collected {
 }
 
 impl Collector {
-    pub(super) fn new(count: usize, deadline: Instant) -> Self {
+    pub(super) fn new(count: usize, deadline: Instant, transaction: Option<Arc<Transaction>>) -> Self {
         let state = Collected {
             outcomes: vec![None; count],
             open: count,
@@ -148,6 +150,7 @@ impl Collector {
         };
         Collector {
             deadline,
+            transaction,
             state: Mutex::new(state),
             complete: Notify::new(),
         }
@@ -172,10 +175,19 @@ impl Collector {
         state.given_up.entry(partition).or_insert_with(|| error.clone());
     }
 
-    /// Returns the error for an unsent record if its partition was abandoned or the deadline has passed.
+    /// Returns the error for an unsent record if its partition was abandoned, its transaction has failed or the deadline
+    /// has passed.
     pub(super) fn abort_reason(&self, partition: PartitionIndex) -> Option<RecordError> {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let given_up = state.given_up.get(&partition).cloned();
+        let given_up = state.given_up.get(&partition).cloned().or_else(|| {
+            let error = self.transaction.as_ref()?.check().err()?;
+            Some(RecordError {
+                code: error.code(),
+                message: error.message().map(Arc::from),
+                partition: Some(partition),
+                outcome_open: false,
+            })
+        });
         given_up.or_else(|| (self.deadline <= Instant::now()).then(|| RecordError::not_sent_in_time(partition)))
     }
 

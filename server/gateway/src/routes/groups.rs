@@ -132,14 +132,20 @@ pub(crate) async fn describe(
         .iter()
         .map(|partition| (partition.clone(), OffsetSpec::Latest));
     let ends = client
-        .list_available_offsets(&context, &specs.gather(), Isolation::default())
+        .list_available_offsets(&context, &specs.gather(), Isolation::ReadUncommitted)
         .await;
+    let end_of = |partition: &TopicPartition| Some(ends.get(partition)?.as_ref().ok()?.as_ref()?.offset);
+    let mut unread = Vec::new();
+    for (partition, committed) in &committed {
+        unread.extend(end_of(partition).map(|end| (partition.clone(), committed.offset..end)));
+    }
+    let caught_up = client.caught_up(unread).await;
     let offsets: Vec<GroupOffset> = partitions
         .iter()
         .map(|partition| {
-            let end = ends.get(partition).and_then(|end| end.as_ref().ok()?.as_ref());
-            let end = end.map(|end| end.offset);
+            let end = end_of(partition);
             let committed = committed.get(partition);
+            let is_caught_up = committed.is_some_and(|it| caught_up.contains(partition, it.offset));
             GroupOffset {
                 topic: partition.topic.to_string(),
                 partition: partition.partition.get(),
@@ -147,7 +153,7 @@ pub(crate) async fn describe(
                 end: end.map(|end| end.get()),
                 lag: committed
                     .zip(end)
-                    .map(|(committed, end)| end.since(committed.offset))
+                    .map(|(committed, end)| if is_caught_up { 0 } else { end.since(committed.offset) })
                     .filter(|lag| *lag >= 0),
                 member: readers.get(partition).map(|member| (*member).to_owned()),
                 metadata: committed

@@ -98,7 +98,7 @@ async fn find(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Res
         Problem::not_found("record_not_found", detail)
     };
     if let Some(end) = ends.get(&index).filter(|end| offset >= **end) {
-        return Err(missing(&format!("the next offset to be written is {end}")));
+        return Err(missing(&format!("the committed records end before offset {end}")));
     }
     let limits = FetchLimits {
         records_max: 1,

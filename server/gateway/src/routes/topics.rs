@@ -271,7 +271,7 @@ async fn bounds(
         .map(|partition| (topic.name.partition(partition.index), spec))
         .gather();
     let listed = client
-        .list_available_offsets(context, &specs, Isolation::default())
+        .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
         .await;
     let found = listed
         .into_iter()

@@ -83,6 +83,11 @@ impl Attributes {
         self.0 & Self::DELETE_HORIZON != 0
     }
 
+    #[must_use]
+    pub const fn with_transactional(self) -> Self {
+        Attributes(self.0 | Self::TRANSACTIONAL)
+    }
+
     const fn of_empty_batch(self) -> Self {
         Attributes(self.0 & !(Self::COMPRESSION_MASK | Self::DELETE_HORIZON))
     }

@@ -133,6 +133,8 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::OfflinePartitions => counted(count, "offline partition"),
         FaultKind::UnderMinInSync => format!("Too few in-sync replicas in {}", counted(count, "partition")),
         FaultKind::UnderReplicated => counted(count, "under-replicated partition"),
+        FaultKind::HangingTransaction => format!("A hanging transaction blocks {}", counted(count, "partition")),
+        FaultKind::LongTransaction => format!("An open transaction holds back {}", counted(count, "partition")),
         FaultKind::CorruptRecords => format!("Broker {id} has corrupt records in {}", counted(count, "partition")),
         FaultKind::TruncatedRecords => format!("Broker {id} has set committed records aside"),
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),

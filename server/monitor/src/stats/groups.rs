@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::CaughtUp;
 use client::admin::{ClusterSample, Commit, GroupDescription, GroupSample};
-use model::{Gather, PartitionIndex, TopicName, TopicPartition};
+use model::{Gather, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -146,7 +147,9 @@ impl Groups {
             let group = self.by_name.entry(id.to_string()).or_default();
             group.note_departures(&found.description, events, tick.now);
             group.beyond_end.extend(lost_commits(found, sample));
-            let (written, read) = group.current.observe(found, &group.beyond_end, topics, tick);
+            let (written, read) = group
+                .current
+                .observe(found, &group.beyond_end, &sample.caught_up, topics, tick);
             let beyond_end = group.current.positions.iter().filter(|it| it.is_beyond_end);
             group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).gather();
             if group.current.members() > 0 || read > Some(0) {
@@ -306,6 +309,7 @@ impl GroupFigures {
         &mut self,
         found: &GroupSample,
         beyond_end: &BTreeMap<String, i64>,
+        caught_up: &CaughtUp,
         topics: &mut Topics,
         tick: Tick,
     ) -> (Option<i64>, Option<i64>) {
@@ -335,9 +339,11 @@ impl GroupFigures {
                 if let Some((start, end)) = log.start.zip(log.end) {
                     // A sample reads the ends first, so only an offset from the previous one proves this.
                     position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end);
-                    position.is_below_start = position.committed < start;
-                    position.lag = Some((end - position.committed).max(0)).filter(|_| !position.is_beyond_end);
-                    position.waiting.observe(position.committed.max(start), end, tick.now);
+                    let is_caught_up = caught_up.contains(&position.partition, Offset::new(position.committed));
+                    let next = if is_caught_up { end } else { position.committed };
+                    position.is_below_start = next < start;
+                    position.lag = Some((end - next).max(0)).filter(|_| !position.is_beyond_end);
+                    position.waiting.observe(next.max(start), end, tick.now);
                 }
             }
         }

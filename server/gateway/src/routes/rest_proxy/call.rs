@@ -97,7 +97,7 @@ impl Call {
     pub(super) async fn bounds(&self, partition: &TopicPartition) -> Result<(i64, i64), Problem> {
         let offset = |start| {
             self.client()
-                .position(&self.context, partition, start, Isolation::default())
+                .position(&self.context, partition, start, Isolation::ReadUncommitted)
         };
         Ok((offset(Start::Earliest).await?.get(), offset(Start::Latest).await?.get()))
     }

@@ -3,7 +3,7 @@
 use axum::Json;
 use client::Isolation;
 use client::admin::{GroupDescription, GroupMemberDescription, OffsetSpec};
-use model::{ErrorCode, Gather, GroupId, TopicPartition};
+use model::{ErrorCode, Gather, GroupId, Offset, TopicPartition};
 use serde_json::{Value, json};
 
 use super::scope::{Answer, List, Resource, Scope, not_found};
@@ -14,6 +14,8 @@ struct Lag<'a> {
     /// The log start offset if the group has committed none.
     committed: i64,
     end: i64,
+    /// Only markers and aborted records follow the committed offset.
+    is_caught_up: bool,
     /// The ids of the member that reads it. Clients expect empty strings if there is none.
     consumer_id: &'a str,
     client_id: &'a str,
@@ -22,7 +24,11 @@ struct Lag<'a> {
 
 impl Lag<'_> {
     fn records(&self) -> i64 {
-        (self.end - self.committed).max(0)
+        if self.is_caught_up {
+            0
+        } else {
+            (self.end - self.committed).max(0)
+        }
     }
 }
 
@@ -147,10 +153,10 @@ async fn measure<'a>(
     let starts = uncommitted.map(|it| (it.clone(), OffsetSpec::Earliest)).gather();
     let ends = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
     let mut starts = client
-        .list_available_offsets(context, &starts, Isolation::default())
+        .list_available_offsets(context, &starts, Isolation::ReadUncommitted)
         .await;
     let mut ends = client
-        .list_available_offsets(context, &ends, Isolation::default())
+        .list_available_offsets(context, &ends, Isolation::ReadUncommitted)
         .await;
     let mut lags = Vec::new();
     for partition in partitions {
@@ -170,6 +176,7 @@ async fn measure<'a>(
             partition,
             committed,
             end,
+            is_caught_up: false,
             consumer_id: member.map_or("", |member| &member.id),
             client_id: member.map_or("", |member| &member.client_id),
             instance_id: member.and_then(|member| member.instance_id.as_deref()),
@@ -180,6 +187,14 @@ async fn measure<'a>(
             "group {} has no committed offset to measure from",
             group.id
         )));
+    }
+    let mut unread = Vec::new();
+    for lag in &lags {
+        unread.push((lag.partition.clone(), Offset::new(lag.committed)..Offset::new(lag.end)));
+    }
+    let caught_up = client.caught_up(unread).await;
+    for lag in &mut lags {
+        lag.is_caught_up = caught_up.contains(&lag.partition, Offset::new(lag.committed));
     }
     lags.sort_by_key(|lag| std::cmp::Reverse(lag.records()));
     Ok(lags)

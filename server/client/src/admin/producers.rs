@@ -1,0 +1,74 @@
+//! The producers of a partition, as its leader sees them (KIP-664).
+
+use model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
+use protocol::ApiKey;
+use protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
+use protocol::messages::describe_producers_response::ProducerState;
+
+use super::answer_of;
+use crate::topic_rows::by_topic;
+use crate::{CallContext, Client, Error, Target};
+
+/// An idempotent or transactional producer that has written to a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ActiveProducer {
+    pub id: ProducerId,
+    pub epoch: ProducerEpoch,
+    pub last_sequence: Option<Sequence>,
+    /// That of its last batch. The producer may have chosen it.
+    pub last_timestamp: Option<Timestamp>,
+    /// That of its last marker.
+    pub coordinator_epoch: Option<i32>,
+    /// The first offset of its open transaction.
+    pub open_since: Option<Offset>,
+}
+
+impl Client {
+    /// Lists the producers of a partition, sorted by id.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_OR_PARTITION, or an error from [`Client::call`].
+    pub async fn describe_producers(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+    ) -> Result<Vec<ActiveProducer>, Error> {
+        let request = producers_request(std::slice::from_ref(partition));
+        self.administer(context, Target::LeaderOf(partition.clone()), request, |response| {
+            let response = answer_of!(response, DescribeProducers);
+            let row = response.topics.iter().flat_map(|topic| &topic.partitions).next();
+            let row = row.ok_or_else(|| Error::lacking(ApiKey::DescribeProducers, format!("partition {partition}")))?;
+            Error::check(row.error_code, row.error_message.as_deref(), || {
+                format!("describing the producers of {partition}")
+            })?;
+            let mut producers: Vec<_> = row.active_producers.iter().filter_map(producer_from).collect();
+            producers.sort_by_key(|it| it.id);
+            Ok(producers)
+        })
+        .await
+    }
+}
+
+pub(super) fn producers_request(partitions: &[TopicPartition]) -> DescribeProducersRequest {
+    let topics = by_topic(partitions.iter().map(|it| (&it.topic, it.partition.get())));
+    let topics = topics.map(|(name, partition_indexes)| TopicRequest {
+        name,
+        partition_indexes,
+        ..Default::default()
+    });
+    DescribeProducersRequest {
+        topics: topics.collect(),
+        ..Default::default()
+    }
+}
+
+pub(super) fn producer_from(row: &ProducerState) -> Option<ActiveProducer> {
+    Some(ActiveProducer {
+        id: ProducerId::from_wire(row.producer_id)?,
+        epoch: ProducerEpoch::from_wire(i16::try_from(row.producer_epoch).ok()?)?,
+        last_sequence: Sequence::from_wire(row.last_sequence),
+        last_timestamp: Timestamp::from_wire(row.last_timestamp),
+        coordinator_epoch: (row.coordinator_epoch >= 0).then_some(row.coordinator_epoch),
+        open_since: Offset::from_wire(row.current_txn_start_offset),
+    })
+}

@@ -1,0 +1,236 @@
+//! Admin operations on transactional ids, as their coordinators see them (KIP-664).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use model::{BrokerId, Gather, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition};
+use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
+use protocol::messages::describe_transactions_response::TransactionState;
+use protocol::messages::list_transactions_request::ListTransactionsRequest;
+use protocol::{ApiKey, Text};
+use tokio::task::JoinSet;
+
+use super::answer_of;
+use crate::topic_rows::partitions_from;
+use crate::{CallContext, Client, Error, ProducerOptions, Target, TransactionalProducer};
+
+const STATE_TOPIC: &str = "__transaction_state";
+const ONGOING: &str = "Ongoing";
+const PREPARE_COMMIT: &str = "PrepareCommit";
+/// The start of the names of the states in which the coordinator writes markers.
+const PREPARE: &str = "Prepare";
+
+/// What [`Client::list_transactions`] found.
+#[derive(Debug, Default)]
+pub struct TransactionList {
+    /// Sorted by transactional id.
+    pub transactions: Vec<TransactionListing>,
+    /// The brokers that did not list theirs.
+    pub failures: BTreeMap<BrokerId, Error>,
+    /// Whether each partition of `__transaction_state` is known to have a leader that answered.
+    pub is_complete: bool,
+}
+
+/// One entry of a transaction listing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TransactionListing {
+    pub transactional_id: String,
+    pub producer_id: ProducerId,
+    /// For example `Ongoing`, `PrepareCommit`, `CompleteAbort` or `Empty`.
+    pub state: String,
+    pub coordinator: BrokerId,
+}
+
+/// The latest transaction of a transactional id.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TransactionDescription {
+    pub transactional_id: String,
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    /// As [`TransactionListing::state`].
+    pub state: String,
+    pub timeout: Duration,
+    /// By the coordinator's clock.
+    pub started_at: Option<Timestamp>,
+    pub partitions: BTreeSet<TopicPartition>,
+    pub coordinator: Option<BrokerId>,
+}
+
+impl TransactionDescription {
+    /// Whether its outcome is decided, and the markers are not all written yet.
+    pub(super) fn is_ending(&self) -> bool {
+        self.state.starts_with(PREPARE)
+    }
+
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.state == ONGOING || self.is_ending()
+    }
+}
+
+/// The outcome of [`Client::abort_transaction`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[must_use]
+pub enum TransactionAbort {
+    /// The producer is fenced. Its transaction is aborted, unless it was committed just before that.
+    Aborted,
+    /// The producer is fenced. It had no open transaction.
+    NoneOpen,
+    /// Nothing was changed, because a commit cannot be taken back.
+    AlreadyCommitting,
+}
+
+impl Client {
+    /// Asks all brokers for the transactional ids that are visible to the principal.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn list_transactions(&self, context: &CallContext) -> Result<TransactionList, Error> {
+        self.list_transactions_of(context, Vec::new(), self.options().call_wait_max / 3)
+            .await
+    }
+
+    /// Lists the transactional ids with these producer ids, or all if there are none. Each broker has `wait` to answer.
+    pub(super) async fn list_transactions_of(
+        &self,
+        context: &CallContext,
+        producer_ids: Vec<i64>,
+        wait: Duration,
+    ) -> Result<TransactionList, Error> {
+        let coordinators = self.state_leaders().await;
+        let request = ListTransactionsRequest {
+            producer_id_filters: producer_ids,
+            ..Default::default()
+        };
+        let mut asked = JoinSet::new();
+        for node in self.live_nodes(context).await? {
+            let (client, context, request, id) = (self.clone(), context.clone(), request.clone(), node.id);
+            asked.spawn(async move { (id, client.list_at(&context, id, request, wait).await) });
+        }
+        let (mut list, mut answered, mut by_id) = (TransactionList::default(), BTreeSet::new(), BTreeMap::new());
+        for (id, listed) in asked.join_all().await {
+            match listed {
+                Ok(listed) => {
+                    answered.insert(id);
+                    by_id.extend(listed.into_iter().map(|it| (it.transactional_id.clone(), it)));
+                }
+                Err(error) => {
+                    list.failures.insert(id, error);
+                }
+            }
+        }
+        list.transactions = by_id.into_values().collect();
+        // If a coordinator has moved meanwhile, neither broker may have listed its ids.
+        let is_steady = self.state_leaders().await == coordinators;
+        let has_answered = |leader: Option<BrokerId>| leader.is_some_and(|id| answered.contains(&id));
+        list.is_complete = is_steady && coordinators.is_some_and(|all| all.into_iter().all(|it| has_answered(it.0)));
+        Ok(list)
+    }
+
+    /// The leaders of the partitions of `__transaction_state`, or `None` if the lookup fails.
+    async fn state_leaders(&self) -> Option<Vec<(Option<BrokerId>, Option<LeaderEpoch>)>> {
+        let (context, name) = (CallContext::node(), TopicName::new(STATE_TOPIC).ok()?);
+        match self.ask_topic(&context, &name, false).await {
+            Ok(topic) => Some(topic.partitions.iter().map(|it| (it.leader, it.leader_epoch)).collect()),
+            Err(error) => error.is_unknown_topic().then(Vec::new),
+        }
+    }
+
+    async fn list_at(
+        &self,
+        context: &CallContext,
+        coordinator: BrokerId,
+        request: ListTransactionsRequest,
+        wait: Duration,
+    ) -> Result<Vec<TransactionListing>, Error> {
+        let response = self
+            .call_within(context, Target::Broker(coordinator), request.into(), wait)
+            .await?;
+        let response = answer_of!(response, ListTransactions);
+        Error::check(response.error_code, None, || {
+            format!("listing the transactions of broker {coordinator}")
+        })?;
+        let listings = response.transaction_states.iter().filter_map(|row| {
+            Some(TransactionListing {
+                transactional_id: row.transactional_id.to_string(),
+                producer_id: ProducerId::from_wire(row.producer_id)?,
+                state: row.transaction_state.to_string(),
+                coordinator,
+            })
+        });
+        Ok(listings.collect())
+    }
+
+    /// Describes the latest transaction of a transactional id.
+    ///
+    /// # Errors
+    /// TRANSACTIONAL_ID_NOT_FOUND, or an error from [`Client::call`].
+    pub async fn describe_transaction(
+        &self,
+        context: &CallContext,
+        transactional_id: &str,
+    ) -> Result<TransactionDescription, Error> {
+        let request = DescribeTransactionsRequest {
+            transactional_ids: vec![Text::from(transactional_id)],
+            ..Default::default()
+        };
+        let target = Target::TransactionCoordinatorOf(transactional_id.into());
+        let described = self.administer(context, target, request, |response| {
+            let response = answer_of!(response, DescribeTransactions);
+            let lacking = || {
+                Error::lacking(
+                    ApiKey::DescribeTransactions,
+                    format!("transactional id {transactional_id}"),
+                )
+            };
+            description_from(response.transaction_states.first().ok_or_else(lacking)?)
+        });
+        let mut described = described.await?;
+        described.coordinator = self.transaction_coordinator(context, transactional_id).await.ok();
+        Ok(described)
+    }
+
+    /// Fences the producer of a transactional id, which aborts its open transaction. Returns when the markers are written.
+    ///
+    /// # Errors
+    /// TRANSACTIONAL_ID_NOT_FOUND, or an error from [`Client::call`].
+    pub async fn abort_transaction(
+        &self,
+        context: &CallContext,
+        transactional_id: &str,
+    ) -> Result<TransactionAbort, Error> {
+        // Fencing an unknown id would create it.
+        let found = self.describe_transaction(context, transactional_id).await?;
+        if found.state == PREPARE_COMMIT {
+            return Ok(TransactionAbort::AlreadyCommitting);
+        }
+        let options = ProducerOptions::default();
+        TransactionalProducer::init(self.clone(), context.clone(), options, transactional_id, found.timeout).await?;
+        Ok(if found.is_open() {
+            TransactionAbort::Aborted
+        } else {
+            TransactionAbort::NoneOpen
+        })
+    }
+}
+
+pub(super) fn description_from(row: &TransactionState) -> Result<TransactionDescription, Error> {
+    Error::check(row.error_code, None, || {
+        format!("describing transactional id {}", row.transactional_id)
+    })?;
+    let lacking = || Error::lacking(ApiKey::DescribeTransactions, "a producer id");
+    let partitions = row
+        .topics
+        .iter()
+        .flat_map(|it| partitions_from(&it.topic, &it.partitions));
+    Ok(TransactionDescription {
+        transactional_id: row.transactional_id.to_string(),
+        producer_id: ProducerId::from_wire(row.producer_id).ok_or_else(lacking)?,
+        producer_epoch: ProducerEpoch::from_wire(row.producer_epoch).unwrap_or_default(),
+        state: row.transaction_state.to_string(),
+        timeout: Duration::from_millis(u64::try_from(row.transaction_timeout_ms).unwrap_or(0)),
+        started_at: Timestamp::from_wire(row.transaction_start_time_ms),
+        partitions: partitions.gather(),
+        coordinator: None,
+    })
+}

@@ -1,0 +1,246 @@
+//! A transactional producer's epoch, and the requests to its coordinator that change it.
+//!
+//! A request that got no answer may still arrive. It must not become part of a later transaction, so that transaction gets a
+//! higher epoch. With transactions V2 (KIP-890), each end raises the epoch. With the older protocol, this session asks for
+//! a higher one (KIP-360) after an abort, and after a commit that has left such a request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::ErrorCode;
+use protocol::messages::api_versions_request::ApiVersionsRequest;
+use protocol::messages::end_txn_request::EndTxnRequest;
+use protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use protocol::{ApiKey, Request, Text};
+use tokio::sync::Mutex;
+
+use super::delivery::Identity;
+use crate::admin::answer_of;
+use crate::clock::wire_millis;
+use crate::retry::{Retry, retrying};
+use crate::{CallContext, Client, Error, Target};
+
+const TRANSACTION_FEATURE: &str = "transaction.version";
+const FEATURE_LEVEL_V2: i16 = 2;
+/// The version of AddPartitionsToTxn with which leaders verify a batch.
+const FIRST_VERIFYING_VERSION: i16 = 4;
+
+/// How the cluster runs transactions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Protocol {
+    /// Kafka before 3.6. A leader accepts a batch of the current epoch even after its transaction has ended.
+    Unverified,
+    /// The producer adds each partition, and leaders check that with the coordinator.
+    Verified,
+    /// Leaders add their partitions themselves.
+    V2,
+}
+
+impl Protocol {
+    /// The version of a request tells the broker which protocol the producer follows.
+    pub(super) fn version_limit(self, api_key: ApiKey) -> i16 {
+        match api_key {
+            _ if self == Protocol::V2 => i16::MAX,
+            ApiKey::Produce => 11,
+            ApiKey::EndTxn | ApiKey::TxnOffsetCommit => 4,
+            _ => i16::MAX,
+        }
+    }
+}
+
+/// One owner of a transactional id. All methods are cancel safe.
+pub(super) struct Session {
+    pub(super) client: Client,
+    pub(super) context: CallContext,
+    pub(super) transactional_id: Arc<str>,
+    pub(super) protocol: Protocol,
+    timeout: Duration,
+    epoch: Mutex<Epoch>,
+}
+
+/// The identity, and what has to happen before a transaction can use it.
+struct Epoch {
+    identity: Identity,
+    must_abort: bool,
+    must_raise: bool,
+}
+
+impl Session {
+    /// Fences the earlier owners. Returns when their last transaction has ended.
+    pub(super) async fn start(
+        client: Client,
+        context: CallContext,
+        transactional_id: Arc<str>,
+        timeout: Duration,
+    ) -> Result<Self, Error> {
+        let wait = client.options().call_wait_max;
+        let protocol = retrying(wait, || find_protocol(&client, &context, &transactional_id)).await?;
+        let identity = retrying(wait, || init(&client, &context, &transactional_id, timeout, None)).await?;
+        let epoch = Epoch {
+            identity,
+            must_abort: false,
+            must_raise: false,
+        };
+        Ok(Session {
+            client,
+            context,
+            transactional_id,
+            protocol,
+            timeout,
+            epoch: Mutex::new(epoch),
+        })
+    }
+
+    pub(super) fn coordinator(&self) -> Target {
+        Target::TransactionCoordinatorOf(self.transactional_id.clone())
+    }
+
+    pub(super) fn wire_id(&self) -> Text {
+        Text::from(&*self.transactional_id)
+    }
+
+    /// The identity for the current transaction. First completes what the previous one has left to do.
+    pub(super) async fn identity(&self) -> Result<Identity, Error> {
+        let mut epoch = self.epoch.lock().await;
+        self.settle(&mut epoch).await
+    }
+
+    /// Commits. Sets `may_have_arrived` if an attempt fails in a way that does not rule out the commit. With `raises`, the
+    /// next transaction gets a higher epoch in any protocol.
+    pub(super) async fn commit(&self, raises: bool, may_have_arrived: &mut bool) -> Result<(), Error> {
+        let mut epoch = self.epoch.lock().await;
+        let mut retry = Retry::within(self.client.options().call_wait_max);
+        loop {
+            let error = match self.end(epoch.identity, true).await {
+                Ok(next) => {
+                    epoch.identity = next;
+                    epoch.must_raise = self.protocol != Protocol::V2 && (raises || *may_have_arrived);
+                    return Ok(());
+                }
+                Err(error) => error,
+            };
+            // A coordinator that moves, or lacks its followers, refuses a decision that is already in its log.
+            let is_interrupted = matches!(error, Error::Refused { .. })
+                && error.is_retriable()
+                && error.code() != ErrorCode::ConcurrentTransactions;
+            *may_have_arrived |= is_interrupted || error.leaves_outcome_open();
+            if !error.is_retriable() || !retry.pause().await {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Aborts a transaction that has sent requests. After an error, [`Session::identity`] goes on with it.
+    pub(super) async fn abort(&self, has_unanswered_requests: bool) -> Result<(), Error> {
+        let mut epoch = self.epoch.lock().await;
+        // A batch that arrived after markers of the same epoch would be committed with the next transaction. Raising the epoch
+        // at once aborts with higher markers, at the price that the coordinator may then count this producer as fenced.
+        epoch.must_abort = !(self.protocol == Protocol::Unverified && has_unanswered_requests);
+        epoch.must_raise = self.protocol != Protocol::V2;
+        self.settle(&mut epoch).await.map(drop)
+    }
+
+    async fn settle(&self, epoch: &mut Epoch) -> Result<Identity, Error> {
+        let wait = self.client.options().call_wait_max;
+        if epoch.must_abort {
+            let identity = epoch.identity;
+            match retrying(wait, || self.end(identity, false)).await {
+                Ok(next) => epoch.identity = next,
+                // None of the transaction's requests has reached the coordinator.
+                Err(error) if error.code() == ErrorCode::InvalidTxnState => epoch.must_raise = true,
+                Err(error) => return Err(error),
+            }
+            epoch.must_abort = false;
+        }
+        if epoch.must_raise {
+            let current = Some(epoch.identity);
+            let raise = || {
+                init(
+                    &self.client,
+                    &self.context,
+                    &self.transactional_id,
+                    self.timeout,
+                    current,
+                )
+            };
+            epoch.identity = retrying(wait, raise).await?;
+            epoch.must_raise = false;
+        }
+        Ok(epoch.identity)
+    }
+
+    /// Sends one EndTxn request, and returns the identity that follows.
+    async fn end(&self, identity: Identity, committed: bool) -> Result<Identity, Error> {
+        let request = Request::from(EndTxnRequest {
+            transactional_id: self.wire_id(),
+            producer_id: identity.id.get(),
+            producer_epoch: identity.epoch.get(),
+            committed,
+            ..Default::default()
+        });
+        let (client, version_limit) = (&self.client, self.protocol.version_limit(ApiKey::EndTxn));
+        let wait = client.options().call_wait_max;
+        let response = client.call_up_to(&self.context, self.coordinator(), request, version_limit, wait);
+        let response = answer_of!(response.await?, EndTxn);
+        let verb = if committed { "committing" } else { "aborting" };
+        Error::check(response.error_code, None, || {
+            format!("{verb} the transaction of {}", self.transactional_id)
+        })
+        .inspect_err(|error| client.invalidate_route(&self.coordinator(), error))?;
+        match self.protocol {
+            Protocol::V2 => Identity::from_wire(ApiKey::EndTxn, response.producer_id, response.producer_epoch),
+            Protocol::Unverified | Protocol::Verified => Ok(identity),
+        }
+    }
+}
+
+async fn find_protocol(client: &Client, context: &CallContext, transactional_id: &Arc<str>) -> Result<Protocol, Error> {
+    let request = ApiVersionsRequest {
+        client_software_name: Text::from("millstream"),
+        client_software_version: Text::from(env!("CARGO_PKG_VERSION")),
+        ..Default::default()
+    };
+    let target = Target::TransactionCoordinatorOf(transactional_id.clone());
+    let response = client.call(context, target, Request::from(request)).await?;
+    let response = answer_of!(response, ApiVersions);
+    Error::check(response.error_code, None, || {
+        "looking up the cluster's features".to_owned()
+    })?;
+    let (mut features, mut apis) = (response.finalized_features.iter(), response.api_keys.iter());
+    if features.any(|it| it.name == TRANSACTION_FEATURE && it.max_version_level >= FEATURE_LEVEL_V2) {
+        Ok(Protocol::V2)
+    } else if apis
+        .any(|it| it.api_key == ApiKey::AddPartitionsToTxn.code() && it.max_version >= FIRST_VERIFYING_VERSION)
+    {
+        Ok(Protocol::Verified)
+    } else {
+        Ok(Protocol::Unverified)
+    }
+}
+
+/// Sends one InitProducerId request. With `current`, it succeeds only for the present owner of the transactional id.
+async fn init(
+    client: &Client,
+    context: &CallContext,
+    transactional_id: &Arc<str>,
+    timeout: Duration,
+    current: Option<Identity>,
+) -> Result<Identity, Error> {
+    let request = InitProducerIdRequest {
+        transactional_id: Some(Text::from(&**transactional_id)),
+        transaction_timeout_ms: wire_millis(timeout),
+        producer_id: current.map_or(-1, |it| it.id.get()),
+        producer_epoch: current.map_or(-1, |it| it.epoch.get()),
+        ..Default::default()
+    };
+    let target = Target::TransactionCoordinatorOf(transactional_id.clone());
+    let response = client.call(context, target.clone(), Request::from(request)).await?;
+    let response = answer_of!(response, InitProducerId);
+    let hint = (response.error_code == ErrorCode::InvalidTransactionTimeout.code())
+        .then_some("the timeout must be positive and at most the broker's transaction.max.timeout.ms");
+    Error::check(response.error_code, hint, || {
+        format!("requesting an epoch for transactional id {transactional_id}")
+    })
+    .inspect_err(|error| client.invalidate_route(&target, error))?;
+    Identity::from_wire(ApiKey::InitProducerId, response.producer_id, response.producer_epoch)
+}
