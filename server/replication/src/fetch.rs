@@ -75,6 +75,8 @@ impl FetchPosition {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogEnds {
     pub log_start_offset: Offset,
+    /// Where `read_committed` consumers stop.
+    pub last_stable_offset: Offset,
     pub high_watermark: Offset,
 }
 
@@ -133,6 +135,7 @@ impl Fetched {
                 records: data.records.unwrap_or_default(),
                 ends: LogEnds {
                     log_start_offset: log_start_offset.unwrap_or_default(),
+                    last_stable_offset: Offset::from_wire(data.last_stable_offset).unwrap_or_default(),
                     high_watermark: Offset::from_wire(data.high_watermark).unwrap_or_default(),
                 },
             },
@@ -160,7 +163,7 @@ impl Fetched {
                 }
                 data.records = Some(records);
                 data.high_watermark = ends.high_watermark.get();
-                data.last_stable_offset = ends.high_watermark.get();
+                data.last_stable_offset = ends.last_stable_offset.get();
                 data.log_start_offset = ends.log_start_offset.get();
             }
             Fetched::Diverged(end) => {

@@ -5,7 +5,8 @@
 //! - A follower truncates only where the leader's epochs differ from its own, never to its high watermark, which may be
 //!   behind the leader's (KIP-101, KIP-279). The next three rules are the exceptions.
 //! - It copies the log again from the start if the leader has removed tombstones that it lacks. If the leader does not tell,
-//!   any record that compaction has removed beyond the follower's end may have been a tombstone.
+//!   any record that compaction has removed beyond the follower's end may have been a tombstone. Transaction markers
+//!   count as tombstones.
 //! - A leader that has copied a gap does not know where in it an epoch began, so its epochs may not confirm the end of a
 //!   compacted log. The follower then drops the records that it does not know to be committed.
 //! - It copies a compacted log again after an election that has lost committed records. One of the two logs may lack values
@@ -67,6 +68,8 @@ pub(crate) struct Follower {
     /// When the replica began to copy the whole log from this leader, if it is not in sync yet. Gaps are expected then.
     pub(crate) copy_began: Option<Timestamp>,
     copy_failed: Option<Timestamp>,
+    /// Whether this leader has continued the log.
+    has_appended: bool,
 }
 
 impl Follower {
@@ -77,6 +80,7 @@ impl Follower {
             has_heard_leader: false,
             copy_began: None,
             copy_failed: None,
+            has_appended: false,
         }
     }
 
@@ -153,6 +157,7 @@ impl Follower {
                     return Ok(());
                 }
                 self.append(log, (records, arrivals), ends.log_start_offset, now, lower)?;
+                self.has_appended |= log.log_end_offset() > asked.offset;
                 self.leader_high_watermark = ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
                 log.delete_records_before(ends.log_start_offset.min(committed), committed)?;
@@ -223,7 +228,11 @@ impl Follower {
             (RemovedTombstones::Untold, true) => (compacted_to(records, end), self.copy_began.is_some_and(is_recent)),
             _ => (reported, is_empty(log)),
         };
-        if leader_removed_to > end.max(removed_to) && !is_new_copy {
+        // A marker goes when the last record of its transaction has gone, so not in offset order. An earlier leader that had
+        // removed later tombstones may still have had the records.
+        let may_lack_marker = !self.has_appended && log.producers().first_unstable_offset().is_some();
+        let complete_to = if may_lack_marker { end } else { end.max(removed_to) };
+        if leader_removed_to > complete_to && !is_new_copy {
             return Ok(true);
         }
         // Beyond its end, the log may have noted more for an earlier leader than holds for this one.

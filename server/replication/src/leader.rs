@@ -13,6 +13,7 @@ use model::{BrokerId, Monotonic, Offset};
 use crate::fetch::{FetchPosition, FollowerIdentity};
 use crate::in_sync_replicas::{PendingChange, Proposal, ProposalOutcome};
 use crate::partition_state::PartitionState;
+use crate::transactions::WrittenMarkers;
 
 /// How long commits wait for a follower that is one fetch away from joining. Under steady load it would otherwise never
 /// reach the high watermark.
@@ -54,6 +55,7 @@ pub(crate) struct Leader {
     elected_at: Monotonic,
     followers: BTreeMap<BrokerId, Progress>,
     pending: Option<PendingChange>,
+    pub(crate) markers: WrittenMarkers,
 }
 
 impl Leader {
@@ -63,6 +65,7 @@ impl Leader {
             elected_at: now,
             followers: BTreeMap::new(),
             pending: None,
+            markers: WrittenMarkers::default(),
         };
         leader.on_state(state, now);
         leader

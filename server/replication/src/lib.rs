@@ -18,6 +18,7 @@ mod replica;
 mod shared_reads;
 mod throttle;
 mod tombstones;
+mod transactions;
 mod waiters;
 
 pub use fetch::{FetchPosition, Fetched, FollowerIdentity, LogEnds};
@@ -33,4 +34,5 @@ pub use replica::{Effect, FollowerRead, Produced, Replica};
 pub use shared_reads::{ReadStart, SharedReads};
 pub use throttle::Throttle;
 pub use tombstones::{RemovedTombstones, add_compacted, peer_compacted};
+pub use transactions::{Marker, MarkerCondition, VerificationGuard};
 pub use waiters::WaiterId;

@@ -10,6 +10,7 @@
 mod following;
 mod leading;
 mod torn_tail;
+mod transacting;
 mod upkeep;
 
 use std::io;
@@ -66,6 +67,8 @@ pub struct Replica<D: Disk> {
     producers: Waiters,
     /// Wait for the high watermark to move.
     consumers: Waiters,
+    /// Wait for the last stable offset to move.
+    stable_consumers: Waiters,
     /// Wait for the log start offset of all in-sync replicas.
     deletions: Waiters,
     /// Wait for the synced offset.
@@ -89,9 +92,11 @@ impl<D: Disk> Replica<D> {
         if !log.is_synced() {
             log.sync_now()?;
         }
+        let high_watermark = high_watermark.min(log.log_end_offset()).max(log.log_start_offset());
+        log.recall_markers(high_watermark)?;
         Ok(Replica {
             broker,
-            high_watermark: high_watermark.min(log.log_end_offset()).max(log.log_start_offset()),
+            high_watermark,
             log,
             torn_from,
             torn_leader_since: None,
@@ -100,6 +105,7 @@ impl<D: Disk> Replica<D> {
             role: Role::Idle,
             producers: Waiters::default(),
             consumers: Waiters::default(),
+            stable_consumers: Waiters::default(),
             deletions: Waiters::default(),
             fetchers: Waiters::default(),
             numbers: WaiterNumbers::default(),
@@ -149,6 +155,7 @@ impl<D: Disk> Replica<D> {
         if is_new_epoch {
             self.wake_followers(effects);
             fail(&mut self.consumers, ErrorCode::FencedLeaderEpoch, effects);
+            fail(&mut self.stable_consumers, ErrorCode::FencedLeaderEpoch, effects);
             self.role = match state.leader {
                 Some(leader) if leader == self.broker => {
                     self.log.begin_epoch(state.leader_epoch);
@@ -249,10 +256,11 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    fn all_waiters(&mut self) -> [&mut Waiters; 4] {
+    fn all_waiters(&mut self) -> [&mut Waiters; 5] {
         [
             &mut self.producers,
             &mut self.consumers,
+            &mut self.stable_consumers,
             &mut self.deletions,
             &mut self.fetchers,
         ]
@@ -293,6 +301,12 @@ impl<D: Disk> Replica<D> {
             self.high_watermark = committed;
             effects.extend(self.producers.take_reached(committed).map(Effect::Reached));
             effects.extend(self.consumers.take_reached(committed).map(Effect::Reached));
+            self.log.forget_markers_below(committed);
+        }
+        // The log start offset and a repair move the last stable offset too.
+        if !self.stable_consumers.is_empty() {
+            let stable = self.last_stable_offset();
+            effects.extend(self.stable_consumers.take_reached(stable).map(Effect::Reached));
         }
     }
 
@@ -301,7 +315,8 @@ impl<D: Disk> Replica<D> {
         if self.log.options().durability == Durability::Replicated || self.syncing || self.log.is_synced() {
             return;
         }
-        if !self.producers.is_empty() || !self.consumers.is_empty() || !self.is_leader() {
+        let has_consumers = !self.consumers.is_empty() || !self.stable_consumers.is_empty();
+        if !self.producers.is_empty() || has_consumers || !self.is_leader() {
             self.announced = true;
             effects.push(Effect::Sync);
         } else if !self.announced {

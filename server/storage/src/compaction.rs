@@ -1,7 +1,7 @@
 //! Log compaction, which keeps only the last record of each key (KIP-58, KIP-280's default strategy, KIP-534).
 //!
 //! ```text
-//! log start        first dirty offset        bound: high watermark, first unstable offset, age
+//! log start        first dirty offset        bound: last stable offset, age
 //! |----- clean part -----|------ dirty part ------|--- left alone ---|-- active segment --|
 //!                        |---- as much as the key map holds ---->|
 //! ```
@@ -20,6 +20,7 @@
 //! - Groups are swapped in offset order, and each swap is durable before the next. A crash therefore never drops a
 //!   tombstone while the records it deletes remain.
 //! - A tombstone is removed in a later round than the records it deletes, so no follower copies one without the other.
+//! - A marker is removed like a tombstone, once its transaction has no batches left.
 //! - The last batch of each producer is kept, even if empty, so its sequence number outlives the producer snapshots.
 //! - Batches keep their producer, epoch, sequence, leader epoch, timestamp type and compression.
 
@@ -29,6 +30,7 @@ mod key_map;
 mod plan;
 mod removed_tombstones;
 mod repair;
+mod restored_transactions;
 mod swap;
 mod transactions;
 
@@ -36,6 +38,8 @@ use std::io;
 use std::ops::ControlFlow;
 
 use model::Offset;
+
+use crate::log_reader::ReadError;
 
 pub use cleaner::{CleanedSegment, Cleaning, Tally};
 pub use plan::{Backlog, View};
@@ -100,13 +104,22 @@ pub enum CleanError {
     Damaged(Offset),
     #[error("the keys of the batch at offset {0} do not fit into the map: log.cleaner.dedupe.buffer.size is too small")]
     MapTooSmall(Offset),
-    #[error("there are more than {0} aborted transactions")]
-    TooManyAborted(usize),
     /// The throttle stopped the round.
     #[error("stopped")]
     Stopped,
     #[error("cannot clean the log")]
     Io(#[from] io::Error),
+}
+
+impl From<ReadError> for CleanError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Corrupt(offset) => CleanError::Damaged(offset),
+            ReadError::Io(error) => CleanError::Io(error),
+            // Retention or truncation has removed the records.
+            ReadError::OutOfRange { .. } | ReadError::WouldBlock => CleanError::Stopped,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -21,6 +21,8 @@ pub(crate) enum Kind {
     OffsetIndex,
     TimeIndex,
     TransactionIndex,
+    /// The checksum of a transaction index. Kafka does not use this file.
+    TransactionSum,
     ProducerSnapshot,
     /// See [`crate::batch_bases`]. Kafka does not use this file.
     Bases,
@@ -48,18 +50,20 @@ pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
 
 impl Kind {
     /// The files that make up a segment.
-    pub(crate) const OF_SEGMENT: [Kind; 5] = [
+    pub(crate) const OF_SEGMENT: [Kind; 6] = [
         Kind::Log,
         Kind::OffsetIndex,
         Kind::TimeIndex,
         Kind::TransactionIndex,
+        Kind::TransactionSum,
         Kind::Bases,
     ];
-    const ALL: [Kind; 6] = [
+    const ALL: [Kind; 7] = [
         Kind::Log,
         Kind::OffsetIndex,
         Kind::TimeIndex,
         Kind::TransactionIndex,
+        Kind::TransactionSum,
         Kind::ProducerSnapshot,
         Kind::Bases,
     ];
@@ -70,6 +74,7 @@ impl Kind {
             Kind::OffsetIndex => ".index",
             Kind::TimeIndex => ".timeindex",
             Kind::TransactionIndex => ".txnindex",
+            Kind::TransactionSum => ".txnsum",
             Kind::ProducerSnapshot => ".snapshot",
             Kind::Bases => ".bases",
         }

@@ -16,13 +16,10 @@ mod snapshot_check;
 mod target;
 pub mod verify;
 
+pub use crate::transactions::TransactionIndexEntry;
 pub use batch_file::{BATCH_BYTES_MAX, BatchAt, BatchFile, ReadBatchError, Step, Unreadable, UnreadableRange};
 pub use finding::{Fault, Finding, Severity};
-pub(crate) use slots::TRANSACTION_ENTRY_BYTES;
-pub use slots::{
-    OffsetIndexEntry, TimeIndexEntry, TransactionIndexEntry, visit_offset_index, visit_time_index,
-    visit_transaction_index,
-};
+pub use slots::{OffsetIndexEntry, TimeIndexEntry, visit_offset_index, visit_time_index, visit_transaction_index};
 pub use snapshot_check::check_snapshot;
 pub use target::{LockedDirectory, Target, TargetError, lock};
 

@@ -1,4 +1,4 @@
-//! Partition logs on disk: segments, indexes, producer state, leader epochs, checkpoints and recovery.
+//! Partition logs on disk: segments, indexes, producer state, transactions, leader epochs, checkpoints and recovery.
 //!
 //! The files are byte for byte compatible with Apache Kafka 4.4.0. The crate is deterministic and synchronous. Time is
 //! an argument and the disk is a trait, so the same code runs on a real disk and on a simulated disk with faults.
@@ -28,6 +28,7 @@ mod segment;
 mod segment_list;
 mod survey;
 mod time_index;
+mod transactions;
 pub mod transfer;
 
 pub use checkpoint::{
@@ -47,3 +48,4 @@ pub use recovery::{OpenError, Recovery, Start};
 pub use retention::{DeleteRecordsError, Removed};
 pub use scrub::Scrubbed;
 pub use segment::Wait;
+pub use transactions::AbortedTransaction;

@@ -26,13 +26,14 @@ use crate::disk::{Disk, File};
 use crate::leader_epochs::{EpochEnd, EpochSpan, EpochStart, LeaderEpochs};
 use crate::quarantine::Quarantine;
 use crate::segment::{Segment, Wait, fill};
+use crate::transactions::IndexFiles;
 
 pub use timestamps::TimestampOffset;
 
 /// The maximum size of a read, regardless of the request. A single batch may exceed it.
 const READ_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of attempts for a read that races with truncation.
-const ATTEMPTS_MAX: u32 = 3;
+pub(crate) const ATTEMPTS_MAX: u32 = 3;
 
 /// A range of offsets whose records are corrupt on disk. They are kept for analysis and never served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,6 +93,8 @@ pub struct Read {
     /// The offset after the last batch, or the requested offset if there is none.
     pub next_offset: Offset,
     pub record_count: u64,
+    /// Whether one of the batches is transactional.
+    pub has_transactions: bool,
 }
 
 /// The failure of one read attempt.
@@ -127,6 +130,7 @@ pub(crate) struct Shared<D: Disk> {
     pub(crate) has_saved_tails: AtomicBool,
     pub(crate) quarantine: Quarantine<D>,
     pub(crate) arrival_times: ArrivalTimes<D>,
+    pub(crate) transaction_files: IndexFiles<D>,
 }
 
 /// The read side of a log; clones are cheap.
@@ -313,7 +317,7 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// Runs a lookup. Retries after a concurrent truncation, and after quarantining any corruption that it finds.
-    fn looking<T>(
+    pub(crate) fn looking<T>(
         &self,
         from: Offset,
         wait: Wait,
@@ -353,6 +357,7 @@ impl<D: Disk> LogReader<D> {
             first_offset: from,
             next_offset: from,
             record_count: 0,
+            has_transactions: false,
         };
         let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
         if from < log_start_offset || from > log_end_offset {
@@ -415,6 +420,7 @@ impl<D: Disk> LogReader<D> {
             first_offset: request.from,
             next_offset: request.from,
             record_count: 0,
+            has_transactions: false,
         };
         let needed = first.header.size_bytes();
         let is_beyond = first.header.last_offset() >= up_to;
@@ -450,7 +456,7 @@ impl<D: Disk> LogReader<D> {
             Some(cursor) => segment.is_placed(cursor, header).map_err(ReadError::from),
             None => Ok(true),
         };
-        let (mut size, mut next_offset, mut record_count) = (0, request.from, 0);
+        let (mut size, mut next_offset, mut record_count, mut has_transactions) = (0, request.from, 0, false);
         loop {
             match Batch::split_first(rest) {
                 Ok((batch, _)) if batch.header.last_offset() >= up_to => break,
@@ -463,6 +469,7 @@ impl<D: Disk> LogReader<D> {
                 {
                     size += batch.bytes().len();
                     record_count += u64::from(batch.header.record_count.unsigned_abs());
+                    has_transactions |= batch.header.attributes.is_transactional();
                     next_offset = batch.header.next_offset();
                     rest = after;
                 }
@@ -477,6 +484,7 @@ impl<D: Disk> LogReader<D> {
             first_offset: first.header.first_offset(),
             next_offset,
             record_count,
+            has_transactions,
         }))
     }
 
@@ -510,7 +518,7 @@ fn follows(header: &BatchHeader, next_offset: Offset, after: &[u8], is_whole: bo
 }
 
 /// Converts the result of a segment lookup. Invalid or out-of-order data marks the segment as suspect.
-fn sound<T, F: File>(segment: &Arc<Segment<F>>, result: io::Result<T>) -> Result<T, LookupFailure<F>> {
+pub(crate) fn sound<T, F: File>(segment: &Arc<Segment<F>>, result: io::Result<T>) -> Result<T, LookupFailure<F>> {
     result.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => LookupFailure::Suspect(segment.clone()),
         _ => LookupFailure::Final(error.into()),

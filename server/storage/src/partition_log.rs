@@ -17,6 +17,7 @@ mod active;
 mod duplicates;
 mod leading;
 mod sync;
+mod transactions;
 mod truncation;
 mod validation;
 
@@ -49,7 +50,7 @@ pub use validation::{AppendError, IncomingBatch, ValidatedBatch};
 pub enum Origin {
     /// A producer: base offset 0, no control batches, sequences checked.
     Client,
-    /// A coordinator or the broker itself: may write transaction markers.
+    /// A coordinator or the broker itself: may write transaction markers. Epochs are checked, sequences are not.
     Coordinator,
     /// The controller quorum: any size and timestamp is allowed, and only the checksum is verified.
     Quorum,
@@ -94,6 +95,9 @@ pub struct PartitionLog<D: Disk> {
     last_with_gaps: Option<Offset>,
     /// Whether this process has durably written the segment list.
     has_durable_list: bool,
+    has_transactions: bool,
+    /// The offset of the producer snapshot from which the log was opened.
+    opened_from: Offset,
 }
 
 /// The state that recovery passes to a newly opened log.
@@ -114,6 +118,8 @@ pub(crate) struct Parts<D: Disk> {
     /// Whether the epoch files are valid and were written during the current boot.
     pub(crate) are_epochs_written: bool,
     pub(crate) last_with_gaps: Option<Offset>,
+    pub(crate) has_transactions: bool,
+    pub(crate) opened_from: Offset,
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -125,6 +131,8 @@ impl<D: Disk> PartitionLog<D> {
             closed_at,
             last_with_gaps: parts.last_with_gaps,
             has_durable_list: false,
+            has_transactions: parts.has_transactions,
+            opened_from: parts.opened_from,
             disk: parts.disk,
             directory: parts.directory,
             options: parts.options,
@@ -359,6 +367,9 @@ impl<D: Disk> PartitionLog<D> {
         {
             self.roll_to(first.first_offset(), now)?;
         }
+        if is_transactional(notes) {
+            self.prepare_transactions(notes[0].0.first_offset(), now)?;
+        }
         Ok(max_timestamp)
     }
 
@@ -391,11 +402,13 @@ impl<D: Disk> PartitionLog<D> {
         if let Err(error) = segment.log.write_all_at(parts, position) {
             return Err(self.undo_write(position, error));
         }
-        let mut at = position;
+        let (mut at, mut aborted) = (position, Vec::new());
         for (header, marker) in notes {
             self.active.note(header, at, &self.options);
             at += header.size_bytes() as u64;
-            self.producers.note(header, *marker);
+            if let Some(entry) = self.producers.note(header, *marker) {
+                aborted.push(entry);
+            }
         }
         if self.options.keeps_arrival_times {
             let own = Arrival::new(last.next_offset(), now);
@@ -406,6 +419,9 @@ impl<D: Disk> PartitionLog<D> {
             self.shared.arrival_times.note(arrivals.iter().map(cut).chain([own]));
         }
         segment.publish(at, last.next_offset());
+        if is_transactional(notes) {
+            self.index_transactions(&aborted);
+        }
         self.shared.log_end.store(last.next_offset().get(), Ordering::Release);
         self.sync.note_append(at - position, now);
         if self.active.indexes_are_due() {
@@ -455,6 +471,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let index_files = self.active.finish_indexes(&self.disk, &self.directory)?;
         let snapshot = self.write_snapshot(base_offset)?;
+        let sum = self.finish_transactions()?;
         self.shared.arrival_times.save();
         self.active.release_preallocation()?;
         if self.options.durability == Durability::Fsync
@@ -468,8 +485,9 @@ impl<D: Disk> PartitionLog<D> {
         }
         let next = Active::create(&self.disk, &self.directory, base_offset, now)?;
         let left = std::mem::replace(&mut self.active, next);
-        self.sync
-            .note_roll(left.segment.log.clone(), [&index_files[..], &[snapshot]].concat());
+        self.begin_transactions();
+        let others = [&index_files[..], &[snapshot], sum.as_slice()].concat();
+        self.sync.note_roll(left.segment.log.clone(), others);
         let [offsets, times] = index_files;
         left.segment
             .with_indexes(|indexes| *indexes = Indexes::Files { offsets, times });
@@ -573,9 +591,11 @@ impl<D: Disk> PartitionLog<D> {
         }
         let index_files = self.active.finish_indexes(&self.disk, &self.directory)?;
         let snapshot = self.write_snapshot(log_end)?;
+        let sum = self.finish_transactions()?;
         self.shared.arrival_times.save();
         self.active.release_preallocation()?;
-        self.sync.note_files([&index_files[..], &[snapshot]].concat());
+        self.sync
+            .note_files([&index_files[..], &[snapshot], sum.as_slice()].concat());
         self.sync_now()?;
         // Otherwise closing many logs in a row would leave all their index files open.
         self.active.release_index_files();
@@ -586,9 +606,14 @@ impl<D: Disk> PartitionLog<D> {
 
 type Note = (BatchHeader, Option<(ControlType, i32)>);
 
+#[inline]
+fn is_transactional(notes: &[Note]) -> bool {
+    notes.iter().any(|(header, _)| header.attributes.is_transactional())
+}
+
 /// Parses a transaction marker into its type (commit or abort) and coordinator epoch.
 pub(crate) fn marker(header: &BatchHeader, payload: &[u8]) -> Option<(ControlType, i32)> {
-    if !header.attributes.is_control() || header.producer_id().is_none() {
+    if !header.attributes.is_control() || !header.attributes.is_transactional() || header.producer_id().is_none() {
         return None;
     }
     let bytes = [&header.to_bytes()[..HEADER_BYTES], payload].concat();

@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, VecDeque};
 use model::record_batch::{BatchHeader, ControlType};
 use model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
+use crate::transactions::{OpenTransactions, RecentMarkers, TransactionIndexEntry};
+
 pub(crate) use snapshot::SNAPSHOT_BYTES_MAX;
 
 /// How many batches of each producer are remembered; the protocol's clients keep at most five in flight.
@@ -32,6 +34,12 @@ pub enum ProducerError {
         first: Sequence,
         expected: Sequence,
     },
+    #[error("producer {id} sent a batch that is not transactional while its transaction is open")]
+    NotTransactional { id: ProducerId },
+    #[error("the coordinator of producer {id} is fenced: epoch {epoch} is older than its current epoch {current}")]
+    CoordinatorFenced { id: ProducerId, epoch: i32, current: i32 },
+    #[error("the marker for producer {id} is late: the transaction that it ends is not the one open in epoch {epoch}")]
+    LateMarker { id: ProducerId, epoch: ProducerEpoch },
 }
 
 /// The original append result of a batch that is already in the log.
@@ -56,13 +64,14 @@ pub(super) struct Producer {
     batches: VecDeque<BatchRange>,
     last_timestamp: i64,
     coordinator_epoch: i32,
-    transaction_first_offset: Option<i64>,
 }
 
 /// The producers of one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ProducerStates {
     producers: BTreeMap<i64, Producer>,
+    pub(crate) open: OpenTransactions,
+    pub(crate) recent_markers: RecentMarkers,
 }
 
 /// A producer as DescribeProducers shows it.
@@ -100,26 +109,89 @@ impl ProducerStates {
             .then_some((Offset::from_wire(oldest.last_offset)?, missing))
     }
 
-    /// Returns `Ok(None)` if the batch may be appended, or the original offsets if it is a duplicate.
+    /// Returns `Ok(None)` if a client's batch may be appended, or the original offsets if it is a duplicate.
     ///
     /// # Errors
-    /// Fails if the producer is fenced or the sequence is out of order.
+    /// Fails if the producer is fenced, the sequence is out of order, or the batch would interrupt a transaction.
     pub fn check(&self, header: &BatchHeader) -> Result<Option<DuplicateBatch>, ProducerError> {
+        match self.check_sequence(header)? {
+            None => self.check_transactional(header).map(|()| None),
+            duplicate => Ok(duplicate),
+        }
+    }
+
+    /// Like [`ProducerStates::check`] for a coordinator's batch, whose sequence means nothing.
+    pub(crate) fn check_coordinated(
+        &self,
+        header: &BatchHeader,
+        marker: Option<(ControlType, i32)>,
+    ) -> Result<(), ProducerError> {
+        let (Some(id), Some(epoch)) = (header.producer_id(), header.producer_epoch()) else {
+            return Ok(());
+        };
+        match marker {
+            Some((_, coordinator_epoch)) => self.check_marker(id, epoch, coordinator_epoch, false).map(drop),
+            None => self.check_epoch(id, epoch).and(self.check_transactional(header)),
+        }
+    }
+
+    /// Returns whether a marker must be written. With `raises_epoch`, one at the current epoch repeats the marker that
+    /// began this epoch, and must not end a later transaction (KIP-1228).
+    ///
+    /// # Errors
+    /// Fails if the marker is late, or its producer or coordinator is fenced.
+    pub fn check_marker(
+        &self,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        coordinator_epoch: i32,
+        raises_epoch: bool,
+    ) -> Result<bool, ProducerError> {
+        let Some(producer) = self.check_epoch(id, epoch)? else {
+            return Ok(true);
+        };
+        let is_open = self.open.first_offset_of(id.get()).is_some();
+        let is_repeat = raises_epoch && epoch.get() == producer.epoch;
+        // No epoch can follow the last one, so its marker ends whatever is open.
+        if is_repeat && is_open && epoch.get() < i16::MAX {
+            return Err(ProducerError::LateMarker { id, epoch });
+        }
+        if coordinator_epoch < producer.coordinator_epoch {
+            let (epoch, current) = (coordinator_epoch, producer.coordinator_epoch);
+            return Err(ProducerError::CoordinatorFenced { id, epoch, current });
+        }
+        Ok(!is_repeat || is_open)
+    }
+
+    #[inline]
+    fn check_epoch(&self, id: ProducerId, epoch: ProducerEpoch) -> Result<Option<&Producer>, ProducerError> {
+        let producer = self.producers.get(&id.get());
+        match producer.and_then(|it| ProducerEpoch::from_wire(it.epoch)) {
+            Some(current) if epoch < current => Err(ProducerError::Fenced { id, epoch, current }),
+            _ => Ok(producer),
+        }
+    }
+
+    #[inline]
+    fn check_transactional(&self, header: &BatchHeader) -> Result<(), ProducerError> {
+        match header.producer_id().filter(|_| !header.attributes.is_transactional()) {
+            Some(id) if self.open.first_offset_of(id.get()).is_some() => Err(ProducerError::NotTransactional { id }),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_sequence(&self, header: &BatchHeader) -> Result<Option<DuplicateBatch>, ProducerError> {
         let (Some(id), Some(epoch)) = (header.producer_id(), header.producer_epoch()) else {
             return Ok(None);
         };
-        let Some(producer) = self.producers.get(&id.get()) else {
+        let Some(producer) = self.check_epoch(id, epoch)? else {
             return Ok(None);
         };
-        let current = ProducerEpoch::from_wire(producer.epoch).unwrap_or_default();
-        if epoch < current {
-            return Err(ProducerError::Fenced { id, epoch, current });
-        }
         // Markers have no sequence numbers.
         let Some(first) = header.base_sequence().filter(|_| !header.attributes.is_control()) else {
             return Ok(None);
         };
-        if epoch > current {
+        if epoch.get() > producer.epoch {
             return if first == Sequence::ZERO {
                 Ok(None)
             } else {
@@ -154,12 +226,27 @@ impl ProducerStates {
     }
 
     /// Records a batch that is in the log. `marker` is the type and coordinator epoch of a control batch. Nothing is
-    /// validated, because a replay must accept the log as it is.
+    /// validated, because a replay must accept the log as it is. Returns the transaction that the batch aborts.
     #[inline]
-    pub fn note(&mut self, header: &BatchHeader, marker: Option<(ControlType, i32)>) {
-        if let (Some(id), Some(epoch)) = (header.producer_id(), header.producer_epoch()) {
-            self.note_producer(id, epoch, header, marker);
+    pub fn note(&mut self, header: &BatchHeader, marker: Option<(ControlType, i32)>) -> Option<TransactionIndexEntry> {
+        self.note_producer(header.producer_id()?, header.producer_epoch()?, header, marker);
+        match header.attributes.is_transactional() {
+            true => self.note_transactional(header, marker),
+            false => None,
         }
+    }
+
+    fn note_transactional(
+        &mut self,
+        header: &BatchHeader,
+        marker: Option<(ControlType, i32)>,
+    ) -> Option<TransactionIndexEntry> {
+        let before = self.open.first_unstable();
+        let aborted = self.open.note(header, marker);
+        if let Some(unstable) = before.filter(|_| marker.is_some() && self.open.first_unstable() != before) {
+            self.recent_markers.push(unstable, header.next_offset());
+        }
+        aborted
     }
 
     fn note_producer(
@@ -174,7 +261,6 @@ impl ProducerStates {
             batches: VecDeque::new(),
             last_timestamp: header.max_timestamp,
             coordinator_epoch: -1,
-            transaction_first_offset: None,
         });
         if epoch.get() != producer.epoch {
             producer.epoch = epoch.get();
@@ -184,12 +270,8 @@ impl ProducerStates {
         if header.attributes.is_control() {
             if let Some((_, coordinator_epoch)) = marker {
                 producer.coordinator_epoch = coordinator_epoch;
-                producer.transaction_first_offset = None;
             }
             return;
-        }
-        if header.attributes.is_transactional() {
-            producer.transaction_first_offset.get_or_insert(header.base_offset);
         }
         let Some(last_sequence) = header.last_sequence() else {
             return;
@@ -208,11 +290,22 @@ impl ProducerStates {
     /// The first offset of the oldest open transaction: nothing from there on is stable.
     #[must_use]
     pub fn first_unstable_offset(&self) -> Option<Offset> {
-        let open = self
-            .producers
-            .values()
-            .filter_map(|producer| producer.transaction_first_offset);
-        open.min().and_then(Offset::from_wire)
+        self.open.first_unstable()
+    }
+
+    /// The epoch and first offset of the producer's open transaction.
+    #[must_use]
+    pub fn open_transaction(&self, id: ProducerId) -> Option<(ProducerEpoch, Offset)> {
+        let first_offset = self.open.first_offset_of(id.get())?;
+        Some((
+            ProducerEpoch::from_wire(self.producers.get(&id.get())?.epoch)?,
+            first_offset,
+        ))
+    }
+
+    /// Whether one of the producers has an open transaction or has had a marker from a coordinator.
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.open.first_unstable().is_some() || self.producers.values().any(|it| it.coordinator_epoch >= 0)
     }
 
     /// The producers by id.
@@ -227,7 +320,7 @@ impl ProducerStates {
                     .and_then(|batch| Sequence::from_wire(batch.last_sequence)),
                 last_timestamp: Timestamp::from_millis(producer.last_timestamp),
                 coordinator_epoch: (producer.coordinator_epoch >= 0).then_some(producer.coordinator_epoch),
-                transaction_start_offset: producer.transaction_first_offset.and_then(Offset::from_wire),
+                transaction_start_offset: self.open.first_offset_of(*id),
             })
         })
     }
@@ -261,8 +354,8 @@ impl ProducerStates {
 
     /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
     pub fn remove_expired(&mut self, now: Timestamp, expiration_ms: i64) {
-        self.producers.retain(|_, producer| {
-            producer.transaction_first_offset.is_some()
+        self.producers.retain(|id, producer| {
+            self.open.first_offset_of(*id).is_some()
                 || now.millis().saturating_sub(producer.last_timestamp) < expiration_ms
         });
     }

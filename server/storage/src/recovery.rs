@@ -13,6 +13,7 @@ mod epochs;
 mod lost_segments;
 mod replay;
 mod resume;
+mod transactions;
 
 use std::io;
 use std::path::Path;
@@ -41,6 +42,7 @@ use crate::scan::{self, Check};
 use crate::segment::{Indexes, Segment, Wait, set_limits};
 use crate::segment_list::SegmentList;
 use crate::survey::{Gaps, Rules, survey};
+use crate::transactions::IndexFiles;
 use crate::{offset_index, time_index};
 
 use epochs::Epochs;
@@ -48,6 +50,7 @@ use replay::{Replay, load_latest, remove_snapshots_above};
 pub(crate) use replay::{load_snapshot, read_marker, replay_producers, visit_headers};
 pub(crate) use resume::reopen_segment;
 use resume::{read_index_files, resume};
+use transactions::TransactionFiles;
 
 /// The maximum number of segments in a partition.
 const SEGMENTS_MAX: usize = 1_000_000;
@@ -160,6 +163,9 @@ impl<D: Disk> PartitionLog<D> {
             replay,
             names_changed,
             segment_list,
+            snapshot_at,
+            transaction_files,
+            suspects,
             ..
         } = opening;
         let segments = opened.segments;
@@ -192,6 +198,7 @@ impl<D: Disk> PartitionLog<D> {
             has_saved_tails: AtomicBool::new(has_saved_tails),
             quarantine: Quarantine::new(disk.clone(), directory.to_owned(), lost, &recorded),
             arrival_times: ArrivalTimes::new(disk.clone(), directory),
+            transaction_files: IndexFiles::new(disk.clone(), directory),
         };
         if has_arrival_times {
             shared.arrival_times.load(opened.end, modified)?;
@@ -203,6 +210,8 @@ impl<D: Disk> PartitionLog<D> {
             options: options.clone(),
             shared: Arc::new(shared),
             active: opened.active,
+            has_transactions: transaction_files.exist() || replay.producers.has_transactions(),
+            opened_from: snapshot_at,
             producers: replay.producers,
             recovery_point: start.recovery_point,
             unsynced: opened.unsynced,
@@ -215,6 +224,7 @@ impl<D: Disk> PartitionLog<D> {
         if let Some((_, base)) = lost_start {
             log.insert_empty_segment(base)?;
         }
+        log.settle_transactions(&transaction_files, &suspects, &recorded)?;
         let bytes_cut = log.cut_torn_batches(unsynced_epoch_start, start.recovery_point, now)?;
         recovery.bytes_cut += bytes_cut;
         recovery.damage = log.damage().to_vec();
@@ -271,6 +281,9 @@ struct Opening<'a, D: Disk> {
     snapshots: Vec<Offset>,
     /// The offset of the loaded producer snapshot, or 0 if there was none.
     snapshot_at: Offset,
+    transaction_files: TransactionFiles,
+    /// The segments in which the replay of the producer state has met corrupt batches.
+    suspects: Vec<Arc<Segment<D::File>>>,
     /// Files were created, removed or renamed.
     names_changed: bool,
 }
@@ -323,6 +336,8 @@ impl<'a, D: Disk> Opening<'a, D> {
             replay: Replay::default(),
             snapshots: Vec::new(),
             snapshot_at: Offset::ZERO,
+            transaction_files: TransactionFiles::of(names),
+            suspects: Vec::new(),
             names_changed: false,
         })
     }
@@ -366,7 +381,7 @@ impl<'a, D: Disk> Opening<'a, D> {
                 Kind::Bases => self.listed.push(base),
                 Kind::OffsetIndex | Kind::TimeIndex => self.indexed.push(base),
                 Kind::ProducerSnapshot => self.snapshots.push(base),
-                Kind::Log | Kind::TransactionIndex => {}
+                Kind::Log | Kind::TransactionIndex | Kind::TransactionSum => {}
             }
         }
         Ok(bases)
@@ -432,6 +447,7 @@ impl<'a, D: Disk> Opening<'a, D> {
         }
         self.finish_epochs(on_disk, loaded.end, loaded.end);
         self.load_producers(&segments, loaded.end)?;
+        self.resume_index(&loaded.active.segment)?;
         Ok(Some(Opened {
             segments,
             active: loaded.active,
@@ -504,6 +520,7 @@ impl<'a, D: Disk> Opening<'a, D> {
             let index_files = loaded.active.finish_indexes(self.disk, self.directory)?;
             unsynced.push(loaded.active.segment.log.clone());
             unsynced.extend(index_files.clone());
+            unsynced.extend(self.seal_index(&loaded.active.segment)?);
             let [offsets, times] = index_files;
             loaded
                 .active
@@ -602,6 +619,7 @@ impl<'a, D: Disk> Opening<'a, D> {
             true => Gaps::AfterOthers,
             false => Gaps::Nowhere,
         };
+        let mut transactions = self.reindex(base)?;
         let replay = &mut self.replay;
         let rules = Rules {
             base,
@@ -621,8 +639,9 @@ impl<'a, D: Disk> Opening<'a, D> {
         };
         let found = survey(&segment.log, size, rules, Check::Checksums, |header, position| {
             active.note(header, position, options);
-            replay.note(&segment.log, header, position)
+            transactions.note(header, replay.note(&segment.log, header, position)?)
         })?;
+        self.keep_index(&segment, transactions)?;
         self.recovery.bytes_read += size;
         let reached = found.next_offset;
         let mut holes = found.holes.clone();
@@ -849,7 +868,8 @@ impl<'a, D: Disk> Opening<'a, D> {
         // Those above `end` may have been removed since.
         let snapshots = self.snapshots.iter().copied().filter(|at| *at <= end);
         let (mut producers, from) = load_latest(self.disk, self.directory, snapshots)?;
-        replay_producers(segments, from, end, &mut producers)?;
+        let has_gaps = self.options.compact || self.segment_list.last_with_gaps.is_some();
+        self.suspects = replay_producers(segments, from..end, has_gaps, &mut producers)?;
         self.snapshot_at = from;
         self.replay.producers = producers;
         Ok(())

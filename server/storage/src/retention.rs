@@ -191,7 +191,10 @@ impl<D: Disk> PartitionLog<D> {
         let first_kept = kept.first().map_or(log_end, |segment| segment.base_offset);
         self.move_log_start(first_kept)?;
         let kept: Vec<Arc<Segment<D::File>>> = self.segments().iter().skip(count).cloned().collect();
+        // No reader saves the index of a segment that has left the list.
+        let names = self.shared().transaction_files.lock();
         self.publish_segments(kept);
+        drop(names);
         let mut removed = Removed::default();
         for segment in gone {
             removed.segments += 1;

@@ -45,9 +45,13 @@ impl<D: Disk> LogReader<D> {
         let size = segment.size();
         let next = segment.limit().unwrap_or(log_end);
         let epochs = shared.with_epochs(Clone::clone);
-        let examined = examine(segment, next, &epochs, |header| match pace(header.size_bytes()) {
-            ControlFlow::Continue(()) => Ok(()),
-            ControlFlow::Break(()) => Err(io::ErrorKind::Interrupted.into()),
+        let mut has_transactions = false;
+        let examined = examine(segment, next, &epochs, |header| {
+            has_transactions |= header.attributes.is_transactional();
+            match pace(header.size_bytes()) {
+                ControlFlow::Continue(()) => Ok(()),
+                ControlFlow::Break(()) => Err(io::ErrorKind::Interrupted.into()),
+            }
         });
         let examined = match examined {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(None),
@@ -59,6 +63,13 @@ impl<D: Disk> LogReader<D> {
         if found {
             // Check again without throttling, because the log may have been truncated meanwhile.
             shared.examine(segment)?;
+        }
+        if has_transactions {
+            // Kafka would trust a damaged index. Only the active segment can have entries that no checksum covers yet.
+            if segment.limit().is_some() {
+                segment.transactions.forget();
+            }
+            shared.verify_transactions(segment)?;
         }
         Ok(Some(Scrubbed {
             next,

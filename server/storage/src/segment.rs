@@ -21,6 +21,7 @@ use crate::batch_bases::{Bases, BatchBases, Cursor};
 use crate::disk::{File, read_exact_at};
 use crate::scan::{Check, Window};
 use crate::survey::Hole;
+use crate::transactions::IndexSlot;
 use crate::{offset_index, time_index};
 
 /// Marks [`Segment::largest_timestamp`] as not yet computed. No producer can send this value.
@@ -50,6 +51,7 @@ pub(crate) struct Segment<F> {
     holes: ArcSwap<Vec<Hole>>,
     /// The batch base offsets from the `.bases` file, if there is one.
     bases: ArcSwapOption<BatchBases<F>>,
+    pub(crate) transactions: IndexSlot<F>,
 }
 
 /// The indexes of a segment, in memory or in files.
@@ -84,6 +86,7 @@ impl<F: File> Segment<F> {
             end: AtomicI64::new(i64::MAX),
             holes: ArcSwap::default(),
             bases: ArcSwapOption::empty(),
+            transactions: IndexSlot::new(),
         }
     }
 

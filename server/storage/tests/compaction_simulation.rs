@@ -3,6 +3,7 @@
 //! After each crash the log is opened twice and compared with a model. Every record must be unchanged and at its
 //! offset, and the last record of each key must exist. A tombstone may be gone only if it has expired and no older
 //! value has reappeared.
+//! Odd seeds write transactions too, and check what a `read_committed` consumer sees.
 //!
 //! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test compaction_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
@@ -16,12 +17,15 @@ use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 use storage::compaction::{CleaningLimits, CompactionOptions};
 use storage::{AppendAs, Disk, LogOptions, Origin, PartitionLog, ReadRequest, Recovery, SimDisk, Start, Wait};
 
+#[path = "support/ledger.rs"]
+mod ledger;
 #[path = "support/seeds.rs"]
 mod seeds;
 
+use ledger::{Ledger, marker};
 use seeds::{Random, each_seed};
 
-const SEEDS: u64 = 24;
+const SEEDS: u64 = 48;
 const CRASHES_PER_SEED: usize = 5;
 const STEPS_MAX: usize = 300;
 const CALLS_BETWEEN_CRASHES_MAX: u64 = 600;
@@ -41,7 +45,9 @@ struct Row {
 /// The appended records, one row per offset, including those that may be lost.
 #[derive(Default)]
 struct Model {
-    rows: Vec<Row>,
+    /// `None` for a marker.
+    rows: Vec<Option<Row>>,
+    ledger: Ledger,
     /// Last offset, producer and last sequence of each batch.
     batches: Vec<(usize, usize, i32)>,
     synced: usize,
@@ -60,6 +66,7 @@ struct World {
     model: Model,
     now: i64,
     rounds: usize,
+    has_transactions: bool,
 }
 
 fn options() -> LogOptions {
@@ -88,6 +95,7 @@ impl World {
             model: Model::default(),
             now: 1_700_000_000_000,
             rounds: 0,
+            has_transactions: seed % 2 == 1,
         }
     }
 
@@ -139,6 +147,18 @@ impl World {
         self.model.rows.truncate(end);
         self.model.batches.retain(|(last, ..)| *last < end);
         let producer = self.random.below(PRODUCERS as u64) as usize;
+        let role = |origin| AppendAs::Leader { epoch: EPOCH, origin };
+        let is_open = log
+            .producers()
+            .open_transaction(ProducerId::new(producer as i64))
+            .is_some();
+        if is_open && self.random.below(3) > 0 {
+            let batch = marker(producer as i64, 0, self.random.below(3) > 0, self.now);
+            self.model.rows.push(None);
+            self.model.ledger.note(end as i64, &batch);
+            let _ = log.append(&batch, role(Origin::Coordinator), Timestamp::from_millis(self.now));
+            return;
+        }
         let compressions = [Compression::None, Compression::Lz4, Compression::Gzip];
         let mut builder = BatchBuilder::new(BatchOptions {
             compression: compressions[self.random.below(3) as usize],
@@ -147,6 +167,7 @@ impl World {
                 epoch: ProducerEpoch::ZERO,
                 base_sequence: Sequence::from_wire(self.model.sequences[producer]),
             }),
+            transactional: self.has_transactions,
             ..BatchOptions::default()
         });
         let count = 1 + self.random.below(4) as i32;
@@ -167,17 +188,17 @@ impl World {
                     &[("h", None)],
                 )
                 .unwrap();
-            self.model.rows.push(Row { key, value, time });
+            self.model.rows.push(Some(Row { key, value, time }));
         }
         let last = self.model.rows.len() - 1;
         let sequence = self.model.sequences[producer] + count - 1;
         self.model.batches.push((last, producer, sequence));
-        let role = AppendAs::Leader {
-            epoch: EPOCH,
-            origin: Origin::Client,
-        };
         let batch = builder.build().unwrap();
-        if log.append(&batch, role, Timestamp::from_millis(self.now)).is_ok() {
+        self.model.ledger.note(end as i64, &batch);
+        if log
+            .append(&batch, role(Origin::Client), Timestamp::from_millis(self.now))
+            .is_ok()
+        {
             self.model.sequences[producer] += count;
         }
     }
@@ -238,17 +259,24 @@ impl World {
         self.model.rows.truncate(end);
         self.model.batches.retain(|(last, ..)| *last < end);
         self.model.covered.split_off(&end);
+        self.model.ledger.truncate(end as i64);
+        self.model.ledger.check_files(log);
+        self.model.ledger.check(log);
         let found = read_all(log);
         for (offset, row) in &found {
             assert_eq!(
                 Some(row),
-                self.model.rows.get(*offset),
+                self.model.rows[*offset].as_ref(),
                 "at {offset} is what was written there"
             );
         }
         let mut last = BTreeMap::new();
         for (offset, row) in self.model.rows.iter().enumerate() {
-            last.insert(row.key, (offset, row.value.is_none()));
+            match (row, self.is_committed(offset)) {
+                (Some(row), Some(true)) => drop(last.insert(row.key, (offset, row.value.is_none()))),
+                (Some(_), None) => assert!(found.contains_key(&offset), "the open record at {offset} is gone"),
+                _ => {}
+            }
         }
         for (key, (offset, is_tombstone)) in last {
             if found.contains_key(&offset) {
@@ -260,7 +288,9 @@ impl World {
                 covered.is_some_and(|covered| covered + DELETE_RETENTION_MS <= self.now),
                 "the tombstone at {offset} went before its time"
             );
-            let back = found.iter().find(|(_, row)| row.key == key);
+            let back = found
+                .iter()
+                .find(|(at, row)| row.key == key && self.is_committed(**at) == Some(true));
             assert_eq!(back, None, "key {key} has come back behind its tombstone at {offset}");
         }
         for producer in log.producers().active() {
@@ -271,6 +301,14 @@ impl World {
         }
         let known: std::collections::BTreeSet<_> = self.model.batches.iter().map(|(_, of, _)| *of).collect();
         assert_eq!(log.producers().len(), known.len(), "every producer is known");
+    }
+
+    /// Returns `None` for a record of an open transaction.
+    fn is_committed(&self, offset: usize) -> Option<bool> {
+        match self.has_transactions {
+            true => self.model.ledger.outcome(offset as i64).map(|(_, commits)| commits),
+            false => Some(true),
+        }
     }
 
     fn resynchronize_producers(&mut self) {
@@ -304,8 +342,12 @@ fn read_all(log: &PartitionLog<SimDisk>) -> BTreeMap<usize, Row> {
         assert!(read.next_offset > from, "a read at {from} gets on");
         let mut rest = read.bytes;
         while !rest.is_empty() {
-            let size = Batch::split_first(&rest).unwrap().0.bytes().len();
-            for record in records(&rest.split_to(size), DecompressionLimit::DEFAULT).unwrap() {
+            let header = Batch::split_first(&rest).unwrap().0.header;
+            let batch = rest.split_to(header.size_bytes());
+            if header.attributes.is_control() {
+                continue;
+            }
+            for record in records(&batch, DecompressionLimit::DEFAULT).unwrap() {
                 let record = record.unwrap();
                 assert_eq!(record.headers.len(), 1);
                 let row = Row {

@@ -2,6 +2,7 @@
 //!
 //! After each crash the log is opened and compared with a model. Every synced record must be at its offset, with no
 //! unexpected records or duplicate batches. Opening the log again must give the same result.
+//! Odd seeds write transactions too, and check what a `read_committed` consumer sees.
 //!
 //! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test crash_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
@@ -16,9 +17,12 @@ use storage::{
     Start, SyncHandle, Wait,
 };
 
+#[path = "support/ledger.rs"]
+mod ledger;
 #[path = "support/seeds.rs"]
 mod seeds;
 
+use ledger::{Ledger, MARKER_VALUE, marker};
 use seeds::{Random, each_seed};
 
 const SEEDS: u64 = 400;
@@ -41,6 +45,7 @@ struct Model {
     last: [Option<(Bytes, Offset)>; PRODUCERS as usize],
     sequences: [i32; PRODUCERS as usize],
     epoch: i32,
+    ledger: Ledger,
 }
 
 struct World {
@@ -49,6 +54,7 @@ struct World {
     model: Model,
     now: i64,
     durability: Durability,
+    has_transactions: bool,
 }
 
 fn options(durability: Durability) -> LogOptions {
@@ -72,6 +78,7 @@ impl World {
             model: Model::default(),
             now: 1_700_000_000_000,
             durability,
+            has_transactions: seed % 2 == 1,
         }
     }
 
@@ -100,6 +107,7 @@ impl World {
                 epoch: ProducerEpoch::ZERO,
                 base_sequence: Sequence::from_wire(self.model.sequences[producer]),
             }),
+            transactional: self.has_transactions,
             ..BatchOptions::default()
         });
         let mut values = Vec::new();
@@ -129,6 +137,7 @@ impl World {
             }
             self.now += 1;
             match self.random.below(20) {
+                0..=4 if self.has_transactions => self.end_transaction(log),
                 0..=10 => self.append(log),
                 11..=13 if running.is_none() => running = log.begin_sync(),
                 11..=15 => {
@@ -172,6 +181,7 @@ impl World {
             let count = values.len() as i32;
             // After any other error, the batch may still be in the log after a crash.
             if !matches!(outcome, Err(storage::AppendError::Producer(_))) {
+                self.model.ledger.note(self.model.values.len() as i64, &bytes);
                 self.model.values.extend(values);
             }
             if let Ok(appended) = outcome {
@@ -182,6 +192,24 @@ impl World {
             }
         }
         assert_eq!(log.log_end_offset(), end);
+    }
+
+    fn end_transaction(&mut self, log: &mut PartitionLog<SimDisk>) {
+        let (producer, commits) = (self.random.below(PRODUCERS as u64), self.random.below(2) == 0);
+        let (bytes, end) = (
+            marker(producer as i64, 0, commits, self.now),
+            log.log_end_offset().get(),
+        );
+        self.model.values.truncate(end as usize);
+        self.model.values.push(MARKER_VALUE.to_owned());
+        self.model.ledger.note(end, &bytes);
+        let (epoch, origin) = (LeaderEpoch::new(self.model.epoch), Origin::Coordinator);
+        let appended = log.append(
+            &bytes,
+            AppendAs::Leader { epoch, origin },
+            Timestamp::from_millis(self.now),
+        );
+        assert!(appended.is_ok() || self.disk.has_crashed());
     }
 
     fn send(&mut self, log: &mut PartitionLog<SimDisk>, bytes: &[u8]) -> Result<Appended, storage::AppendError> {
@@ -263,6 +291,11 @@ impl World {
             assert!(found.iter().map(|(offset, _)| *offset).eq(0..end), "without gaps");
         }
         self.model.values.truncate(end);
+        self.model.ledger.truncate(end as i64);
+        if recovery.damage.is_empty() {
+            self.model.ledger.check_files(log);
+        }
+        self.model.ledger.check(log);
     }
 
     /// Resets the producers to the log's state after a restart.
@@ -270,13 +303,13 @@ impl World {
         self.forget_producers(log.log_end_offset());
         for producer in log.producers().active() {
             let index = producer.id.get() as usize;
-            let last = producer.last_sequence.expect("there are no markers");
-            self.model.sequences[index] = last.plus(1).get();
+            let last = producer.last_sequence;
+            self.model.sequences[index] = last.map_or(0, |last| last.plus(1).get());
             if self.model.last[index].is_some() {
                 let (bytes, _) = self.model.last[index].clone().unwrap();
                 let header = Batch::split_first(&bytes).unwrap().0.header;
                 // An append that failed may be in the log: then its predecessor was the last before it.
-                if header.last_sequence() != Some(last) {
+                if header.last_sequence() != last {
                     self.model.last[index] = None;
                 }
             }

@@ -3,7 +3,8 @@
 //!
 //! Each run writes a plain or compacted log with several leader epochs and segments. It flips a bit while the log is
 //! open, after a clean shutdown, or after a kill. It then reads from every offset, looks up every timestamp, and
-//! compares the results with the originals.
+//! compares the results with the originals. A second set of runs writes transactions, and checks what a `read_committed`
+//! consumer sees after the flip and after a repair.
 //!
 //! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test damage_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
@@ -23,9 +24,12 @@ use storage::disk::{File, OpenMode};
 use storage::log_directory::{MetaProperties, format};
 use storage::{AppendAs, Disk, LogDirectory, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Wait};
 
+#[path = "support/ledger.rs"]
+mod ledger;
 #[path = "support/seeds.rs"]
 mod seeds;
 
+use ledger::{Ledger, marker};
 use seeds::{Random, each_seed};
 
 const SEEDS: u64 = 400;
@@ -71,6 +75,8 @@ struct World {
     sequences: [i32; PRODUCERS],
     next_value: u64,
     recorded: Offset,
+    /// `None` if the producers write no transactions.
+    ledger: Option<Ledger>,
 }
 
 impl World {
@@ -109,6 +115,7 @@ impl World {
             sequences: [0; PRODUCERS],
             next_value: 0,
             recorded: Offset::ZERO,
+            ledger: None,
         }
     }
 
@@ -134,6 +141,10 @@ impl World {
     fn append(&mut self, log: &mut PartitionLog<SimDisk>) {
         self.now += 1;
         let producer = self.random.below(PRODUCERS as u64) as usize;
+        if self.ledger.is_some() && self.random.below(5) < 2 {
+            let batch = marker(producer as i64, 0, self.random.below(2) == 0, self.now);
+            return self.send(log, &batch);
+        }
         let compressions = [Compression::None, Compression::Lz4, Compression::Zstd];
         let mut builder = BatchBuilder::new(BatchOptions {
             compression: compressions[self.random.below(3) as usize],
@@ -142,6 +153,7 @@ impl World {
                 epoch: ProducerEpoch::ZERO,
                 base_sequence: Sequence::from_wire(self.sequences[producer]),
             }),
+            transactional: self.ledger.is_some(),
             ..BatchOptions::default()
         });
         let count = 1 + self.random.below(3) as i32;
@@ -160,12 +172,23 @@ impl World {
                 .unwrap();
         }
         self.sequences[producer] += count;
-        let role = AppendAs::Leader {
-            epoch: LeaderEpoch::new(self.epoch),
-            origin: Origin::Client,
-        };
-        log.append(&builder.build().unwrap(), role, Timestamp::from_millis(self.now))
-            .unwrap();
+        self.send(log, &builder.build().unwrap());
+    }
+
+    fn send(&mut self, log: &mut PartitionLog<SimDisk>, batch: &[u8]) {
+        let mut origin = Origin::Client;
+        if let Some(ledger) = &mut self.ledger {
+            ledger.note(log.log_end_offset().get(), batch);
+            // The flip may cost a producer its sequence, which counts for nothing from this origin.
+            origin = Origin::Coordinator;
+        }
+        let epoch = LeaderEpoch::new(self.epoch);
+        log.append(
+            batch,
+            AppendAs::Leader { epoch, origin },
+            Timestamp::from_millis(self.now),
+        )
+        .unwrap();
     }
 
     /// Writes a log, interleaved with a node's other operations.
@@ -582,4 +605,64 @@ fn a_batch_inside_a_record_of_the_corrupt_last_batch_is_never_served() {
 #[test]
 fn a_corrupt_length_that_points_at_a_later_batch_hides_no_batch_in_between() {
     assert_eq!(run(5009198), "quarantined");
+}
+
+/// Flips a bit in a log with transactions, lets the producers go on, and repairs the log from a copy. Returns whether there
+/// was something to repair.
+fn run_transactions(seed: u64) -> bool {
+    let mut world = World::new(seed);
+    world.ledger = Some(Ledger::default());
+    let mut directory = world.directory();
+    let mut log = world.open(&directory);
+    world.fill(&mut directory, &mut log);
+    let mut copy = read_from(&log, log.log_start_offset(), 600);
+    let left = [Left::Open, Left::Closed, Left::Killed][world.random.below(3) as usize];
+    if left == Left::Closed {
+        log.close().unwrap();
+        world.record(&mut directory, &log);
+        directory.mark_clean(None).unwrap();
+    }
+    world.ledger.as_ref().unwrap().check_files(&log);
+    let (file, byte, bit) = world.target();
+    assert!(world.disk.flip_bit(&file, byte, bit));
+    eprintln!("{} byte {byte} bit {bit}, {left:?}", file.display());
+    if left != Left::Open {
+        drop((log, directory));
+        directory = world.directory();
+        log = world.open(&directory);
+    }
+    let end = log.log_end_offset();
+    copy.split_off(&end.get());
+    (0..12).for_each(|_| world.append(&mut log));
+    copy.extend(read_from(&log, end, 600));
+    let ledger = world.ledger.take().unwrap();
+    ledger.check(&log);
+    read_from(&log, log.log_start_offset(), 600);
+    let Some(repair) = log
+        .begin_repair(Offset::ZERO, Timestamp::from_millis(world.now))
+        .unwrap()
+    else {
+        return false;
+    };
+    let mut peers = |from: Offset| {
+        let is_wanted = |bytes: &&Bytes| Batch::split_first(bytes).unwrap().0.header.last_offset() >= from;
+        vec![copy.values().filter(is_wanted).flatten().copied().collect()]
+    };
+    let repaired = repair.run(&mut peers, &mut |_| ControlFlow::Continue(())).unwrap();
+    log.complete_repair(repaired).unwrap();
+    assert_eq!(*log.damage(), []);
+    ledger.check(&log);
+    drop((log, directory));
+    ledger.check(&world.open(&world.directory()));
+    true
+}
+
+#[test]
+fn a_flipped_bit_neither_shows_an_aborted_record_nor_hides_a_committed_one() {
+    let (mut repairs, mut seeds) = (0, 0);
+    each_seed(SEEDS, |seed| {
+        repairs += u64::from(run_transactions(seed));
+        seeds += 1;
+    });
+    assert!(repairs >= seeds / 10, "{repairs} repairs in {seeds} seeds");
 }

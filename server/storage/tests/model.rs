@@ -3,10 +3,17 @@
 
 use std::path::Path;
 
-use model::record_batch::{Batch, BatchBuilder, BatchOptions, Compression, DecompressionLimit, records};
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::record_batch::{Batch, BatchBuilder, BatchOptions, BatchProducer, Compression, DecompressionLimit, records};
+use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 use proptest::prelude::*;
-use storage::{AppendAs, Durability, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Start, Wait};
+use storage::{
+    AppendAs, Disk, Durability, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Start, Wait,
+};
+
+#[path = "support/ledger.rs"]
+mod ledger;
+
+use ledger::{Ledger, MARKER_VALUE, marker};
 
 const DIRECTORY: &str = "/t-0";
 
@@ -17,6 +24,12 @@ enum Step {
         size: usize,
         compression: u8,
         epoch: bool,
+        /// Set if the batch is part of a transaction.
+        producer: Option<i64>,
+    },
+    End {
+        producer: i64,
+        commits: bool,
     },
     Roll,
     Sync,
@@ -26,19 +39,23 @@ enum Step {
     Retain(u64),
     Reopen {
         clean: bool,
+        /// The suffix of the files that are lost.
+        lost: Option<&'static str>,
     },
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
-        8 => (1usize..5, 0usize..150, 0u8..5, prop::bool::weighted(0.1))
-            .prop_map(|(records, size, compression, epoch)| Step::Append { records, size, compression, epoch }),
+        8 => (1usize..5, 0usize..150, 0u8..5, prop::bool::weighted(0.1), prop::option::of(0i64..3))
+            .prop_map(|(records, size, compression, epoch, producer)| Step::Append { records, size, compression, epoch, producer }),
+        4 => (0i64..3, any::<bool>()).prop_map(|(producer, commits)| Step::End { producer, commits }),
         1 => Just(Step::Roll),
         1 => Just(Step::Sync),
         1 => (500u64..1001).prop_map(Step::Truncate),
         1 => (0u64..600).prop_map(Step::DeleteBefore),
         1 => (300u64..3000).prop_map(Step::Retain),
-        1 => any::<bool>().prop_map(|clean| Step::Reopen { clean }),
+        1 => (any::<bool>(), prop::option::of(prop::sample::select(&[".txnindex", ".txnsum", ".snapshot"][..])))
+            .prop_map(|(clean, lost)| Step::Reopen { clean, lost }),
     ];
     prop::collection::vec(step, 1..80)
 }
@@ -50,6 +67,9 @@ struct Both {
     rows: Vec<(String, i64, i32)>,
     log_start: i64,
     epoch: i32,
+    ledger: Ledger,
+    /// Whether the `.txnindex` files must be complete before a reader needs them.
+    has_indexes: bool,
 }
 
 fn options(retention_bytes: Option<u64>) -> LogOptions {
@@ -73,6 +93,8 @@ impl Both {
             rows: Vec::new(),
             log_start: 0,
             epoch: 0,
+            ledger: Ledger::default(),
+            has_indexes: true,
         }
     }
 
@@ -95,7 +117,13 @@ impl Both {
                 size,
                 compression,
                 epoch,
-            } => self.append(records, size, compression, epoch),
+                producer,
+            } => self.append(records, size, compression, epoch, producer),
+            Step::End { producer, commits } => {
+                let first = self.end();
+                self.rows.push((MARKER_VALUE.to_owned(), first, self.epoch));
+                self.send(&marker(producer, 0, commits, first), first);
+            }
             Step::Roll => self.log().roll(Timestamp::from_millis(0)).unwrap(),
             Step::Sync => self.log().sync_now().unwrap(),
             Step::Truncate(per_mille) => {
@@ -107,6 +135,7 @@ impl Both {
                 let expected = self.rows.get(target as usize).map_or(target, |(_, first, _)| *first);
                 assert_eq!(end.get(), expected);
                 self.rows.truncate(expected as usize);
+                self.ledger.truncate(expected);
                 self.log_start = self.log_start.min(expected);
             }
             Step::DeleteBefore(per_mille) => {
@@ -125,29 +154,42 @@ impl Both {
                 assert!(after >= bytes.min(before) || self.log().log_start_offset().get() >= self.log_start);
                 self.log_start = self.log().log_start_offset().get();
             }
-            Step::Reopen { clean } => {
+            Step::Reopen { clean, lost } => {
                 let mut log = self.log.take().unwrap();
                 if clean {
                     log.close().unwrap();
                 } else {
                     drop(log);
                 }
+                for entry in self.disk.list(Path::new(DIRECTORY)).unwrap() {
+                    if lost.is_some_and(|suffix| entry.name.ends_with(suffix)) {
+                        self.disk.remove_file(&Path::new(DIRECTORY).join(entry.name)).unwrap();
+                    }
+                }
+                self.has_indexes = !clean || (self.has_indexes && lost != Some(".txnindex"));
                 let start = Start {
                     clean,
-                    recovery_point: Offset::ZERO,
+                    recovery_point: Offset::new(if clean { self.end() } else { 0 }),
                     log_start_offset: Offset::new(self.log_start),
                     had_segment_list: false,
                 };
                 self.log = Some(open(&self.disk, start));
+                self.log().recall_markers(start.log_start_offset).unwrap();
             }
         }
     }
 
-    fn append(&mut self, count: usize, size: usize, compression: u8, new_epoch: bool) {
+    fn append(&mut self, count: usize, size: usize, compression: u8, new_epoch: bool, producer: Option<i64>) {
         self.epoch += i32::from(new_epoch);
         let compression = Compression::from_code(compression).unwrap();
         let mut builder = BatchBuilder::new(BatchOptions {
             compression,
+            producer: producer.map(|id| BatchProducer {
+                id: ProducerId::new(id),
+                epoch: ProducerEpoch::ZERO,
+                base_sequence: None,
+            }),
+            transactional: producer.is_some(),
             ..BatchOptions::default()
         });
         let first = self.end();
@@ -158,16 +200,29 @@ impl Both {
                 .unwrap();
             self.rows.push((value, first, self.epoch));
         }
+        self.send(&builder.build().unwrap(), first);
+    }
+
+    fn send(&mut self, batch: &[u8], first: i64) {
+        self.ledger.note(first, batch);
         let role = AppendAs::Leader {
             epoch: LeaderEpoch::new(self.epoch),
-            origin: Origin::Client,
+            origin: Origin::Coordinator,
         };
-        let appended = self
-            .log()
-            .append(&builder.build().unwrap(), role, Timestamp::from_millis(first))
-            .unwrap();
+        let appended = self.log().append(batch, role, Timestamp::from_millis(first)).unwrap();
         assert_eq!(appended.first_offset.get(), first);
         assert_eq!(appended.last_offset.get(), self.end() - 1);
+    }
+
+    fn compare_transactions(&self) {
+        let log = self.log.as_ref().unwrap();
+        if self.has_indexes {
+            self.ledger.check_files(log);
+        }
+        self.ledger.check(log);
+        for per_mille in [300, 600, 900] {
+            self.ledger.check_stable(log, self.part(per_mille));
+        }
     }
 
     fn compare(&mut self) {
@@ -230,6 +285,7 @@ proptest! {
         for step in &steps {
             both.apply(step);
             both.compare();
+            both.compare_transactions();
         }
     }
 }

@@ -4,6 +4,7 @@
 //! After each crash, at most one directory may hold the current log. It must contain every synced, undeleted record and
 //! no unexpected ones, and a second recovery must give the same result. If a disk is missing, the log is found complete
 //! or not at all, and is never recreated.
+//! Odd seeds write transactions too, and check what a `read_committed` consumer sees.
 //!
 //! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test relocation_simulation` runs only that seed.
 #![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
@@ -22,9 +23,12 @@ use storage::relocation::{
 };
 use storage::{AppendAs, Disk, LogDirectory, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Wait};
 
+#[path = "support/ledger.rs"]
+mod ledger;
 #[path = "support/seeds.rs"]
 mod seeds;
 
+use ledger::{Ledger, MARKER_VALUE, marker};
 use seeds::{Random, each_seed};
 
 const SEEDS: u64 = 250;
@@ -51,6 +55,8 @@ struct World {
     epoch: i32,
     drawn: u64,
     moves: usize,
+    has_transactions: bool,
+    ledger: Ledger,
 }
 
 /// A running node.
@@ -113,6 +119,8 @@ impl World {
             epoch: 0,
             drawn: 0,
             moves: 0,
+            has_transactions: seed % 2 == 1,
+            ledger: Ledger::default(),
         }
     }
 
@@ -213,6 +221,7 @@ impl World {
             }
             self.now += 1;
             match self.random.below(40) {
+                0..=3 if self.has_transactions => self.end_transaction(&mut node.log),
                 0..=12 => self.append(&mut node.log),
                 13..=15 => self.sync(&mut node.log),
                 16 | 17 => Self::record(node),
@@ -236,6 +245,7 @@ impl World {
                 epoch: ProducerEpoch::from_wire(self.epoch as i16).unwrap(),
                 base_sequence: Sequence::from_wire(self.sequence),
             }),
+            transactional: self.has_transactions,
             ..BatchOptions::default()
         });
         let mut values = Vec::new();
@@ -247,10 +257,25 @@ impl World {
         }
         let (bytes, count) = (builder.build().unwrap(), values.len() as i32);
         self.values.extend(values);
+        self.ledger.note(end.get(), &bytes);
         if self.send(log, &bytes).is_ok_and(|appended| !appended) {
             self.sequence += count;
             self.last = Some((bytes, end));
         }
+    }
+
+    fn end_transaction(&mut self, log: &mut PartitionLog<SimDisk>) {
+        let end = log.log_end_offset().get();
+        let bytes = marker(5, self.epoch as i16, self.random.below(2) == 0, self.now);
+        self.values.truncate(end as usize);
+        self.values.push(MARKER_VALUE.to_owned());
+        self.ledger.note(end, &bytes);
+        let (epoch, origin) = (LeaderEpoch::new(self.epoch), Origin::Coordinator);
+        let _ = log.append(
+            &bytes,
+            AppendAs::Leader { epoch, origin },
+            Timestamp::from_millis(self.now),
+        );
     }
 
     /// Whether it was a duplicate.
@@ -382,6 +407,10 @@ impl World {
                     assert_eq!(old, new);
                 }
                 assert_eq!(new.synced_offset(), old.log_end_offset());
+                assert_eq!(
+                    new.last_stable_offset(high_watermark),
+                    old.last_stable_offset(high_watermark)
+                );
                 node.log = exchanged.log;
                 node.at = to;
                 node.copying = None;
@@ -422,6 +451,9 @@ impl World {
             .filter(|offset| *offset >= start);
         assert!(offsets.eq(start..end), "without gaps");
         self.values.truncate(end);
+        self.ledger.truncate(end as i64);
+        self.ledger.check_files(log);
+        self.ledger.check(log);
         self.synced = end;
         // The outcome of the last batch is unknown, so the producer starts a new epoch.
         (self.last, self.sequence) = (None, 0);

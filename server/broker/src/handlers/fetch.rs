@@ -5,6 +5,7 @@
 //! - The wait ends at `min_bytes` (at most `max_bytes`), at `max_wait_ms`, when a partition has more committed records
 //!   than the response can take, or when a known partition fails. Unknown partitions end the wait only if all requested
 //!   partitions are unknown.
+//! - A `read_committed` consumer stops at the last stable offset, and gets the aborted transactions among its batches.
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
 //! - From version 12, a reader may name the epoch of its last record. If the log differs there, the response says where
 //!   the two diverge and has no records (KIP-595).
@@ -22,7 +23,9 @@ use std::time::Duration;
 use model::{Arrivals, BrokerId, ErrorCode, LeaderEpoch, Offset};
 use network::{Answer, RequestContext};
 use protocol::messages::fetch_request::{FetchRequest, FetchTopic};
-use protocol::messages::fetch_response::{EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData};
+use protocol::messages::fetch_response::{
+    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
+};
 use replication::FollowerIdentity;
 use storage::Wait;
 use tokio::time::Instant;
@@ -31,7 +34,7 @@ use crate::errors::Refusal;
 use crate::handlers::keep_last_entries;
 use crate::leader_hints;
 use crate::node::Broker;
-use crate::partitions::{FetchWait, Partition, Slice, TopicKey};
+use crate::partitions::{FetchWait, Isolation, Partition, Slice, TopicKey};
 use crate::peers::DEBUGGING_REPLICA_ID;
 use crate::workers::Workers;
 use source::Reader;
@@ -41,7 +44,6 @@ const FIRST_WITH_TOPIC_IDS: i16 = 13;
 /// The epoch that closes a session, also used by requests without a session (KIP-227).
 const SESSIONLESS_EPOCH: i32 = -1;
 const NEW_SESSION_EPOCH: i32 = 0;
-const READ_COMMITTED: i8 = 1;
 
 /// One requested partition with its fetch offset and size limit.
 struct Wanted {
@@ -60,7 +62,6 @@ struct Fetch {
     reader: Reader,
     topics: Vec<(FetchTopic, Vec<Wanted>)>,
     bytes_max: usize,
-    read_committed: bool,
     wants_arrivals: bool,
 }
 
@@ -114,7 +115,7 @@ async fn answer(
     let deadline = Instant::now() + wait_max;
     loop {
         // Created before the read, so that records appended between the read and the wait are not missed.
-        let wait = FetchWait::new(fetch.partitions());
+        let wait = FetchWait::new(fetch.partitions(), fetch.reader.isolation);
         let mut found = look(&fetch).await;
         let enough = found.bytes >= bytes_min
             || found.refused
@@ -177,10 +178,9 @@ impl Fetch {
         }
         let asked = usize::try_from(request.max_bytes).unwrap_or(0);
         Fetch {
-            reader: Reader::new(broker, replica_id, request.rack_id),
+            reader: Reader::new(broker, replica_id, request.rack_id, request.isolation_level),
             topics,
             bytes_max: asked.min(broker.settings().fetch.response_bytes_max as usize),
-            read_committed: request.isolation_level == READ_COMMITTED,
             wants_arrivals: request.unknown_tagged_fields.get(Arrivals::TAG).is_some(),
         }
     }
@@ -252,7 +252,7 @@ impl Fetch {
             }
             match diverging {
                 Some(_) => Ok(Slice::empty(Some(partition.ends()))),
-                None => partition.read_range(source.range, room, first, wait),
+                None => partition.read_range(source.range, self.reader.isolation, room, first, wait),
             }
         });
         found.refused |= preferred.is_some() || diverging.is_some();
@@ -276,13 +276,18 @@ impl Fetch {
         found.bytes += slice.records.len();
         found.on_disk |= slice.on_disk;
         found.has_more |= slice.has_more;
+        let aborted = slice.aborted.iter().map(|aborted| AbortedTransaction {
+            producer_id: aborted.producer_id.get(),
+            first_offset: aborted.first_offset.get(),
+            ..AbortedTransaction::default()
+        });
         let mut data = PartitionData {
             partition_index: wanted.index,
             error_code: code.code(),
             high_watermark: slice.ends.map_or(-1, |ends| ends.high_watermark.get()),
-            last_stable_offset: slice.ends.map_or(-1, |ends| ends.high_watermark.get()),
+            last_stable_offset: slice.ends.map_or(-1, |ends| ends.last_stable_offset.get()),
             log_start_offset: slice.ends.map_or(-1, |ends| ends.log_start_offset.get()),
-            aborted_transactions: self.read_committed.then(Vec::new),
+            aborted_transactions: (self.reader.isolation == Isolation::ReadCommitted).then(|| aborted.collect()),
             preferred_read_replica: preferred.map_or(-1, BrokerId::get),
             diverging_epoch: diverging.map_or_else(EpochEndOffset::default, |end| EpochEndOffset {
                 epoch: end.epoch.get(),

@@ -12,6 +12,8 @@
 //! There is no tiered storage, so −4 equals −2, and −5 and −6 return no offset. A new leader withholds the latest
 //! offset until it cannot be lower than that of its predecessor (KIP-207). A leader without in-sync followers first
 //! syncs the records that it has acknowledged.
+//!
+//! For a `read_committed` consumer the latest offset is the last stable offset, and no record from there on is found.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -26,7 +28,7 @@ use protocol::messages::list_offsets_response::{
 
 use crate::errors::Refusal;
 use crate::node::Broker;
-use crate::partitions::{FoundOffset, TopicKey};
+use crate::partitions::{FoundOffset, Isolation, TopicKey};
 use crate::peers::DEBUGGING_REPLICA_ID;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=11;
@@ -90,7 +92,7 @@ fn answer(broker: &Arc<Broker>, version: i16, request: &ListOffsetsRequest) -> L
             let found = if twice.contains(&key) {
                 Err(ErrorCode::InvalidRequest.into())
             } else {
-                find(broker, version, request.replica_id, topic, asked)
+                find(broker, version, request, topic, asked)
             };
             let position = *positions.entry(&topic.name).or_insert_with(|| {
                 response.topics.push(ListOffsetsTopicResponse {
@@ -110,10 +112,15 @@ fn answer(broker: &Arc<Broker>, version: i16, request: &ListOffsetsRequest) -> L
 fn find(
     broker: &Arc<Broker>,
     version: i16,
-    replica_id: i32,
+    request: &ListOffsetsRequest,
     topic: &ListOffsetsTopic,
     asked: &ListOffsetsPartition,
 ) -> Result<Option<FoundOffset>, Refusal> {
+    let replica_id = request.replica_id;
+    let isolation = match replica_id {
+        CONSUMER_REPLICA_ID => Isolation::from_wire(request.isolation_level),
+        _ => Isolation::ReadUncommitted,
+    };
     let partition = broker.replica(TopicKey::Name(&topic.name), asked.partition_index)?;
     if replica_id != DEBUGGING_REPLICA_ID {
         broker.check_leads(&partition, LeaderEpoch::from_wire(asked.current_leader_epoch))?;
@@ -127,7 +134,7 @@ fn find(
         latest => latest,
     };
     if let Some(time) = Timestamp::from_wire(asked.timestamp) {
-        return match partition.offset_at(time)? {
+        return match partition.offset_at(time, isolation)? {
             None => Ok(latest.map(|_| None)?),
             found => Ok(found),
         };
@@ -139,11 +146,18 @@ fn find(
         return Err(ErrorCode::UnsupportedVersion.into());
     }
     match asked.timestamp {
-        LATEST => Ok(Some(partition.with_epoch(latest?))),
+        LATEST => {
+            // As in Kafka, the last stable offset comes with the current leader epoch.
+            let mut found = partition.with_epoch(latest?);
+            if isolation == Isolation::ReadCommitted {
+                found.offset = found.offset.min(partition.last_stable_offset());
+            }
+            Ok(Some(found))
+        }
         EARLIEST | EARLIEST_LOCAL => Ok(Some(partition.with_epoch(partition.ends().log_start_offset))),
         MAX_TIMESTAMP => {
             latest?;
-            partition.offset_of_greatest_time()
+            partition.offset_of_greatest_time(isolation)
         }
         _ => Ok(None),
     }

@@ -1,7 +1,7 @@
 //! Lets a fetch wait for new records in its partitions.
 //!
 //! The wait is created before the partitions are read. Records that arrive between the read and the wait are detected
-//! by comparing high watermarks.
+//! by comparing high watermarks, or last stable offsets for a `read_committed` fetch.
 
 use std::sync::Arc;
 
@@ -10,15 +10,16 @@ use replication::WaiterId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use super::Partition;
+use super::{Isolation, Partition};
 
 /// The state of one partition when the wait was created.
 struct Seen {
     partition: Arc<Partition>,
-    high_watermark: Offset,
+    /// The end of the readable records.
+    end: Offset,
     leader_epoch: LeaderEpoch,
     appended_bytes: u64,
-    /// The partition had uncommitted records. They are not included in the count of bytes appended later.
+    /// The partition had records beyond that end. They are not included in the count of bytes appended later.
     uncommitted: bool,
     waiter: Option<WaiterId>,
 }
@@ -26,21 +27,27 @@ struct Seen {
 /// Waits on all partitions of a fetch. Dropping it unregisters it from all of them.
 pub(crate) struct FetchWait {
     seen: Vec<Seen>,
+    isolation: Isolation,
     grown: Arc<Notify>,
 }
 
 impl FetchWait {
-    pub(crate) fn new<'a>(partitions: impl Iterator<Item = &'a Arc<Partition>>) -> Self {
-        let seen = partitions.map(|partition| Seen {
-            partition: partition.clone(),
-            high_watermark: partition.ends().high_watermark,
-            leader_epoch: partition.assignment().leader_epoch,
-            appended_bytes: partition.appended_bytes(),
-            uncommitted: partition.has_uncommitted(),
-            waiter: None,
+    pub(crate) fn new<'a>(partitions: impl Iterator<Item = &'a Arc<Partition>>, isolation: Isolation) -> Self {
+        let seen = partitions.map(|partition| {
+            let ends = partition.ends();
+            let end = isolation.end(ends);
+            Seen {
+                partition: partition.clone(),
+                end,
+                leader_epoch: partition.assignment().leader_epoch,
+                appended_bytes: partition.appended_bytes(),
+                uncommitted: end < ends.high_watermark || partition.has_uncommitted(),
+                waiter: None,
+            }
         });
         FetchWait {
             seen: seen.collect(),
+            isolation,
             grown: Arc::new(Notify::new()),
         }
     }
@@ -59,7 +66,7 @@ impl FetchWait {
         }
     }
 
-    /// Registers with every partition at its current high watermark. Returns true if any partition has advanced since
+    /// Registers with every partition at its current end. Returns true if any partition has advanced since
     /// the read.
     fn register(&mut self) -> bool {
         let mut moved = false;
@@ -67,9 +74,9 @@ impl FetchWait {
             if let Some(waiter) = seen.waiter.take() {
                 seen.partition.forget(waiter);
             }
-            let end = seen.partition.ends().high_watermark;
-            seen.waiter = seen.partition.wait_for_more(end, &self.grown);
-            moved |= end > seen.high_watermark || seen.waiter.is_none();
+            let end = self.isolation.end(seen.partition.ends());
+            seen.waiter = seen.partition.wait_for_more(end, self.isolation, &self.grown);
+            moved |= end > seen.end || seen.waiter.is_none();
         }
         moved
     }

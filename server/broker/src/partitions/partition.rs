@@ -1,7 +1,7 @@
 //! One partition on this node: locking, syncs and wake-ups around its replica.
 //!
 //! The lock is held for appends to the page cache and for bookkeeping, never for a sync. Reads use the log's reader and
-//! take no lock. The high watermark that bounds them is published atomically.
+//! take no lock. The high watermark and last stable offset that bound them are published atomically.
 
 mod reading;
 mod replicating;
@@ -26,7 +26,7 @@ use tracing::error;
 use super::traffic::Traffic;
 use super::{LogDisk, Queues, sync_threads};
 use crate::cleaning_state::CleaningState;
-pub(crate) use reading::{FoundOffset, Slice};
+pub(crate) use reading::{FoundOffset, Isolation, Slice};
 pub(crate) use replicating::{FollowerFetch, Watcher};
 
 /// The minimum time between the starts of two syncs of a log under concurrent produce requests. On a fast disk, this
@@ -102,6 +102,8 @@ pub(crate) struct Partition {
     /// A copy of the log's options, for validation without the lock.
     options: ArcSwap<LogOptions>,
     high_watermark: AtomicI64,
+    /// See [`unstable_from`]. It is published before the high watermark and read after it.
+    unstable_from: AtomicI64,
     broker: BrokerId,
     /// A copy of the replica's leader and replicas, for checks without the lock.
     assignment: ArcSwap<PartitionState>,
@@ -135,6 +137,7 @@ impl Partition {
             current_log: ArcSwap::from_pointee(CurrentLog::of(&replica)),
             options: ArcSwap::from_pointee(replica.log().options().clone()),
             high_watermark: AtomicI64::new(replica.high_watermark().get()),
+            unstable_from: AtomicI64::new(unstable_from(&replica).get()),
             broker: replica.broker(),
             assignment: ArcSwap::from_pointee(replica.state().clone()),
             throttles: ArcSwap::default(),
@@ -238,10 +241,19 @@ impl Partition {
     }
 
     pub(crate) fn ends(&self) -> LogEnds {
+        let log_start_offset = self.current_log.load().reader.log_start_offset();
+        let high_watermark = Offset::new(self.high_watermark.load(Ordering::Acquire));
+        let unstable_from = Offset::new(self.unstable_from.load(Ordering::Acquire));
         LogEnds {
-            log_start_offset: self.current_log.load().reader.log_start_offset(),
-            high_watermark: Offset::new(self.high_watermark.load(Ordering::Acquire)),
+            log_start_offset,
+            last_stable_offset: unstable_from.max(log_start_offset).min(high_watermark),
+            high_watermark,
         }
+    }
+
+    /// As [`Replica::last_stable_offset`], without the lock.
+    pub(crate) fn last_stable_offset(&self) -> Offset {
+        self.ends().last_stable_offset
     }
 
     /// Whether the partition can no longer be read.
@@ -284,7 +296,7 @@ impl Partition {
         self.is_writable() && self.has_room(self.internal)
     }
 
-    /// Whether the disk has space for an append. On a full disk, the offsets topic may use part of the reserve.
+    /// Whether the disk has space for an append. On a full disk, internal topics and markers may use part of the reserve.
     fn has_room(&self, may_use_reserve: bool) -> bool {
         let current_log = self.current_log.load();
         let disk = &current_log.disk;
@@ -418,6 +430,8 @@ impl Partition {
 
     /// Executes the replica's effects. Releases the lock before waking any waiter.
     fn carry_out(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+        let unstable = unstable_from(&state.replica).get();
+        self.unstable_from.store(unstable, Ordering::Release);
         let high_watermark = state.replica.high_watermark().get();
         let has_committed = self.high_watermark.swap(high_watermark, Ordering::AcqRel) != high_watermark;
         let (mut woken, mut watchers, mut sync) = (Vec::new(), Vec::new(), false);
@@ -467,5 +481,14 @@ impl Partition {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the last stable offset if a transaction holds it back, and otherwise the maximum offset. Without transactions,
+/// a reader then never sees it behind the high watermark.
+fn unstable_from(replica: &Replica<LogDisk>) -> Offset {
+    match replica.last_stable_offset() {
+        stable if stable < replica.high_watermark() => stable,
+        _ => Offset::MAX,
     }
 }

@@ -62,6 +62,7 @@ impl Link {
             let records = Bytes::from(vec![0; behind.min(read.bytes_max)]);
             let ends = LogEnds {
                 log_start_offset: Offset::ZERO,
+                last_stable_offset: Offset::ZERO,
                 high_watermark: Offset::ZERO,
             };
             Some((Fetched::records(records, ends), behind > read.bytes_max))

@@ -155,6 +155,7 @@ impl<D: Disk> Replica<D> {
         Ok(FollowerRead {
             ends: LogEnds {
                 log_start_offset: self.log.log_start_offset(),
+                last_stable_offset: self.last_stable_offset(),
                 high_watermark: self.high_watermark,
             },
             log_end,
@@ -189,6 +190,7 @@ impl<D: Disk> Replica<D> {
         let is_online = !self.offline && !self.log.is_offline();
         if let (Role::Leader(leader), true) = (&mut self.role, is_online) {
             leader.on_tick(&self.state, self.log.log_end_offset(), lag_max, now);
+            leader.markers.forget_expired(self.log.producers());
             self.advance(effects);
         }
     }
@@ -215,7 +217,7 @@ impl<D: Disk> Replica<D> {
             .flat_map(|leader| leader.followers(&self.state))
     }
 
-    fn leader(&self) -> Result<&Leader, ErrorCode> {
+    pub(super) fn leader(&self) -> Result<&Leader, ErrorCode> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
             Role::Follower(_) | Role::Idle => Err(ErrorCode::NotLeaderOrFollower),

@@ -2,6 +2,7 @@
 
 mod followers;
 mod tombstones;
+mod transactions;
 
 use std::path::Path;
 

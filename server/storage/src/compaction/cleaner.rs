@@ -26,6 +26,7 @@ use crate::producer_state::ProducerStates;
 use crate::scan::{Check, Window};
 use crate::segment::{Indexes, Segment, Wait};
 use crate::survey::first_disorder;
+use crate::transactions::{IndexBuilder, OpenTransactions};
 
 /// The statistics of a round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -51,8 +52,7 @@ pub struct Cleaning<D: Disk> {
     /// Deleted records below this offset are not read, because they may be corrupt.
     log_start: Offset,
     shared: Arc<Shared<D>>,
-    /// Covers the whole log, to find transaction markers.
-    transactions: Transactions<D::File>,
+    transactions: Transactions<D>,
     /// The cleanable segments, each with its end offset.
     segments: Vec<(Arc<Segment<D::File>>, Offset)>,
     /// The number of segments rewritten so far.
@@ -96,7 +96,7 @@ impl<D: Disk> PartitionLog<D> {
             now,
             log_start,
             shared: self.reader().shared().clone(),
-            transactions: Transactions::new(all, log_start, log_end),
+            transactions: Transactions::new(self.reader(), backlog.end),
             segments,
             done: 0,
             first_dirty: backlog.first_dirty,
@@ -218,7 +218,8 @@ impl<D: Disk> Cleaning<D> {
             {
                 output.active.segment.log.set_modified(modified);
             }
-            let segment = output.finish(&self.disk, &self.directory, Some(self.segments[self.done - 1].1))?;
+            let (next_base, open) = (self.segments[self.done - 1].1, &self.transactions.observed);
+            let segment = output.finish(&self.disk, &self.directory, Some(next_base), Some(open))?;
             return Ok(Some(CleanedSegment {
                 segment,
                 replaced,
@@ -229,11 +230,7 @@ impl<D: Disk> Cleaning<D> {
 
     /// Rewrites the next `group` segments. Adds further segments while no record has been kept, because a consumer may
     /// mistake empty batches for the end of the log. Also returns the number of segments and whether anything changed.
-    fn write_group(
-        &mut self,
-        mut group: usize,
-        pace: &mut Pace<'_>,
-    ) -> Result<(Output<D::File>, usize, bool), CleanError> {
+    fn write_group(&mut self, mut group: usize, pace: &mut Pace<'_>) -> Result<(Output<D>, usize, bool), CleanError> {
         let segments = self.segments[self.done..].to_vec();
         let base = segments
             .first()
@@ -256,12 +253,14 @@ impl<D: Disk> Cleaning<D> {
                 let further = (is_last && self.tally.records_after == records_before)
                     .then(|| further(&segments, group, output.size))
                     .flatten();
+                let marker = marker(&batch.header, batch.payload());
                 let circumstances = BatchContext {
-                    aborted: self.transactions.is_aborted(&batch.header, pace)?,
-                    bare_marker: batch.header.attributes.is_control() && self.is_bare_marker(&batch),
+                    aborted: self.transactions.is_aborted(&batch.header)?,
+                    bare_marker: self.transactions.is_bare_marker(&batch.header, marker),
                     last: is_last && further.is_none(),
                 };
-                self.transactions.observe(&batch.header);
+                let aborted = self.transactions.observed.note(&batch.header, marker);
+                output.transactions.note(&batch.header, aborted)?;
                 let verdict = self
                     .filter
                     .judge(&batch, circumstances)
@@ -313,11 +312,6 @@ impl<D: Disk> Cleaning<D> {
         }))
     }
 
-    fn is_bare_marker(&mut self, batch: &Batch<'_>) -> bool {
-        let control = marker(&batch.header, batch.payload()).map(|(control, _)| control);
-        self.transactions.is_bare_marker(&batch.header, control)
-    }
-
     /// Removes the files left by an unfinished round.
     fn remove_leftovers(&self) -> io::Result<()> {
         for entry in self.disk.list(&self.directory)? {
@@ -341,11 +335,11 @@ fn further<F: File>(segments: &[(Arc<Segment<F>>, Offset)], count: usize, writte
 }
 
 /// Adds a segment's keys from `first_dirty` on to the map. Returns true if the map is full.
-fn map_segment<F: File>(
-    segment: &Segment<F>,
+fn map_segment<D: Disk>(
+    segment: &Segment<D::File>,
     first_dirty: Offset,
     filter: &mut BatchFilter,
-    transactions: &mut Transactions<F>,
+    transactions: &mut Transactions<D>,
     tally: &mut Tally,
     buffer_bytes: usize,
     pace: &mut Pace<'_>,
@@ -359,7 +353,7 @@ fn map_segment<F: File>(
         let header = batch.header;
         fail_if_stopped(pace(batch.bytes().len()))?;
         tally.bytes_mapped += batch.bytes().len() as u64;
-        if !header.attributes.is_control() && !transactions.is_aborted(&header, pace)? {
+        if !header.attributes.is_control() && !transactions.is_aborted(&header)? {
             let damaged = |_| CleanError::Damaged(header.first_offset());
             let mut reader = RecordReader::new(batch, filter.limit).map_err(damaged)?;
             while let Some(record) = reader.next_record().map_err(damaged)? {
@@ -413,8 +407,8 @@ pub(super) fn remove_cleaned<D: Disk>(disk: &D, directory: &std::path::Path, bas
 }
 
 /// The segment that is being written.
-pub(super) struct Output<F> {
-    active: Active<F>,
+pub(super) struct Output<D: Disk> {
+    active: Active<D::File>,
     buffer: Vec<u8>,
     buffer_bytes: usize,
     /// The bytes in the file plus the bytes in the buffer.
@@ -422,10 +416,11 @@ pub(super) struct Output<F> {
     /// The offset after the last batch.
     end: Offset,
     bases: batch_bases::Writer,
+    pub(super) transactions: IndexBuilder<D>,
 }
 
-impl<F: File> Output<F> {
-    pub(super) fn create<D: Disk<File = F>>(
+impl<D: Disk> Output<D> {
+    pub(super) fn create(
         disk: &D,
         directory: &std::path::Path,
         base: Offset,
@@ -447,6 +442,7 @@ impl<F: File> Output<F> {
             size: 0,
             end: base,
             bases: batch_bases::Writer::default(),
+            transactions: IndexBuilder::new(disk, cleaned_path(Kind::TransactionIndex, directory, base)),
         })
     }
 
@@ -498,13 +494,15 @@ impl<F: File> Output<F> {
     /// Syncs all files and the directory.
     ///
     /// The segment gets a `.bases` file if its last batch ends at `next_base`. That file makes a gap before the next
-    /// segment count as a loss, and a follower has such gaps where it copied a compacted log.
-    pub(super) fn finish<D: Disk<File = F>>(
+    /// segment count as a loss, and a follower has such gaps where it copied a compacted log. It gets a transaction index if
+    /// the transactions that are `open` at its end are known.
+    pub(super) fn finish(
         mut self,
         disk: &D,
         directory: &std::path::Path,
         next_base: Option<Offset>,
-    ) -> io::Result<Arc<Segment<F>>> {
+        open: Option<&OpenTransactions>,
+    ) -> io::Result<Arc<Segment<D::File>>> {
         let [offsets, times] = self.active.finish_indexes(disk, directory)?;
         let segment = self.active.segment;
         let list_path = cleaned_path(Kind::Bases, directory, segment.base_offset);
@@ -516,7 +514,21 @@ impl<F: File> Output<F> {
         } else {
             remove_file_if_there(disk, &list_path)?;
         }
-        for file in [&segment.log, &offsets, &times] {
+        let [index_path, sum_path] = [Kind::TransactionIndex, Kind::TransactionSum]
+            .map(|kind| cleaned_path(kind, directory, segment.base_offset));
+        let mut index = self
+            .transactions
+            .finish(open.and_then(OpenTransactions::first_unstable));
+        index.sync(disk, &index_path)?;
+        let sum = index.write_sum(disk, &sum_path, (&segment.log, segment.size()))?;
+        if index.is_empty() {
+            // A failed round may have left one. Its checksum file would match no segment.
+            remove_file_if_there(disk, &index_path)?;
+        }
+        if open.is_some() {
+            segment.transactions.set(index);
+        }
+        for file in [&segment.log, &offsets, &times].into_iter().chain(&sum) {
             file.sync()?;
         }
         disk.sync_directory(directory)?;

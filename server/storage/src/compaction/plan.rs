@@ -66,12 +66,11 @@ impl<D: Disk> PartitionLog<D> {
         }
         let segments = self.segments();
         let active = segments.last()?.base_offset;
-        let unstable = self.producers().first_unstable_offset().unwrap_or(Offset::MAX);
         Some(View {
             options: self.options().compaction,
             log_start: self.log_start_offset(),
             log_end: self.log_end_offset(),
-            bound: high_watermark.min(unstable).min(active),
+            bound: self.last_stable_offset(high_watermark).min(active),
             segments,
         })
     }

@@ -11,17 +11,19 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use model::record_batch::{Batch, BatchHeader, Batches};
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::cleaner::{CleanedSegment, Output, remove_cleaned};
+use super::restored_transactions::{may_lack_markers, untrusted_to};
 use super::{CleanError, Pace, SwapError};
 use crate::disk::Disk;
 use crate::log_reader::{LogReader, ReadError, ReadRequest};
 use crate::options::LogOptions;
-use crate::partition_log::PartitionLog;
+use crate::partition_log::{PartitionLog, marker};
 use crate::retention::Removed;
 use crate::segment::{Segment, Wait};
 
@@ -42,6 +44,9 @@ pub struct Repair<D: Disk> {
     damaged: Offset,
     end: Offset,
     now: Timestamp,
+    has_transactions: bool,
+    /// The log's count of truncations when the repair began.
+    truncations: u64,
 }
 
 /// A rewritten segment, ready to be swapped in.
@@ -52,6 +57,8 @@ pub struct RepairedSegment<D: Disk> {
     earlier_starts: BTreeMap<LeaderEpoch, Offset>,
     /// Whether it lacks records, which may be tombstones that only the peer has removed.
     is_compacted: bool,
+    /// The result of [`untrusted_to`] if the log has transactions, and the count of truncations for which it holds.
+    untrusted_to: Option<(Offset, u64)>,
 }
 
 impl<D: Disk> RepairedSegment<D> {
@@ -131,6 +138,8 @@ impl<D: Disk> PartitionLog<D> {
                 damaged,
                 end: segment.limit()?,
                 now,
+                has_transactions: self.has_transactions(),
+                truncations: self.shared().truncations.load(Ordering::Acquire),
             })
         }))
     }
@@ -163,8 +172,23 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         let removed = self.swap_in(repaired.cleaned)?;
+        if let Err(error) = self.settle_repair(segment.base_offset, repaired.end, repaired.untrusted_to) {
+            // The quarantine file still lists the range, so the next start does this again.
+            self.shared().offline.store(true, Ordering::Release);
+            return Err(error.into());
+        }
         self.shared().forget_lost(segment.base_offset, repaired.end);
         Ok(removed)
+    }
+
+    /// Discards what a replay across the corrupt range of the segment `base..end` may have got wrong.
+    fn settle_repair(&mut self, base: Offset, end: Offset, untrusted_to: Option<(Offset, u64)>) -> io::Result<()> {
+        let truncations = self.shared().truncations.load(Ordering::Acquire);
+        match untrusted_to {
+            None => Ok(()),
+            Some((to, count)) if to == Offset::MAX || count != truncations => self.reload_producers_from(base),
+            Some((to, _)) => self.discard_derived(end..to),
+        }
     }
 }
 
@@ -191,7 +215,9 @@ impl<D: Disk> Repair<D> {
         if self.is_younger_than_tombstones() {
             (own.foreign_gaps_to, peer.foreign_gaps_to) = (Offset::ZERO, Offset::ZERO);
         }
-        is_same_size || self.reader.can_repair_from(from, own, peer)
+        let has_removed = self.has_transactions && peer.tombstones_removed_to.max(peer.foreign_gaps_to) > from;
+        let lacks_markers = || has_removed && may_lack_markers(&self.reader, from, copy);
+        is_same_size || (self.reader.can_repair_from(from, own, peer) && !lacks_markers())
     }
 
     /// Whether the batch before the corrupt range is so recent that no cleaner can have removed a later tombstone.
@@ -228,6 +254,8 @@ impl<D: Disk> Repair<D> {
         let mut output = Output::create(&self.disk, &self.directory, base, BUFFER_BYTES, self.now)?;
         let (mut next, mut written_end, mut has_gaps) = (base.max(self.reader.log_start_offset()), base, false);
         let (mut earlier_starts, mut records) = (BTreeMap::new(), 0);
+        let (shared, start) = (self.reader.shared(), next);
+        let mut open = self.has_transactions.then(|| shared.open_at(start)).transpose()?;
         while next < self.end && !(output.size >= self.options.segment_size_bytes.into() && self.is_rest_lost(next)) {
             let (batches, after) = self.batches(next, peers)?;
             for batch in Batches::new(&batches).map_while(Result::ok) {
@@ -239,6 +267,13 @@ impl<D: Disk> Repair<D> {
                 written_end = batch.header.next_offset();
                 records += i64::from(batch.header.record_count);
                 output.append(&batch.header, batch.bytes(), &self.options, pace)?;
+                if open.is_none() && batch.header.attributes.is_transactional() {
+                    open = Some(shared.open_at(start)?);
+                }
+                if let Some(open) = &mut open {
+                    let aborted = open.note(&batch.header, marker(&batch.header, batch.payload()));
+                    output.transactions.note(&batch.header, aborted)?;
+                }
             }
             next = after;
         }
@@ -246,13 +281,17 @@ impl<D: Disk> Repair<D> {
         let end = next.min(self.end);
         Ok(RepairedSegment {
             cleaned: CleanedSegment {
-                segment: output.finish(&self.disk, &self.directory, has_gaps.then_some(end))?,
+                segment: output.finish(&self.disk, &self.directory, has_gaps.then_some(end), open.as_ref())?,
                 replaced: vec![self.segment.clone()],
                 tombstones_removed_to: Offset::ZERO,
             },
             end,
             earlier_starts,
             is_compacted: self.reader.may_have_gaps() && records < end.since(base),
+            untrusted_to: match open {
+                Some(open) => Some((untrusted_to(&self.reader, base..end, open)?, self.truncations)),
+                None => None,
+            },
         })
     }
 
@@ -282,9 +321,7 @@ impl<D: Disk> Repair<D> {
             }
             Ok(read) => Ok((read.bytes, read.next_offset)),
             Err(ReadError::Corrupt(_)) => self.peer_batches(from, peers),
-            Err(ReadError::Io(error)) => Err(error.into()),
-            // Retention or truncation has removed the records.
-            Err(ReadError::OutOfRange { .. } | ReadError::WouldBlock) => Err(CleanError::Stopped),
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Replaces a group of segments with their cleaned segment, and completes an interrupted swap after a crash.
 //!
 //! ```text
-//! 1  00.log.cleaned, .index.cleaned, .timeindex.cleaned, .bases.cleaned  ->  .swap, the log first; directory synced
+//! 1  00.log.cleaned, 00.index.cleaned and the other new files  ->  .swap, the log first; directory synced
 //! 2  00.log, 10.log, 20.log with their indexes, snapshots of 10 and 20  ->  .deleted
-//! 3  00.index.swap, 00.timeindex.swap, 00.bases.swap, then 00.log.swap  ->  the segment; directory synced
+//! 3  00.index.swap and the other new files, then 00.log.swap  ->  the segment; directory synced
 //! ```
 //! A swap is committed once `.log.swap` exists, and complete once that file is gone. A corrupt `.log.swap` is discarded
 //! if the log file that it replaces still exists.
@@ -23,7 +23,16 @@ use crate::retention::{Removed, rename_deleted};
 use crate::scan::{self, Check};
 
 /// The log file is renamed last, because that completes the swap.
-const LOG_LAST: [Kind; 4] = [Kind::OffsetIndex, Kind::TimeIndex, Kind::Bases, Kind::Log];
+const LOG_LAST: [Kind; 6] = [
+    Kind::OffsetIndex,
+    Kind::TimeIndex,
+    Kind::TransactionIndex,
+    Kind::TransactionSum,
+    Kind::Bases,
+    Kind::Log,
+];
+/// The files that not every segment has.
+const OPTIONAL: [Kind; 3] = [Kind::TransactionIndex, Kind::TransactionSum, Kind::Bases];
 
 /// An error swapping in a cleaned segment.
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +86,7 @@ impl<D: Disk> PartitionLog<D> {
         let mut removed = Removed::default();
         let bases: Vec<Offset> = replaced.iter().map(|old| old.base_offset).collect();
         let log = Kind::Log.path(self.directory(), segment.base_offset);
+        let _names = self.shared().transaction_files.lock();
         // This rename commits the swap.
         self.disk()
             .rename(&suffixed(&log, CLEANED_SUFFIX), &suffixed(&log, SWAP_SUFFIX))?;
@@ -122,10 +132,10 @@ fn exchange<D: Disk>(disk: &D, directory: &Path, bases: &[Offset], files: &mut V
     disk.sync_directory(directory)
 }
 
-/// Renames a file of the new segment. Not every segment has a `.bases` file.
+/// Renames a file of the new segment.
 fn rename<D: Disk>(disk: &D, kind: Kind, from: &Path, to: &Path) -> io::Result<()> {
     match disk.rename(from, to) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound && kind == Kind::Bases => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound && OPTIONAL.contains(&kind) => Ok(()),
         renamed => renamed,
     }
 }

@@ -87,6 +87,8 @@ pub enum Fault {
     TimeIndexIncomplete { timestamp: i64 },
     #[error("entry {entry} is not an aborted transaction of this segment")]
     TransactionIndexEntry { entry: u64 },
+    #[error("the transaction that is aborted at offset {marker} is not listed")]
+    TransactionIndexIncomplete { marker: Offset },
     #[error("the list of batch base offsets is corrupt or belongs to another segment")]
     Bases,
 
@@ -180,6 +182,7 @@ impl Fault {
             Fault::TimeIndexEntry { .. } => "time-index-entry",
             Fault::TimeIndexIncomplete { .. } => "time-index-incomplete",
             Fault::TransactionIndexEntry { .. } => "transaction-index-entry",
+            Fault::TransactionIndexIncomplete { .. } => "transaction-index-incomplete",
             Fault::Bases => "bases",
             Fault::SnapshotUnreadable(_) => "snapshot-unreadable",
             Fault::SnapshotAboveEnd { .. } => "snapshot-above-end",
@@ -267,7 +270,9 @@ impl Fault {
                 "No data is lost. Timestamp lookups are slower, and another broker may return wrong results"
             }
             Fault::Bases => "No data is lost. A corrupt base offset within a compaction gap cannot be detected",
-            Fault::TransactionIndexEntry { .. } => "No data is lost. Another broker may return aborted records",
+            Fault::TransactionIndexEntry { .. } | Fault::TransactionIndexIncomplete { .. } => {
+                "No data is lost. Millstream rebuilds the index, but another broker may return aborted records"
+            }
             Fault::SnapshotUnreadable(_) | Fault::SnapshotDiffers { .. } => {
                 "The state of idempotent producers may be wrong, so retried batches could be accepted as new"
             }
@@ -321,10 +326,9 @@ impl Fault {
             | Fault::OffsetIndexEntry { .. }
             | Fault::TimeIndexEntry { .. }
             | Fault::TimeIndexIncomplete { .. }
+            | Fault::TransactionIndexEntry { .. }
+            | Fault::TransactionIndexIncomplete { .. }
             | Fault::SnapshotUnreadable(_) => REBUILD,
-            Fault::TransactionIndexEntry { .. } => {
-                "Remove the file. Apache Kafka rebuilds it after an unclean shutdown"
-            }
             Fault::SnapshotDiffers { .. } => {
                 "Stop the node, remove the snapshot, and rebuild it with millstream log rebuild-index"
             }

@@ -8,8 +8,9 @@ use model::Offset;
 use model::record_batch::BatchHeader;
 
 use super::finding::Fault;
-use super::slots::{Slots, TRANSACTION_ENTRY_BYTES, absolute, transaction_entry};
+use super::slots::{Slots, absolute};
 use crate::disk::File;
+use crate::transactions::{ENTRY_BYTES as TRANSACTION_ENTRY_BYTES, TransactionIndexEntry};
 use crate::{offset_index, time_index};
 
 /// The entries of an index in their order, up to the first fault.
@@ -209,7 +210,7 @@ pub(super) fn check_transaction_index<F: File>(
     let mut slots = Slots::<_, TRANSACTION_ENTRY_BYTES>::new(file, size);
     let mut before = base.get() - 1;
     while let Some((number, slot)) = slots.next()? {
-        let entry = transaction_entry(slot);
+        let entry = TransactionIndexEntry::from_bytes(&slot);
         let is_one = entry.version == 0
             && entry.producer_id >= 0
             && (0..=entry.last_offset).contains(&entry.first_offset)
@@ -221,6 +222,38 @@ pub(super) fn check_transaction_index<F: File>(
         before = entry.last_offset;
     }
     Ok(None)
+}
+
+/// Checks that a transaction index lists the aborted transactions of its segment. It may list more, because their
+/// batches may have been deleted.
+pub(super) struct AbortCheck<'f, F> {
+    slots: Option<Slots<'f, F, TRANSACTION_ENTRY_BYTES>>,
+    /// The offset of the first marker that is not listed, or not with the right transaction.
+    pub(super) unlisted: Option<Offset>,
+}
+
+impl<'f, F: File> AbortCheck<'f, F> {
+    pub(super) fn new(file: Option<&'f (F, u64)>) -> Self {
+        AbortCheck {
+            slots: file.map(|(file, size)| Slots::new(file, *size)),
+            unlisted: None,
+        }
+    }
+
+    /// Looks for the transaction that the scan has found aborted. Its batches below `whole_from` may be gone.
+    pub(super) fn visit(&mut self, found: TransactionIndexEntry, whole_from: Offset) -> io::Result<()> {
+        while let Some((_, slot)) = self.slots.as_mut().map(Slots::next).transpose()?.flatten() {
+            let listed = TransactionIndexEntry::from_bytes(&slot);
+            let has_lost_batches = listed.first_offset < found.first_offset.min(whole_from.get());
+            if (listed.producer_id, listed.last_offset) == (found.producer_id, found.last_offset)
+                && (listed.first_offset == found.first_offset || has_lost_batches)
+            {
+                return Ok(());
+            }
+        }
+        self.unlisted = self.unlisted.or(Offset::from_wire(found.last_offset));
+        Ok(())
+    }
 }
 
 fn size_fault(size: u64, entry_bytes: usize) -> Option<(u64, Fault)> {

@@ -4,8 +4,8 @@
 //! BASE.log ──read──▶ BASE.index.tmp, BASE.timeindex.tmp ──sync──▶ renamed ──▶ directory synced
 //! ```
 //! The log is never modified. Unreadable ranges get no entries, and a torn tail is left for the next start to truncate.
-//! A crash leaves either the old or the new version of each file. `.txnindex` files are not touched, because this crate
-//! writes none.
+//! A crash leaves either the old or the new version of each file. A `.txnindex` file is kept as it is where an unreadable
+//! range may hide a marker.
 
 use std::io;
 use std::ops::Range;
@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 use model::{Offset, Timestamp};
 
-use super::Watcher;
 use super::batch_file::{BatchAt, BatchFile, Step};
 use super::target::{Target, TargetError, lock};
 use super::verify::folders;
+use super::{Finding, Watcher};
 use crate::disk::{Disk, File, OpenMode, read_small_file, remove_file_if_there, replace_file};
 use crate::file_names::{Kind, TEMPORARY_SUFFIX, suffixed};
 use crate::log_directory::FolderKind;
@@ -25,7 +25,9 @@ use crate::options::LogOptions;
 use crate::partition_log::Active;
 use crate::producer_state::{ProducerStates, SNAPSHOT_BYTES_MAX};
 use crate::recovery::read_marker;
+use crate::scan::{self, Check};
 use crate::segment::{Indexes, Segment};
+use crate::transactions::{IndexBuilder, TransactionIndex};
 
 const COMPARE_BYTES: usize = 64 << 10;
 
@@ -72,20 +74,11 @@ pub fn rebuild<D: Disk>(
     let _lock = lock(disk, target)?;
     let mut tally = Tally::default();
     let mut one = |path: &Path| {
-        let rebuilding = Rebuilding {
-            disk,
-            directory: path,
-            options: LogOptions {
-                index_interval_bytes: options.index_interval_bytes,
-                ..LogOptions::default()
-            },
-            audience: &mut *audience,
-            tally: &mut tally,
-            producers: ProducerStates::default(),
-            knows_producers: true,
-            end: None,
-            has_batches: false,
+        let options = LogOptions {
+            index_interval_bytes: options.index_interval_bytes,
+            ..LogOptions::default()
         };
+        let rebuilding = Rebuilding::new(disk, path, options, &mut *audience, &mut tally);
         rebuilding.run().map_err(|error| TargetError::Io {
             path: path.to_owned(),
             error,
@@ -106,6 +99,54 @@ pub fn rebuild<D: Disk>(
     Ok(tally)
 }
 
+/// Rebuilds the files of `copy` if a segment of its `original` has markers and no verified transaction index. Kafka trusts
+/// the index that it finds, and takes a missing one for an empty one.
+pub(crate) fn complete_for_kafka<D: Disk>(disk: &D, original: &Path, copy: &Path) -> io::Result<()> {
+    let entries = disk.list(original)?;
+    let files = entries.iter().filter_map(|entry| Kind::parse(&entry.name));
+    let bases: Vec<Offset> = files
+        .filter(|(kind, _)| *kind == Kind::Log)
+        .map(|(_, base)| base)
+        .collect();
+    let mut has_markers = false;
+    for base in &bases {
+        let log = disk.open(&Kind::Log.path(original, *base), OpenMode::Read)?;
+        let size = log.size_bytes()?;
+        if !has_markers && TransactionIndex::load(disk, original, *base, (&log, size))?.is_none() {
+            scan::scan(&log, 0, size, *base, Check::Headers, |header, _| {
+                has_markers |= header.attributes.is_control();
+                Ok(())
+            })?;
+        }
+    }
+    if has_markers {
+        Rebuilding::new(
+            disk,
+            copy,
+            LogOptions::default(),
+            &mut Unobserved,
+            &mut Tally::default(),
+        )
+        .run()?;
+        for base in bases {
+            remove_file_if_there(disk, &Kind::TransactionSum.path(copy, base))?;
+        }
+    }
+    Ok(())
+}
+
+struct Unobserved;
+
+impl Watcher for Unobserved {
+    fn found(&mut self, _: Finding) {}
+
+    fn read(&mut self, _: u64) {}
+}
+
+impl RebuildObserver for Unobserved {
+    fn rebuilt(&mut self, _: Rebuilt) {}
+}
+
 struct Rebuilding<'a, D: Disk> {
     disk: &'a D,
     directory: &'a Path,
@@ -121,7 +162,27 @@ struct Rebuilding<'a, D: Disk> {
     has_batches: bool,
 }
 
-impl<D: Disk> Rebuilding<'_, D> {
+impl<'a, D: Disk> Rebuilding<'a, D> {
+    fn new(
+        disk: &'a D,
+        directory: &'a Path,
+        options: LogOptions,
+        audience: &'a mut dyn RebuildObserver,
+        tally: &'a mut Tally,
+    ) -> Self {
+        Rebuilding {
+            disk,
+            directory,
+            options,
+            audience,
+            tally,
+            producers: ProducerStates::default(),
+            knows_producers: true,
+            end: None,
+            has_batches: false,
+        }
+    }
+
     fn run(mut self) -> io::Result<()> {
         self.tally.partitions += 1;
         let entries = self.disk.list(self.directory)?;
@@ -178,13 +239,16 @@ impl<D: Disk> Rebuilding<'_, D> {
             self.disk.open(&temporary, OpenMode::Replace)
         });
         let mut active = Active::resume(segment, Timestamp::default()).with_index_files(offsets?, times?);
+        let path = Kind::TransactionIndex.path(self.directory, base);
+        let mut transactions = IndexBuilder::new(self.disk, suffixed(&path, TEMPORARY_SUFFIX));
+        let (knew_producers, unreadable) = (self.knows_producers, self.tally.bytes_unreadable);
         log.walk(0, |step| -> io::Result<bool> {
             match step {
                 Step::Batch(batch) if batch.is_sound && self.is_in_order(&batch) => {
                     self.snapshots_up_to(batch.header.first_offset(), snapshots)?;
                     active.note(&batch.header, batch.position, &self.options);
                     let marker = read_marker(log.file(), &batch.header, batch.position)?;
-                    self.producers.note(&batch.header, marker);
+                    transactions.note(&batch.header, self.producers.note(&batch.header, marker))?;
                     self.end = Some(batch.header.next_offset());
                     self.has_batches = true;
                     self.audience.read(batch.header.size_bytes() as u64);
@@ -199,7 +263,25 @@ impl<D: Disk> Rebuilding<'_, D> {
         for path in &index_paths {
             self.put(path)?;
         }
+        match knew_producers && unreadable == self.tally.bytes_unreadable {
+            true => self.put_transactions(base, &log, transactions)?,
+            false => remove_file_if_there(self.disk, &suffixed(&path, TEMPORARY_SUFFIX))?,
+        }
         self.disk.sync_directory(self.directory)
+    }
+
+    fn put_transactions(&mut self, base: Offset, log: &BatchFile<D::File>, builder: IndexBuilder<D>) -> io::Result<()> {
+        let mut index = builder.finish(self.producers.first_unstable_offset());
+        let [path, sum_path] = [Kind::TransactionIndex, Kind::TransactionSum].map(|it| it.path(self.directory, base));
+        if !index.is_empty() {
+            index.sync(self.disk, &suffixed(&path, TEMPORARY_SUFFIX))?;
+            self.put(&path)?;
+        } else if self.is_there(&path)? {
+            self.disk.remove_file(&path)?;
+            self.tell(&path, true);
+        }
+        let sum = index.write_sum(self.disk, &sum_path, (log.file(), log.size_bytes()))?;
+        sum.map_or(Ok(()), |file| file.sync())
     }
 
     fn is_there(&self, path: &Path) -> io::Result<bool> {

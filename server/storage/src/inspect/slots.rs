@@ -8,10 +8,8 @@ use model::Offset;
 use crate::disk::{Disk, File, OpenMode};
 use crate::file_names::Kind;
 use crate::scan::{Check, Window};
+use crate::transactions::{ENTRY_BYTES as TRANSACTION_ENTRY_BYTES, TransactionIndexEntry};
 use crate::{offset_index, time_index};
-
-/// version i16 | producer id, first offset, last offset, last stable offset i64
-pub(crate) const TRANSACTION_ENTRY_BYTES: usize = 34;
 
 /// An entry of a `.index` file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,16 +24,6 @@ pub struct TimeIndexEntry {
     /// Milliseconds, as stored in the file.
     pub timestamp: i64,
     pub offset: Offset,
-}
-
-/// An aborted transaction, as stored in a `.txnindex` file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TransactionIndexEntry {
-    pub version: i16,
-    pub producer_id: i64,
-    pub first_offset: i64,
-    pub last_offset: i64,
-    pub last_stable_offset: i64,
 }
 
 /// The slots of `N` bytes of a file.
@@ -135,22 +123,7 @@ pub fn visit_transaction_index<D: Disk>(
     path: &Path,
     mut each: impl FnMut(TransactionIndexEntry) -> io::Result<()>,
 ) -> io::Result<u64> {
-    visit::<D, TRANSACTION_ENTRY_BYTES>(disk, path, |_, slot| each(transaction_entry(slot)))
-}
-
-pub(super) fn transaction_entry(slot: [u8; TRANSACTION_ENTRY_BYTES]) -> TransactionIndexEntry {
-    let number = |at: usize| {
-        let mut bytes = [0; 8];
-        bytes.copy_from_slice(&slot[at..at + 8]);
-        i64::from_be_bytes(bytes)
-    };
-    TransactionIndexEntry {
-        version: i16::from_be_bytes([slot[0], slot[1]]),
-        producer_id: number(2),
-        first_offset: number(10),
-        last_offset: number(18),
-        last_stable_offset: number(26),
-    }
+    visit::<D, TRANSACTION_ENTRY_BYTES>(disk, path, |_, slot| each(TransactionIndexEntry::from_bytes(&slot)))
 }
 
 /// Returns the absolute offset of an entry, saturating at the maximum offset.

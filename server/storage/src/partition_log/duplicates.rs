@@ -19,7 +19,10 @@ const SEARCHED_OFFSETS_MAX: i64 = 100_000;
 
 impl<D: Disk> PartitionLog<D> {
     /// As [`crate::ProducerStates::check`].
-    pub(super) fn check_sequence(&self, header: &BatchHeader) -> Result<Option<DuplicateBatch>, ProducerError> {
+    ///
+    /// # Errors
+    /// The reason why the log would reject the batch.
+    pub fn check_sequence(&self, header: &BatchHeader) -> Result<Option<DuplicateBatch>, ProducerError> {
         self.producers
             .check(header)
             .or_else(|error| self.find_forgotten(header).map(Some).ok_or(error))

@@ -50,6 +50,7 @@ impl PendingBatches<'_> {
         if next.is_some()
             && next == header.base_sequence()
             && earlier.producer_epoch() == header.producer_epoch()
+            && earlier.attributes.is_transactional() == header.attributes.is_transactional()
             && !is_control
         {
             PendingSequence::FollowsPending
@@ -108,10 +109,14 @@ impl<D: Disk> PartitionLog<D> {
         let Prepared {
             mut header, payload, ..
         } = batch.validate(&self.options, origin, now)?;
+        let marker = marker(&header, &payload);
         if origin != Origin::Quorum {
             match gathered.sequel(&header) {
                 PendingSequence::FollowsPending => {}
                 PendingSequence::Unclear => return Ok(None),
+                PendingSequence::NonePending if origin == Origin::Coordinator => {
+                    self.producers.check_coordinated(&header, marker)?;
+                }
                 PendingSequence::NonePending => {
                     if let Some(duplicate) = self.check_sequence(&header)? {
                         let stamped = self.options.timestamp_type == TimestampType::LogAppendTime;
@@ -141,7 +146,6 @@ impl<D: Disk> PartitionLog<D> {
         if end.is_some() && !self.shares_segment(&header, gathered.size_bytes + size_bytes, now) {
             return Ok(None);
         }
-        let marker = marker(&header, &payload);
         gathered.batches.push((header.to_bytes(), payload));
         gathered.notes.push((header, marker));
         gathered.size_bytes += size_bytes;

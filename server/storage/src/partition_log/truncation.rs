@@ -10,6 +10,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use super::{Active, PartitionLog};
 use crate::disk::{Disk, File, OpenMode, read_exact_at, remove_file_if_there};
 use crate::file_names::{Kind, TRUNCATED_SUFFIX, suffixed};
+use crate::producer_state::ProducerStates;
 use crate::recovery;
 use crate::segment::{Segment, Wait};
 
@@ -157,6 +158,8 @@ impl<D: Disk> PartitionLog<D> {
         end: Offset,
         now: Timestamp,
     ) -> io::Result<()> {
+        let shared = self.shared.clone();
+        let names = shared.transaction_files.lock();
         // Hide the records from readers before removing them.
         self.shared.log_end.store(end.get(), Ordering::Release);
         // The log start offset may be inside the removed batch.
@@ -173,6 +176,10 @@ impl<D: Disk> PartitionLog<D> {
             self.mark_gaps_in(segment.base_offset)?;
             remove_file_if_there(&self.disk, &Kind::Bases.path(&self.directory, segment.base_offset))?;
         }
+        remove_file_if_there(
+            &self.disk,
+            &Kind::TransactionSum.path(&self.directory, segment.base_offset),
+        )?;
         // Removal of the later segments must be durable before this one is truncated. Otherwise a crash could leave
         // records after a gap, which looks like corruption.
         self.disk.sync_directory(&self.directory)?;
@@ -192,11 +199,14 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.forget_lost(end, Offset::MAX);
         self.shared.truncations.fetch_add(1, Ordering::AcqRel);
         self.closed_at = None;
-        self.reload_producers(end)
+        drop(names);
+        self.reload_producers()?;
+        self.cut_transactions(segment)
     }
 
     fn replace_all(&mut self, start: Offset, now: Timestamp) -> io::Result<()> {
-        let segments = self.segments();
+        let (segments, shared) = (self.segments(), self.shared.clone());
+        let _names = shared.transaction_files.lock();
         self.shared.truncations.fetch_add(1, Ordering::AcqRel);
         self.change_epochs(|epochs| {
             epochs.clear();
@@ -215,7 +225,8 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.synced.store(start.get(), Ordering::Release);
         self.sync.note_truncation(start);
         self.shared.forget_lost(Offset::ZERO, Offset::MAX);
-        self.producers = crate::ProducerStates::default();
+        self.producers = ProducerStates::default();
+        self.begin_transactions();
         Ok(())
     }
 
@@ -238,21 +249,31 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Rebuilds the producer state after the batches from `from` on have changed.
+    /// Rebuilds the producer state and the transaction indexes after the batches from `from` on have changed.
     ///
     /// # Errors
     /// Returns any I/O error.
     pub fn reload_producers_from(&mut self, from: Offset) -> io::Result<()> {
-        self.remove_snapshots(|offset| offset > from)?;
-        self.disk.sync_directory(&self.directory)?;
-        self.reload_producers(self.log_end_offset())
+        self.discard_derived(from..Offset::MAX)?;
+        self.reload_producers()
     }
 
-    fn reload_producers(&mut self, end: Offset) -> io::Result<()> {
-        let (mut producers, from) = recovery::load_snapshot(&self.disk, &self.directory, end)?;
-        recovery::replay_producers(&self.segments(), from, end, &mut producers)?;
+    fn reload_producers(&mut self) -> io::Result<()> {
+        let (mut producers, from) = self.replay_from_snapshot(self.log_end_offset())?;
+        producers.recent_markers.prepend(&self.producers.recent_markers, from);
         self.producers = producers;
         Ok(())
+    }
+
+    /// Returns the producer state at the log end, replayed from the last snapshot at or below `offset`, and the offset of
+    /// that snapshot.
+    pub(super) fn replay_from_snapshot(&self, offset: Offset) -> io::Result<(ProducerStates, Offset)> {
+        let (mut producers, from) = recovery::load_snapshot(&self.disk, &self.directory, offset)?;
+        let (offsets, has_gaps) = (from..self.log_end_offset(), self.reader().may_have_gaps());
+        for suspect in recovery::replay_producers(&self.segments(), offsets, has_gaps, &mut producers)? {
+            self.shared.examine(&suspect)?;
+        }
+        Ok((producers, from))
     }
 }
 

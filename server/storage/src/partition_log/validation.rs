@@ -72,7 +72,11 @@ impl AppendError {
             AppendError::InvalidTimestamp { .. } | AppendError::InvalidTimestampType { .. } => {
                 ErrorCode::InvalidTimestamp
             }
-            AppendError::Producer(ProducerError::Fenced { .. }) => ErrorCode::InvalidProducerEpoch,
+            AppendError::Producer(ProducerError::Fenced { .. } | ProducerError::LateMarker { .. }) => {
+                ErrorCode::InvalidProducerEpoch
+            }
+            AppendError::Producer(ProducerError::NotTransactional { .. }) => ErrorCode::InvalidTxnState,
+            AppendError::Producer(ProducerError::CoordinatorFenced { .. }) => ErrorCode::TransactionCoordinatorFenced,
             AppendError::Producer(ProducerError::OutOfOrder { .. }) => ErrorCode::OutOfOrderSequenceNumber,
             AppendError::OffsetsGoBack { .. } | AppendError::OffsetsExhausted => ErrorCode::UnknownServerError,
             AppendError::Offline | AppendError::DiskFull | AppendError::Io(_) => ErrorCode::KafkaStorageError,
@@ -161,6 +165,12 @@ impl ValidatedBatch {
         })
     }
 
+    /// The header of the batch, before the log assigns its offsets.
+    #[must_use]
+    pub fn header(&self) -> BatchHeader {
+        self.header
+    }
+
     /// The size of the batch in the log.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
@@ -194,7 +204,9 @@ fn parse_valid_batch<'a>(records: &'a [u8], options: &LogOptions, origin: Origin
         ));
     }
     let size_bytes = batch.bytes().len();
-    if size_bytes > options.max_message_bytes && origin != Origin::Quorum {
+    // A transaction stays open until it has its marker, so no setting may refuse one.
+    let is_marker = origin == Origin::Coordinator && header.attributes.is_control();
+    if size_bytes > options.max_message_bytes && origin != Origin::Quorum && !is_marker {
         return Err(AppendError::TooLarge {
             size_bytes,
             size_bytes_max: options.max_message_bytes,
@@ -243,7 +255,7 @@ fn prepare<'a>(
         CompressionPolicy::Fixed {
             compression: wanted,
             level,
-        } if wanted != compression => Some((wanted, level)),
+        } if wanted != compression && !header.attributes.is_control() => Some((wanted, level)),
         _ => None,
     };
     let is_marked = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
@@ -257,6 +269,7 @@ fn prepare<'a>(
     let batch = &unmarked;
     // Recompression holds all records in memory, so it has a lower cap than validation, which streams.
     let limit = match target {
+        _ if header.attributes.is_control() => crate::scan::MARKER_LIMIT,
         Some(_) => DecompressionLimit::bytes(options.decompression_limit.get().min(DecompressionLimit::DEFAULT.get())),
         None => options.decompression_limit,
     };
@@ -350,7 +363,6 @@ fn recompress<'a>(
             base_sequence: header.base_sequence(),
         }),
         transactional: attributes.is_transactional(),
-        control: attributes.is_control(),
         ..BatchOptions::default()
     });
     let mut reader = RecordReader::new(*batch, options.decompression_limit)?;

@@ -8,6 +8,8 @@
 //! As in Kafka, only the last batch of each producer is stored. After a restart, a retry of an older batch is rejected
 //! as out of order.
 
+use model::Offset;
+
 use super::{BatchRange, Producer, ProducerStates};
 
 const VERSION: i16 = 1;
@@ -42,7 +44,7 @@ impl ProducerStates {
             body.extend_from_slice(&last.map_or(0, |batch| batch.offset_delta).to_be_bytes());
             body.extend_from_slice(&producer.last_timestamp.to_be_bytes());
             body.extend_from_slice(&producer.coordinator_epoch.to_be_bytes());
-            body.extend_from_slice(&producer.transaction_first_offset.unwrap_or(-1).to_be_bytes());
+            body.extend_from_slice(&self.open.first_offset_of(*id).map_or(-1, Offset::get).to_be_bytes());
         }
         let mut bytes = VERSION.to_be_bytes().to_vec();
         bytes.extend_from_slice(&model::checksum::crc32c(&body).to_be_bytes());
@@ -88,8 +90,10 @@ impl ProducerStates {
                 batches: (last_sequence >= 0).then_some(batch).into_iter().collect(),
                 last_timestamp: timestamp,
                 coordinator_epoch,
-                transaction_first_offset: (transaction >= 0).then_some(transaction),
             };
+            if let Some(first_offset) = Offset::from_wire(transaction) {
+                states.open.begin(id, first_offset);
+            }
             states.producers.insert(id, producer);
         }
         Ok(states)

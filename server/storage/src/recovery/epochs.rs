@@ -230,7 +230,8 @@ impl<D: Disk> Opening<'_, D> {
         visit_headers(segments, Offset::ZERO, end, |header, _| {
             replay.note_epoch(header);
             Ok(())
-        })
+        })?;
+        Ok(())
     }
 
     /// Combines the checkpointed epochs with those of the scanned batches, for a log that ends at `end`. Without a

@@ -2,10 +2,11 @@
 //! batches after it.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use model::record_batch::{BatchHeader, ControlType, HEADER_BYTES};
+use model::record_batch::{Batch, BatchHeader, ControlType};
 use model::{LeaderEpoch, Offset};
 use tracing::warn;
 
@@ -17,6 +18,7 @@ use crate::producer_state::{ProducerStates, SNAPSHOT_BYTES_MAX};
 use crate::scan::Check;
 use crate::segment::{Segment, Wait};
 use crate::survey::{Rules, survey};
+use crate::transactions::TransactionIndexEntry;
 
 /// The size of the largest batch that is parsed as a transaction marker. Real markers are 78 bytes.
 const MARKER_BATCH_BYTES_MAX: usize = 4096;
@@ -39,12 +41,16 @@ struct Run {
 }
 
 impl Replay {
-    /// Records the batch at `position` in `file`.
+    /// Records the batch at `position` in `file`. Returns the transaction that it aborts.
     #[inline]
-    pub(super) fn note<F: File>(&mut self, file: &F, header: &BatchHeader, position: u64) -> io::Result<()> {
-        self.producers.note(header, read_marker(file, header, position)?);
+    pub(super) fn note<F: File>(
+        &mut self,
+        file: &F,
+        header: &BatchHeader,
+        position: u64,
+    ) -> io::Result<Option<TransactionIndexEntry>> {
         self.note_epoch(header);
-        Ok(())
+        Ok(self.producers.note(header, read_marker(file, header, position)?))
     }
 
     #[inline]
@@ -147,28 +153,34 @@ pub(super) fn load_latest<D: Disk>(
     Ok((ProducerStates::default(), Offset::ZERO))
 }
 
-/// Applies the batches from `from` up to `end` to the producer state.
+/// Applies the batches in `offsets` to the producer state of a snapshot. Returns the segments with corrupt ranges, which
+/// the caller must quarantine, because the state lacks their markers.
 pub(crate) fn replay_producers<F: File>(
     segments: &[Arc<Segment<F>>],
-    from: Offset,
-    end: Offset,
+    offsets: Range<Offset>,
+    has_gaps: bool,
     producers: &mut ProducerStates,
-) -> io::Result<()> {
-    visit_headers(segments, from, end, |header, marker| {
+) -> io::Result<Vec<Arc<Segment<F>>>> {
+    if has_gaps {
+        producers.open.drop_compacted(segments, offsets.start)?;
+    }
+    visit_headers(segments, offsets.start, offsets.end, |header, marker| {
         producers.note(header, marker);
         Ok(())
     })
 }
 
-/// Visits the headers of the batches that end at or above `from` and below `end`. Skips corrupt ranges.
+/// Visits the headers of the batches that end at or above `from` and below `end`. Skips corrupt ranges, and returns the
+/// segments in which it has found new ones.
 pub(crate) fn visit_headers<F: File>(
     segments: &[Arc<Segment<F>>],
     from: Offset,
     end: Offset,
     mut visit: impl FnMut(&BatchHeader, Option<(ControlType, i32)>) -> io::Result<()>,
-) -> io::Result<()> {
+) -> io::Result<Vec<Arc<Segment<F>>>> {
+    let mut suspects = Vec::new();
     if from >= end {
-        return Ok(());
+        return Ok(suspects);
     }
     let first = segments
         .partition_point(|segment| segment.base_offset <= from)
@@ -180,15 +192,16 @@ pub(crate) fn visit_headers<F: File>(
             if !is_wanted || header.first_offset() < behind {
                 return Ok(());
             }
+            let marker = read_marker(&segment.log, header, position)?;
             behind = header.next_offset();
-            visit(header, read_marker(&segment.log, header, position)?)
+            visit(header, marker)
         };
         let mut outcome = Ok(());
         let visited = segment.visit_from(from, Wait::Allowed, |found| {
             outcome = take(&found.header, found.position);
             outcome.is_err()
         });
-        match visited {
+        match visited.and(outcome) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 let bases = segment.load_bases()?;
                 let rules = Rules {
@@ -197,15 +210,18 @@ pub(crate) fn visit_headers<F: File>(
                     ..Rules::bare(segment.base_offset)
                 };
                 survey(&segment.log, segment.size(), rules, Check::Checksums, take)?;
+                suspects.push(segment.clone());
             }
             visited => visited?,
         }
-        outcome?;
     }
-    Ok(())
+    Ok(suspects)
 }
 
 /// Reads the transaction marker from the control batch at `position` in `file`.
+///
+/// # Errors
+/// Returns `InvalidData` for a corrupt batch that may be a marker.
 #[inline]
 pub(crate) fn read_marker<F: File>(
     file: &F,
@@ -213,12 +229,18 @@ pub(crate) fn read_marker<F: File>(
     position: u64,
 ) -> io::Result<Option<(ControlType, i32)>> {
     let size = header.size_bytes();
-    if !header.attributes.is_control() || size > MARKER_BATCH_BYTES_MAX {
+    // A corrupt marker may have lost either of its attributes.
+    let may_be_marker =
+        header.attributes.is_control() || (header.attributes.is_transactional() && header.base_sequence < 0);
+    if !may_be_marker || size > MARKER_BATCH_BYTES_MAX {
         return Ok(None);
     }
-    let mut payload = vec![0; size - HEADER_BYTES];
-    read_exact_at(file, &mut payload, position + HEADER_BYTES as u64)?;
-    Ok(marker(header, &payload))
+    let mut bytes = vec![0; size];
+    read_exact_at(file, &mut bytes, position)?;
+    match Batch::split_first(&bytes) {
+        Ok((batch, _)) if batch.check_crc().is_ok() => Ok(marker(header, batch.payload())),
+        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "a control batch is corrupt")),
+    }
 }
 
 /// Removes the snapshots of offsets above `offset`; whether there were any.

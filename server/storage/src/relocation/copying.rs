@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use model::Offset;
 use model::record_batch::{BatchHeader, HEADER_BYTES};
@@ -22,6 +23,7 @@ use crate::log_reader::LogReader;
 use crate::partition_log::PartitionLog;
 use crate::quarantine::{FILE_BYTES_MAX, QUARANTINE_FILE};
 use crate::segment::{Indexes, Segment};
+use crate::transactions::TransactionIndex;
 
 /// The buffer size for copying files other than `.log` files.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -59,6 +61,8 @@ pub struct Copying<D: Disk> {
     segments: Arc<Vec<Arc<Segment<D::File>>>>,
     pieces: BTreeMap<Offset, SegmentCopy<D::File>>,
     buffer: Vec<u8>,
+    /// How often the source had discarded snapshots, as of the last step.
+    discards: u64,
 }
 
 /// The copy of one segment.
@@ -84,6 +88,7 @@ impl<D: Disk> Copying<D> {
             segments: Arc::default(),
             pieces: BTreeMap::new(),
             buffer: Vec::new(),
+            discards: 0,
         }
     }
 
@@ -166,6 +171,12 @@ impl<D: Disk> Copying<D> {
         self.put(&Kind::OffsetIndex.path(&self.directory, active.base_offset), &offsets)?;
         self.put(&Kind::TimeIndex.path(&self.directory, active.base_offset), &times)?;
         self.copy_others(active.base_offset)?;
+        let path = Kind::TransactionSum.path(&self.directory, active.base_offset);
+        let write_sum =
+            |index: &mut TransactionIndex<_>| index.write_sum(&self.disk, &path, (&active.log, active.size()));
+        if let Some(sum) = active.transactions.with(write_sum).unwrap_or(Ok(None))? {
+            sum.sync()?;
+        }
         let snapshot = Kind::ProducerSnapshot.path(&self.directory, log.log_end_offset());
         self.put(&snapshot, &log.producers().to_snapshot())?;
         let epochs = log.shared().with_epochs(|epochs| epochs.to_text());
@@ -189,14 +200,17 @@ impl<D: Disk> Copying<D> {
     /// Refreshes the list of source segments.
     fn follow(&mut self) -> io::Result<()> {
         let segments = self.reader.shared().segments.load_full();
-        if Arc::ptr_eq(&segments, &self.segments) {
+        // After a repair, the snapshots and transaction indexes that are already copied may be wrong.
+        let discards = self.reader.shared().transaction_files.discards.load(Ordering::Acquire);
+        let is_stale = std::mem::replace(&mut self.discards, discards) != discards;
+        if Arc::ptr_eq(&segments, &self.segments) && !is_stale {
             return Ok(());
         }
         let mut gone = Vec::new();
         for (base, piece) in &self.pieces {
             let at = segments.partition_point(|segment| segment.base_offset < *base);
             let is_there = segments.get(at).is_some_and(|it| Arc::ptr_eq(it, &piece.segment));
-            if !is_there {
+            if !is_there || is_stale {
                 gone.push(*base);
             }
         }
@@ -233,7 +247,12 @@ impl<D: Disk> Copying<D> {
 
     /// Copies the optional files of a segment. If they were deleted with the segment, the next step removes its copy.
     fn copy_others(&mut self, base: Offset) -> io::Result<()> {
-        for kind in [Kind::TransactionIndex, Kind::Bases, Kind::ProducerSnapshot] {
+        for kind in [
+            Kind::TransactionIndex,
+            Kind::TransactionSum,
+            Kind::Bases,
+            Kind::ProducerSnapshot,
+        ] {
             let (disk, source) = &self.source;
             match disk.open(&kind.path(source, base), OpenMode::Read) {
                 Ok(file) => self.copy_file(&file, &kind.path(&self.directory, base))?,

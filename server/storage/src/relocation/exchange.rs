@@ -137,6 +137,7 @@ fn promote<D: Disk>(
     if let Some(epoch) = log.latest_epoch() {
         moved.begin_epoch(epoch);
     }
+    moved.inherit_markers(log);
     let (copy, original) = (describe(&moved), describe(log));
     if copy != original {
         return Err(ExchangeError::Differs { copy, log: original });

@@ -15,7 +15,6 @@ use crate::file_names::{
     ARRIVAL_TIMES, CLEANED_SUFFIX, DELETED_SUFFIX, Kind, LEADER_EPOCH_CHECKPOINT, LEADER_EPOCH_COPY,
     REMOVED_TOMBSTONES, SEGMENT_LIST, SWAP_SUFFIX, TEMPORARY_SUFFIX,
 };
-use crate::inspect::TRANSACTION_ENTRY_BYTES;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_directory::{
     CLEAN_SHUTDOWN_FILE, Folder, FolderKind, KNOWN_TIME_FILE, LOCK_FILE, META_PROPERTIES, PARTITION_METADATA,
@@ -24,6 +23,7 @@ use crate::log_directory::{
 use crate::producer_state::{ProducerStates, SNAPSHOT_BYTES_MAX};
 use crate::quarantine::QUARANTINE_FILE;
 use crate::relocation::MOVE_FILE;
+use crate::transactions;
 
 /// The size of the largest leader epoch checkpoint that is read.
 const EPOCHS_BYTES_MAX: usize = 64 << 20;
@@ -191,7 +191,7 @@ fn partition<D: Disk>(
             .and_then(|opened| opened.size_bytes())
             .map_err(TransferError::io(&file))?;
         if let Some((Kind::TransactionIndex, _)) = kind {
-            partition.aborted_transactions += size_bytes / TRANSACTION_ENTRY_BYTES as u64;
+            partition.aborted_transactions += size_bytes / transactions::ENTRY_BYTES as u64;
         }
         partition.files.push(FileToCopy {
             name: entry.name.clone(),
@@ -232,7 +232,7 @@ fn is_taken(name: &str) -> bool {
 
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
-    matches!(Kind::parse(name), Some((Kind::Bases, _)))
+    matches!(Kind::parse(name), Some((Kind::Bases | Kind::TransactionSum, _)))
         || [
             ARRIVAL_TIMES,
             LEADER_EPOCH_COPY,

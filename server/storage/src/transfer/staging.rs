@@ -7,6 +7,7 @@ use super::inventory::{CHECKPOINTS, Inventory, exists};
 use super::{LOST_AND_FOUND, TransferError};
 use crate::disk::{Disk, File, OpenMode};
 use crate::file_names::TEMPORARY_SUFFIX;
+use crate::inspect::rebuild::complete_for_kafka;
 use crate::log_directory::{CLEAN_SHUTDOWN_FILE, LOCK_FILE};
 
 /// The suffix of a log directory that is being built.
@@ -17,7 +18,7 @@ const UNFINISHED_SUFFIX: &str = ".unfinished";
 pub struct CopyOptions {
     /// Hard-link sealed segments instead of copying them.
     pub link_complete_logs: bool,
-    /// Skip the files that are specific to Millstream.
+    /// Skip the files that are specific to Millstream, and rebuild the transaction indexes that are not verified.
     pub for_kafka: bool,
 }
 
@@ -121,6 +122,9 @@ impl<D: Disk> Staging<D> {
                 }
                 tally.files += 1;
                 progress(file.size_bytes);
+            }
+            if options.for_kafka {
+                complete_for_kafka(&self.disk, &source, &target).map_err(io(&target))?;
             }
             self.disk.sync_directory(&target).map_err(io(&target))?;
             tally.partitions += 1;

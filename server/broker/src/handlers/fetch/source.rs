@@ -10,7 +10,7 @@ use model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use protocol::Text;
 
 use crate::node::Broker;
-use crate::partitions::Partition;
+use crate::partitions::{Isolation, Partition};
 use crate::peers::DEBUGGING_REPLICA_ID;
 
 /// The sender of a fetch.
@@ -19,6 +19,7 @@ pub(super) struct Reader {
     replica_id: i32,
     /// The consumer's rack, if it may read from followers.
     rack: Option<Text>,
+    pub(super) isolation: Isolation,
 }
 
 pub(super) struct Source {
@@ -29,11 +30,15 @@ pub(super) struct Source {
 }
 
 impl Reader {
-    pub(super) fn new(broker: &Arc<Broker>, replica_id: i32, rack: Text) -> Self {
+    pub(super) fn new(broker: &Arc<Broker>, replica_id: i32, rack: Text, isolation_level: i8) -> Self {
         Reader {
             broker: broker.clone(),
             replica_id,
             rack: Some(rack).filter(|rack| !rack.is_empty() && broker.settings().replication.rack_aware_reads),
+            isolation: match replica_id {
+                DEBUGGING_REPLICA_ID => Isolation::ReadUncommitted,
+                _ => Isolation::from_wire(isolation_level),
+            },
         }
     }
 
@@ -64,13 +69,13 @@ impl Reader {
             _ if self.rack.is_some() && !partition.is_leader() => {
                 let can_serve = partition.is_in_sync() && (ends.log_start_offset..=log_end).contains(&from);
                 can_serve
-                    .then(|| up_to(ends.high_watermark))
+                    .then(|| up_to(self.isolation.end(ends)))
                     .ok_or(ErrorCode::NotLeaderOrFollower)
             }
             _ => {
                 self.broker.check_leads(partition, epoch)?;
                 Ok(match self.follower_in_rack(partition, from) {
-                    None => up_to(ends.high_watermark),
+                    None => up_to(self.isolation.end(ends)),
                     preferred => Source {
                         preferred,
                         ..up_to(from)

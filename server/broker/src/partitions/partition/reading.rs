@@ -1,4 +1,4 @@
-//! Reads of a partition's records and offsets. They take no lock and stop at the high watermark.
+//! Reads of a partition's records and offsets. They take no lock and stop at the high watermark or the last stable offset.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -7,11 +7,35 @@ use bytes::Bytes;
 use model::record_batch::DecompressionLimit;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::{FetchPosition, Fetched, LogEnds, WaiterId};
-use storage::{DamagedRange, EpochEnd, ReadError, ReadRequest, Wait};
+use storage::{AbortedTransaction, ActiveProducer, DamagedRange, EpochEnd, ReadError, ReadRequest, Wait};
 use tokio::sync::Notify;
 
 use super::{Committed, Partition, State, Waiting};
 use crate::errors::Refusal;
+
+/// Which records a consumer may see.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Isolation {
+    ReadUncommitted,
+    ReadCommitted,
+}
+
+impl Isolation {
+    pub(crate) fn from_wire(level: i8) -> Self {
+        match level {
+            1 => Isolation::ReadCommitted,
+            _ => Isolation::ReadUncommitted,
+        }
+    }
+
+    /// The offset at which the consumer stops.
+    pub(crate) fn end(self, ends: LogEnds) -> Offset {
+        match self {
+            Isolation::ReadUncommitted => ends.high_watermark,
+            Isolation::ReadCommitted => ends.last_stable_offset,
+        }
+    }
+}
 
 /// The fetch result of one partition.
 pub(crate) struct Slice {
@@ -19,6 +43,8 @@ pub(crate) struct Slice {
     pub(crate) record_count: u64,
     /// The offsets that `records` span.
     pub(crate) offsets: Range<Offset>,
+    /// The aborted transactions among `records`, if they were read with [`Isolation::ReadCommitted`].
+    pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) ends: Option<LogEnds>,
     /// Nothing was read, because the read would have blocked on the disk.
     pub(crate) on_disk: bool,
@@ -32,6 +58,7 @@ impl Slice {
             records: Bytes::new(),
             record_count: 0,
             offsets: Offset::ZERO..Offset::ZERO,
+            aborted: Vec::new(),
             ends,
             on_disk: false,
             has_more: false,
@@ -50,13 +77,15 @@ pub(crate) struct FoundOffset {
 impl Partition {
     /// Reads whole batches starting at `from`, up to the high watermark.
     pub(crate) fn read(&self, from: Offset, bytes_max: usize, first: bool, wait: Wait) -> Result<Slice, Refusal> {
-        self.read_range(from..self.ends().high_watermark, bytes_max, first, wait)
+        let range = from..self.ends().high_watermark;
+        self.read_range(range, Isolation::ReadUncommitted, bytes_max, first, wait)
     }
 
-    /// Like [`Partition::read`], for a range that may include uncommitted records.
+    /// Like [`Partition::read`], for any range. With [`Isolation::ReadCommitted`] it must not pass the last stable offset.
     pub(crate) fn read_range(
         &self,
         range: Range<Offset>,
+        isolation: Isolation,
         bytes_max: usize,
         first: bool,
         wait: Wait,
@@ -72,11 +101,17 @@ impl Partition {
             min_one: first,
             wait,
         };
-        match self.current_log.load().reader.read(request) {
-            Ok(read) => Ok(Slice {
+        let log = self.current_log.load();
+        let read = match isolation {
+            Isolation::ReadUncommitted => log.reader.read(request).map(|read| (read, Vec::new())),
+            Isolation::ReadCommitted => log.reader.read_committed(request),
+        };
+        match read {
+            Ok((read, aborted)) => Ok(Slice {
                 records: read.bytes,
                 record_count: read.record_count,
                 offsets: read.first_offset..read.next_offset,
+                aborted,
                 ends: Some(ends),
                 on_disk: false,
                 has_more: read.next_offset < range.end,
@@ -87,6 +122,11 @@ impl Partition {
             }),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Returns the producers that the log remembers. Takes the lock.
+    pub(crate) fn active_producers(&self) -> Vec<ActiveProducer> {
+        self.lock().replica.log().producers().active().collect()
     }
 
     /// Returns the known corrupt ranges.
@@ -112,20 +152,20 @@ impl Partition {
         }
     }
 
-    /// Finds the first committed record with a timestamp of `time` or later.
-    pub(crate) fn offset_at(&self, time: Timestamp) -> Result<Option<FoundOffset>, Refusal> {
+    /// Finds the first readable record with a timestamp of `time` or later.
+    pub(crate) fn offset_at(&self, time: Timestamp, isolation: Isolation) -> Result<Option<FoundOffset>, Refusal> {
         let found = self
             .reader()
             .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
-        Ok(self.committed(found))
+        Ok(self.readable(found, isolation))
     }
 
-    /// Finds the first committed record with the largest timestamp.
-    pub(crate) fn offset_of_greatest_time(&self) -> Result<Option<FoundOffset>, Refusal> {
+    /// Finds the first readable record with the largest timestamp.
+    pub(crate) fn offset_of_greatest_time(&self, isolation: Isolation) -> Result<Option<FoundOffset>, Refusal> {
         let found = self
             .reader()
             .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)?;
-        Ok(self.committed(found))
+        Ok(self.readable(found, isolation))
     }
 
     /// Returns the last point that this log shares with a reader whose record before `offset` had `last_epoch`, or `None`
@@ -144,8 +184,13 @@ impl Partition {
         }
     }
 
-    /// Registers for a wake-up when the high watermark has passed `seen`; `None` if it has, or never will.
-    pub(crate) fn wait_for_more(self: &Arc<Self>, seen: Offset, grown: &Arc<Notify>) -> Option<WaiterId> {
+    /// Registers for a wake-up when the end of the readable records has passed `seen`; `None` if it has, or never will.
+    pub(crate) fn wait_for_more(
+        self: &Arc<Self>,
+        seen: Offset,
+        isolation: Isolation,
+        grown: &Arc<Notify>,
+    ) -> Option<WaiterId> {
         if self.is_offline() {
             return None;
         }
@@ -156,7 +201,10 @@ impl Partition {
             effects,
             ..
         } = &mut *state;
-        let waiter = replica.wait_for_more(seen, effects)?;
+        let waiter = match isolation {
+            Isolation::ReadUncommitted => replica.wait_for_more(seen, effects)?,
+            Isolation::ReadCommitted => replica.wait_for_stable(seen, effects)?,
+        };
         waiting.insert(waiter, Waiting::Consumer(grown.clone()));
         self.carry_out(state);
         Some(waiter)
@@ -180,7 +228,7 @@ impl Partition {
         let grown = Arc::new(Notify::new());
         while self.is_leader() && self.has_uncommitted() {
             let seen = self.ends().high_watermark;
-            if seen < self.log_end_offset() && self.wait_for_more(seen, &grown).is_some() {
+            if seen < self.log_end_offset() && self.wait_for_more(seen, Isolation::ReadUncommitted, &grown).is_some() {
                 grown.notified().await;
             }
         }
@@ -194,8 +242,8 @@ impl Partition {
         state.replica.forget(waiter);
     }
 
-    fn committed(&self, found: Option<storage::TimestampOffset>) -> Option<FoundOffset> {
-        let end = self.ends().high_watermark;
+    fn readable(&self, found: Option<storage::TimestampOffset>, isolation: Isolation) -> Option<FoundOffset> {
+        let end = isolation.end(self.ends());
         found.filter(|found| found.offset < end).map(|found| FoundOffset {
             offset: found.offset,
             time: Some(found.timestamp),

@@ -1,15 +1,16 @@
-//! The changes that only a leader makes to a partition: appends and DeleteRecords.
+//! The changes that only a leader makes to a partition: appends, transaction markers and DeleteRecords.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::record_batch::BatchHeader;
 use model::{ErrorCode, Monotonic, Offset, ProducerId, Timestamp};
-use replication::{Produced, ProducerHistory};
-use storage::{Appended, Origin};
+use replication::{Marker, Produced, ProducerHistory, Replica, VerificationGuard};
+use storage::{AppendError, Appended, IncomingBatch, Origin};
 
 use super::{Committed, Partition, State};
 use crate::errors::Refusal;
+use crate::partitions::LogDisk;
 
 impl Partition {
     /// Appends one batch. With `wait_for_all`, also returns a receiver that resolves on commit, unless the batch is
@@ -42,22 +43,91 @@ impl Partition {
         origin: Origin,
         now: Timestamp,
     ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
-        let refuse_all = |code: ErrorCode| produced.iter().map(|_| Err(code.into())).collect();
-        if self.is_unlinked() {
-            let refusal = Refusal::new(ErrorCode::KafkaStorageError, "the partition's files were deleted");
-            return produced.iter().map(|_| Err(refusal.clone())).collect();
+        self.append_if(produced, expected_end, origin, now, |_| Ok(()))
+    }
+
+    /// As [`Replica::begin_verification`]. Only coordinators write to internal topics, so their sequences are ignored.
+    pub(crate) fn begin_verification(&self, header: &BatchHeader) -> Result<Option<VerificationGuard>, ErrorCode> {
+        let header = without_sequence_if(self.internal, *header);
+        self.lock().replica.begin_verification(&header)
+    }
+
+    /// Like [`Partition::append_all`] for one transactional batch, with the guard of its verification.
+    pub(crate) fn append_transactional(
+        self: &Arc<Self>,
+        produced: Produced<'_>,
+        guard: Option<VerificationGuard>,
+        expected_end: Option<Offset>,
+        origin: Origin,
+        now: Timestamp,
+    ) -> Result<(Appended, Option<Committed>), Refusal> {
+        let header = match produced.batch {
+            IncomingBatch::Raw(batch) => BatchHeader::parse(batch).map_err(AppendError::from)?,
+            IncomingBatch::Validated(batch) => batch.header(),
+        };
+        let header = without_sequence_if(origin != Origin::Client, header);
+        let check = |replica: &Replica<LogDisk>| replica.check_verified(&header, guard);
+        let mut outcomes = self.append_if(&[produced], expected_end, origin, now, check);
+        outcomes.pop().expect("each batch has an outcome")
+    }
+
+    /// As [`Replica::append_marker`]. Also checks `min.insync.replicas`.
+    pub(crate) fn append_marker(
+        self: &Arc<Self>,
+        marker: &Marker,
+        now: Timestamp,
+    ) -> Result<(Option<Appended>, Option<Committed>), Refusal> {
+        if self.is_leader() {
+            self.check_in_sync_replicas()?;
         }
-        if !self.is_writable() || !self.has_room(origin != Origin::Client) {
-            return refuse_all(ErrorCode::KafkaStorageError);
+        self.check_writable(Origin::Coordinator)?;
+        let mut state = self.lock();
+        let State { replica, effects, .. } = &mut *state;
+        let (appended, waiter) = replica.append_marker(marker, now, effects)?;
+        let committed = waiter.map(|waiter| state.await_result(waiter));
+        let size_bytes = appended.map_or(0, |it| it.size_bytes as u64);
+        self.appended_bytes.fetch_add(size_bytes, Ordering::AcqRel);
+        self.carry_out(state);
+        Ok((appended, committed))
+    }
+
+    fn check_writable(&self, origin: Origin) -> Result<(), Refusal> {
+        if self.is_unlinked() {
+            return Err(Refusal::new(
+                ErrorCode::KafkaStorageError,
+                "the partition's files were deleted",
+            ));
+        }
+        match self.is_writable() && self.has_room(origin != Origin::Client) {
+            true => Ok(()),
+            false => Err(ErrorCode::KafkaStorageError.into()),
+        }
+    }
+
+    /// Appends the batches if `check` passes under the same lock.
+    fn append_if(
+        self: &Arc<Self>,
+        produced: &[Produced<'_>],
+        expected_end: Option<Offset>,
+        origin: Origin,
+        now: Timestamp,
+        check: impl FnOnce(&Replica<LogDisk>) -> Result<(), ErrorCode>,
+    ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
+        let refuse_all = |refusal: Refusal| produced.iter().map(|_| Err(refusal.clone())).collect();
+        if let Err(refusal) = self.check_writable(origin) {
+            return refuse_all(refusal);
         }
         let mut state = self.lock();
         let State { replica, effects, .. } = &mut *state;
+        if let Err(code) = check(replica) {
+            return refuse_all(code.into());
+        }
         if expected_end.is_some_and(|end| replica.is_leader() && end != self.log_end_offset()) {
-            return refuse_all(client::conditional::CONFLICT);
+            return refuse_all(client::conditional::CONFLICT.into());
         }
         let outcomes = match replica.append_all(produced, origin, now, effects) {
             Ok(outcomes) => outcomes,
-            Err(code) => return refuse_all(code),
+            Err(code) => return refuse_all(code.into()),
         };
         let (mut size, mut new_records, mut new_bytes) = (0, 0, 0);
         let outcomes = outcomes.into_iter().map(|outcome| {
@@ -116,4 +186,12 @@ impl Partition {
         self.carry_out(state);
         Ok(deleted)
     }
+}
+
+/// All transactional batches of a coordinator have sequence 0, so each would look like a repeat of the one before.
+fn without_sequence_if(is_coordinators: bool, mut header: BatchHeader) -> BatchHeader {
+    if is_coordinators {
+        header.base_sequence = -1;
+    }
+    header
 }

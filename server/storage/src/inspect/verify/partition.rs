@@ -15,6 +15,7 @@ use crate::inspect::finding::{Fault, Finding, ListedEpoch};
 use crate::inspect::snapshot_check::SnapshotChecks;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_directory::{PARTITION_METADATA, SMALL_FILE_BYTES_MAX, parse_partition_metadata};
+use crate::transactions::OpenTransactions;
 
 /// The suffix of metadata log snapshots, which also consist of batches.
 const METADATA_SNAPSHOT_SUFFIX: &str = ".checkpoint";
@@ -29,6 +30,10 @@ pub(super) struct PartitionCheck<'a, D: Disk> {
     pub(super) looked: &'a mut VerifyTotals,
     entries: Vec<DirectoryEntry>,
     pub(super) snapshots: SnapshotChecks<'a, D>,
+    /// `None` after corruption, which may have destroyed a marker.
+    pub(super) open_transactions: Option<OpenTransactions>,
+    /// The offset of the first batch.
+    pub(super) first_offset: Option<Offset>,
     epochs: Option<LeaderEpochs>,
     /// An epoch fault is reported only once, because one wrong entry affects many batches.
     epochs_told: bool,
@@ -63,6 +68,8 @@ impl<'a, D: Disk> PartitionCheck<'a, D> {
             looked,
             entries,
             snapshots: SnapshotChecks::new(disk, directory, snapshots, !is_compacted),
+            open_transactions: Some(OpenTransactions::default()),
+            first_offset: None,
             epochs: None,
             epochs_told: false,
             last_epoch: None,

@@ -12,7 +12,7 @@ use crate::disk::{Disk, File};
 use crate::file_names::Kind;
 use crate::inspect::batch_file::{BatchAt, BatchFile, ReadBatchError, Step, UnreadableRange};
 use crate::inspect::finding::Fault;
-use crate::inspect::index_check::{OffsetIndexCheck, TimeIndexCheck, check_transaction_index};
+use crate::inspect::index_check::{AbortCheck, OffsetIndexCheck, TimeIndexCheck, check_transaction_index};
 use crate::recovery::read_marker;
 
 /// The number of bytes between progress reports.
@@ -24,6 +24,7 @@ const GROWTHS_MAX: u32 = 100;
 struct Indexes<'f, F> {
     offsets: Option<OffsetIndexCheck<'f, F>>,
     times: Option<TimeIndexCheck<'f, F>>,
+    aborts: AbortCheck<'f, F>,
 }
 
 impl<F: File> Indexes<'_, F> {
@@ -58,6 +59,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
         // Read the index sizes before the log size, because a running node writes the log first.
         let offset_file = self.open_sized(Kind::OffsetIndex, base);
         let time_file = self.open_sized(Kind::TimeIndex, base);
+        let transaction_file = self.open_sized(Kind::TransactionIndex, base);
         let mut log = match BatchFile::open(self.disk, &path) {
             Ok(log) => log,
             // A running node has deleted it.
@@ -81,6 +83,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
         let mut indexes = Indexes {
             offsets: self.readable(Kind::OffsetIndex, base, offsets),
             times: self.readable(Kind::TimeIndex, base, times),
+            aborts: AbortCheck::new(transaction_file.as_ref()),
         };
         let mut place = SegmentScan {
             path: &path,
@@ -97,8 +100,10 @@ impl<D: Disk> PartitionCheck<'_, D> {
             self.found(path.clone(), Fault::Io(error.to_string()));
             self.snapshots.stop_comparing();
         }
+        // The index of the active segment is written after its markers, and rebuilt after a crash.
+        let unlisted = indexes.aborts.unlisted.filter(|_| !is_last || self.recorded.clean);
         self.finish_indexes(&place, indexes, log.size_bytes());
-        let transactions = self.check_transactions(base);
+        let transactions = self.check_transactions(base, transaction_file, unlisted);
         self.readable(Kind::TransactionIndex, base, Some(transactions));
     }
 
@@ -136,6 +141,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
             let count = base.since(end);
             self.found_at(path, 0, Some((end, base)), Fault::OffsetGap { count });
             self.snapshots.stop_comparing();
+            self.open_transactions = None;
         }
         self.expect_at_least(base);
     }
@@ -240,6 +246,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
 
     fn damaged(&mut self, indexes: &mut Indexes<'_, D::File>, to: u64) -> io::Result<()> {
         self.snapshots.stop_comparing();
+        self.open_transactions = None;
         indexes.pass_over(to)
     }
 
@@ -273,7 +280,18 @@ impl<D: Disk> PartitionCheck<'_, D> {
             self.check_epoch(place.path, *position, offsets, epoch);
         }
         self.snapshots.before(offsets.0, self.watcher);
-        self.snapshots.note(header, read_marker(log.file(), header, *position)?);
+        let marker = read_marker(log.file(), header, *position)?;
+        self.snapshots.note(header, marker);
+        let first = *self.first_offset.get_or_insert(offsets.0);
+        if let Some(aborted) = self
+            .open_transactions
+            .as_mut()
+            .and_then(|open| open.note(header, marker))
+        {
+            indexes
+                .aborts
+                .visit(aborted, if self.is_compacted { Offset::MAX } else { first })?;
+        }
         self.expected = Some(offsets.1);
         if let Some(index) = &mut indexes.offsets {
             index.visit(header, *position)?;
@@ -314,6 +332,7 @@ impl<D: Disk> PartitionCheck<'_, D> {
             let count = first.since(from);
             self.found_at(place.path, position, Some((from, first)), Fault::OffsetGap { count });
             self.snapshots.stop_comparing();
+            self.open_transactions = None;
         }
         false
     }
@@ -379,12 +398,19 @@ impl<D: Disk> PartitionCheck<'_, D> {
         }
     }
 
-    fn check_transactions(&mut self, base: Offset) -> io::Result<()> {
+    fn check_transactions(
+        &mut self,
+        base: Offset,
+        file: Option<(D::File, u64)>,
+        unlisted: Option<Offset>,
+    ) -> io::Result<()> {
         let path = Kind::TransactionIndex.path(self.directory, base);
-        let Some(file) = self.open(&path)? else { return Ok(()) };
         let end = self.expected.unwrap_or(base);
-        if let Some((position, fault)) = check_transaction_index(&file, file.size_bytes()?, base, end)? {
-            self.found_at(&path, position, None, fault);
+        let malformed = file.map(|(file, size)| check_transaction_index(&file, size, base, end));
+        match (malformed.transpose()?.flatten(), unlisted) {
+            (Some((position, fault)), _) => self.found_at(&path, position, None, fault),
+            (None, Some(marker)) => self.found(path, Fault::TransactionIndexIncomplete { marker }),
+            (None, None) => {}
         }
         Ok(())
     }
