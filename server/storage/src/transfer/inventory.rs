@@ -199,7 +199,7 @@ fn is_taken(name: &str) -> bool {
 
 fn is_own(name: &str) -> bool {
     let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
-    matches!(Kind::parse(name), Some((Kind::Bases, _)))
+    matches!(Kind::parse(name), Some((Kind::Bases | Kind::TransactionSum, _)))
         || [
             ARRIVAL_TIMES,
             LEADER_EPOCH_COPY,
