@@ -15,8 +15,8 @@ use security::Authorizer;
 
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
-    describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id, list_offsets, metadata,
-    offset_for_leader_epoch, produce, describe_producers, transactions, txn_offset_commit, write_txn_markers,
+    describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
+    list_offsets, metadata, offset_for_leader_epoch, produce, transactions, txn_offset_commit, write_txn_markers,
 };
 use crate::workers::Workers;
 
@@ -122,8 +122,15 @@ impl BrokerDispatch {
             Request::ApiVersions(request) => api_versions::handle(broker, context, &request, &self.versions),
             Request::FindCoordinator(request) => find_coordinator::handle(broker, context, request).await,
             Request::DeleteRecords(request) => delete_records::handle(broker, request).await,
-            Request::InitProducerId(it) if it.transactional_id.is_none() => init_producer_id::handle(workers, &it).await,
-            Request::InitProducerId(_) | Request::AddPartitionsToTxn(_) | Request::AddOffsetsToTxn(_) | Request::EndTxn(_) | Request::DescribeTransactions(_) | Request::ListTransactions(_) => transactions::handle(workers, context, request).await,
+            Request::InitProducerId(it) if it.transactional_id.is_none() => {
+                init_producer_id::handle(workers, &it).await
+            }
+            Request::InitProducerId(_)
+            | Request::AddPartitionsToTxn(_)
+            | Request::AddOffsetsToTxn(_)
+            | Request::EndTxn(_)
+            | Request::DescribeTransactions(_)
+            | Request::ListTransactions(_) => transactions::handle(workers, context, request).await,
             Request::TxnOffsetCommit(request) => txn_offset_commit::handle(workers, context, request).await,
             Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),

@@ -46,13 +46,20 @@ impl Peers {
 
     pub(crate) async fn call(&self, to: BrokerId, request: Request, wait: Duration) -> Result<Response, PeerError> {
         let address = address_of(&self.broker, to)?;
-        Ok(self.pool.call(&address, Lane::Exclusive, request, i16::MAX, wait).await?)
+        Ok(self
+            .pool
+            .call(&address, Lane::Exclusive, request, i16::MAX, wait)
+            .await?)
     }
 }
 
 /// Connects to broker `to`. `purpose` ends the client id.
 pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Result<Peer, PeerError> {
-    let connected = timeout(CONNECT_WAIT_MAX, connector(broker, purpose).peer(&address_of(broker, to)?)).await;
+    let connected = timeout(
+        CONNECT_WAIT_MAX,
+        connector(broker, purpose).peer(&address_of(broker, to)?),
+    )
+    .await;
     Ok(connected.map_err(|_| PeerError::Silent)??)
 }
 
@@ -64,7 +71,9 @@ fn address_of(broker: &Broker, to: BrokerId) -> Result<String, PeerError> {
     let (settings, image) = (broker.settings(), broker.view().image);
     let listener = &settings.listeners.inter_broker_name;
     let endpoint = image.cluster.broker(to).and_then(|it| it.endpoint(listener));
-    endpoint.map(address).ok_or_else(|| PeerError::NoListener(listener.clone()))
+    endpoint
+        .map(address)
+        .ok_or_else(|| PeerError::NoListener(listener.clone()))
 }
 
 pub(crate) fn address(endpoint: &Endpoint) -> String {

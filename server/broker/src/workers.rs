@@ -102,7 +102,9 @@ impl Workers {
 
     pub(crate) async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {
         let broker = &self.broker;
-        self.producer_ids.next(broker.controller(), broker.id().get(), broker.epoch()).await
+        self.producer_ids
+            .next(broker.controller(), broker.id().get(), broker.epoch())
+            .await
     }
 
     /// Stops everything that writes to the logs. Blocks until the threads have ended.

@@ -89,6 +89,8 @@ pub(crate) struct WrittenMarkers {
 #[derive(Clone, Copy, Debug, Default)]
 struct WrittenMarker {
     end: Offset,
+    /// The end of the last marker that did not raise the epoch. The others fence the late batches of their transaction.
+    same_epoch_end: Offset,
     decision: Option<(i32, Offset)>,
 }
 
@@ -97,6 +99,9 @@ impl WrittenMarkers {
     pub(crate) fn note(&mut self, marker: &Marker, end: Offset) {
         let last = self.last.entry(marker.producer_id).or_default();
         last.end = end;
+        if !marker.raises_epoch {
+            last.same_epoch_end = end;
+        }
         last.decision = last.decision.max(marker.decision());
     }
 
@@ -106,9 +111,12 @@ impl WrittenMarkers {
         (marker.decision()? <= last.decision?).then_some(last.end)
     }
 
-    /// Whether the producer may have had a marker since the guard was taken.
+    /// Whether the producer may have had a marker since the guard was taken that has ended the verified transaction.
     pub(crate) fn has_since(&self, producer: ProducerId, guard: VerificationGuard) -> bool {
-        self.last.get(&producer).map_or(self.forgotten_to, |it| it.end) > guard.log_end
+        self.last
+            .get(&producer)
+            .map_or(self.forgotten_to, |it| it.same_epoch_end)
+            > guard.log_end
     }
 
     /// Keeps no more markers than the log has producers.

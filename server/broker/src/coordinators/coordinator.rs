@@ -91,7 +91,11 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
     ///
     /// # Errors
     /// If the shard is still loading, or another broker leads the partition.
-    pub(crate) fn submit(self: &Arc<Self>, call: Call<'_>, guard: Option<VerificationGuard>) -> Result<oneshot::Receiver<Response>, ErrorCode> {
+    pub(crate) fn submit(
+        self: &Arc<Self>,
+        call: Call<'_>,
+        guard: Option<VerificationGuard>,
+    ) -> Result<oneshot::Receiver<Response>, ErrorCode> {
         let mut state = self.lock();
         match state.phase {
             Phase::Loading | Phase::Stale => return Err(ErrorCode::CoordinatorLoadInProgress),
@@ -195,7 +199,12 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         Some(state.next_tick.map(|due| Instant::now() + due.since(now)))
     }
 
-    fn step(self: &Arc<Self>, state: &mut State<S>, guard: Option<VerificationGuard>, input: &dyn Fn(&mut S, Now, &mut Vec<Effect>)) {
+    fn step(
+        self: &Arc<Self>,
+        state: &mut State<S>,
+        guard: Option<VerificationGuard>,
+        input: &dyn Fn(&mut S, Now, &mut Vec<Effect>),
+    ) {
         let Phase::Active(runner) = &mut state.phase else {
             return;
         };
@@ -289,7 +298,13 @@ impl Log for Appends<'_> {
             false => self.partition.append(batch, Origin::Coordinator, now, true),
             true => self.partition.check_in_sync_replicas().and_then(|()| {
                 let (batch, wait) = (batch[..].into(), true);
-                self.partition.append_transactional(Produced { batch, wait }, self.guard, None, Origin::Coordinator, now)
+                self.partition.append_transactional(
+                    Produced { batch, wait },
+                    self.guard,
+                    None,
+                    Origin::Coordinator,
+                    now,
+                )
             }),
         };
         let (appended, committed) = appended.map_err(|it| it.code)?;

@@ -84,7 +84,12 @@ impl Coordinators {
         let Some(known) = self.known_transactions(Vec::from_iter(producers)).await else {
             return;
         };
-        for Open { partition, producer, first_offset } in suspects {
+        for Open {
+            partition,
+            producer,
+            first_offset,
+        } in suspects
+        {
             let (topic, index) = (partition.topic().as_str(), partition.index().get());
             if known.contains(&(producer.id.get(), topic.to_owned().into(), index)) {
                 continue;
@@ -98,7 +103,8 @@ impl Coordinators {
                 condition: MarkerCondition::OpenSince(*first_offset),
             };
             let is_same = |it: &Open| it.producer.id == producer.id && it.first_offset == *first_offset;
-            if open_transactions(partition).any(|it| is_same(&it)) && self.markers.append(topic, index, &marker).is_ok() {
+            if open_transactions(partition).any(|it| is_same(&it)) && self.markers.append(topic, index, &marker).is_ok()
+            {
                 warn!(topic, partition = index, producer_id = %producer.id, offset = %first_offset, "aborting an open transaction that no coordinator knows");
             }
         }
@@ -128,7 +134,12 @@ impl Coordinators {
             ids.extend(listed.transaction_states.into_iter().map(|it| it.transactional_id));
             for state in self.describe_all(broker, &ids).await? {
                 for topic in &state.topics {
-                    known.extend(topic.partitions.iter().map(|index| (state.producer_id, topic.topic.clone(), *index)));
+                    known.extend(
+                        topic
+                            .partitions
+                            .iter()
+                            .map(|index| (state.producer_id, topic.topic.clone(), *index)),
+                    );
                 }
             }
         }
@@ -138,7 +149,11 @@ impl Coordinators {
     /// Empty if the topic does not exist. `None` if a partition has no leader.
     fn transaction_leaders(&self) -> Option<BTreeMap<PartitionIndex, (BrokerId, LeaderEpoch)>> {
         let image = self.broker.view().image;
-        let partitions = image.topics.by_name(TRANSACTIONS_TOPIC).into_iter().flat_map(|it| &it.partitions);
+        let partitions = image
+            .topics
+            .by_name(TRANSACTIONS_TOPIC)
+            .into_iter()
+            .flat_map(|it| &it.partitions);
         partitions
             .map(|(index, it)| Some((*index, (it.leader?, it.leader_epoch))))
             .collect()

@@ -90,7 +90,14 @@ impl<S: Shard + Send + 'static> Led<S> {
         let clock = self.broker.clock().clone();
         let (coordinator, task) = Coordinator::start(partition.clone(), empty_shard, Box::new(send_markers), clock);
         let task = task.abort_handle();
-        running.insert(partition.index(), Running { coordinator, task, epoch });
+        running.insert(
+            partition.index(),
+            Running {
+                coordinator,
+                task,
+                epoch,
+            },
+        );
     }
 
     pub(super) fn stop(&self, index: PartitionIndex) {

@@ -51,7 +51,10 @@ impl MarkerWriter {
     }
 
     /// Appends the markers of a request. The future resolves when they are committed.
-    pub(crate) fn write(&self, request: WriteTxnMarkersRequest) -> impl Future<Output = WriteTxnMarkersResponse> + use<> {
+    pub(crate) fn write(
+        &self,
+        request: WriteTxnMarkersRequest,
+    ) -> impl Future<Output = WriteTxnMarkersResponse> + use<> {
         let mut appended = Vec::new();
         for marker in &request.markers {
             for topic in &marker.topics {
@@ -96,7 +99,8 @@ impl MarkerWriter {
         let (mut by_leader, mut settled) = (BTreeMap::<BrokerId, Partitions>::new(), Partitions::new());
         for (topic, index) in &markers.partitions {
             // The topic existed when it was added, and this broker has seen all metadata up to its own election.
-            let Some(partition) = PartitionIndex::from_wire(*index).and_then(|it| view.image.topics.partition(topic, it))
+            let Some(partition) =
+                PartitionIndex::from_wire(*index).and_then(|it| view.image.topics.partition(topic, it))
             else {
                 settled.insert((topic.clone(), *index));
                 continue;

@@ -77,7 +77,8 @@ impl Coordinators {
         let retry_end = Instant::now() + RETRY_WAIT_MAX;
         loop {
             let verdicts = self.verify_once(joining.transactional_id, &request).await;
-            let is_early = |all: &BTreeMap<_, ErrorCode>| all.values().any(|it| *it == ErrorCode::ConcurrentTransactions);
+            let is_early =
+                |all: &BTreeMap<_, ErrorCode>| all.values().any(|it| *it == ErrorCode::ConcurrentTransactions);
             if !verdicts.as_ref().is_ok_and(is_early) || Instant::now() >= retry_end {
                 return Verdicts(verdicts);
             }

@@ -29,7 +29,11 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 10] = [
 
 pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
     let wants_operations = matches!(&request, Request::DescribeGroups(it) if it.include_authorized_operations);
-    let mut response = workers.coordinators.groups.call(context, &request, Extras::default()).await;
+    let mut response = workers
+        .coordinators
+        .groups
+        .call(context, &request, Extras::default())
+        .await;
     let broker = &workers.broker;
     broker
         .authorizer()

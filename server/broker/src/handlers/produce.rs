@@ -92,7 +92,10 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
     let go_together = |one: &Accepted, next: &Accepted| {
-        Arc::ptr_eq(&one.partition, &next.partition) && one.expected_offset.or(next.expected_offset).is_none() && !one.is_transactional && !next.is_transactional
+        Arc::ptr_eq(&one.partition, &next.partition)
+            && one.expected_offset.or(next.expected_offset).is_none()
+            && !one.is_transactional
+            && !next.is_transactional
     };
     for together in accepted.chunk_by(go_together) {
         append_in_order(workers, together, &mut started);
@@ -270,7 +273,13 @@ fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
         wait: accepted.wait,
     });
     let produced: Vec<_> = produced.collect();
-    let Accepted { partition, expected_offset, guard, is_transactional, .. } = &together[0];
+    let Accepted {
+        partition,
+        expected_offset,
+        guard,
+        is_transactional,
+        ..
+    } = &together[0];
     let now = workers.broker.clock().now();
     let outcomes = match is_transactional {
         true => vec![partition.append_transactional(produced[0], *guard, *expected_offset, Origin::Client, now)],
@@ -291,6 +300,12 @@ fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
                     partition: partition.clone(),
                     reached,
                 }));
+            }
+            Err(Refusal {
+                code: code @ ErrorCode::ConcurrentTransactions,
+                ..
+            }) => {
+                started.refuse(*position, &transactional::unverified(code, started.context.api_version));
             }
             Err(refusal) => started.refuse(*position, &refusal),
         }

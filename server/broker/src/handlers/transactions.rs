@@ -65,7 +65,9 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
         return Answer::Close;
     }
     if let (Response::ListTransactions(listed), Some(pattern)) = (&mut response, pattern) {
-        listed.transaction_states.retain(|it| pattern.is_match(&it.transactional_id));
+        listed
+            .transaction_states
+            .retain(|it| pattern.is_match(&it.transactional_id));
     }
     broker
         .authorizer()

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use coordinator::routing::partition_for;
 use coordinator::{Producer, TopicLookup, refusal};
 use model::ErrorCode;
+use model::record_batch::BatchHeader;
 use network::{Answer, RequestContext};
 use protocol::Request;
 use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequest;
@@ -23,13 +24,20 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=6;
 const FIRST_WITH_ABORTABLE_ERROR: i16 = 4;
 const FIRST_THAT_ADDS: i16 = 5;
 
-pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: TxnOffsetCommitRequest) -> Answer {
+pub(crate) async fn handle(
+    workers: &Arc<Workers>,
+    context: &RequestContext,
+    request: TxnOffsetCommitRequest,
+) -> Answer {
     let version = context.api_version;
     let verified = verify(workers, &request, version).await;
     let request = Request::from(request);
     Answer::now(match verified {
         Ok(guard) => {
-            let extras = Extras { guard, ..Extras::default() };
+            let extras = Extras {
+                guard,
+                ..Extras::default()
+            };
             workers.coordinators.groups.call(context, &request, extras).await
         }
         Err(code) => refusal(&request, version, code),
@@ -47,7 +55,10 @@ async fn verify(
     let view = broker.view();
     let has_known_partition = request.topics.iter().any(|topic| {
         let name = view.name(topic.topic_id).unwrap_or_else(|| topic.name.to_string());
-        topic.partitions.iter().any(|it| view.has_partition(&name, it.partition_index))
+        topic
+            .partitions
+            .iter()
+            .any(|it| view.has_partition(&name, it.partition_index))
     });
     if !has_known_partition {
         // Nothing will be written, so no transaction begins.
@@ -57,8 +68,20 @@ async fn verify(
     let index = partition_for(&request.group_id, partitions.ok_or(ErrorCode::NotCoordinator)?).get();
     let partition = broker.leader(TopicKey::Name(OFFSETS_TOPIC), index, None);
     let partition = partition.or(Err(ErrorCode::NotCoordinator))?;
-    let guard = partition.begin_coordinator_verification(producer.id, producer.epoch);
-    let Some(guard) = guard.map_err(|code| if code.is_retriable() { ErrorCode::NotCoordinator } else { code })? else {
+    let guard = partition.begin_verification(&BatchHeader {
+        producer_id: request.producer_id,
+        producer_epoch: request.producer_epoch,
+        base_sequence: -1,
+        ..BatchHeader::default()
+    });
+    let Some(guard) = guard.map_err(|code| {
+        if code.is_retriable() {
+            ErrorCode::NotCoordinator
+        } else {
+            code
+        }
+    })?
+    else {
         return Ok(None);
     };
     let joining = Joining {

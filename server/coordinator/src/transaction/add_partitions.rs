@@ -99,9 +99,11 @@ pub(super) fn refuse_unknown_partitions(call: &Call<'_>) -> Option<Response> {
         return None;
     }
     let response = crate::refusal(call.request, call.version, ErrorCode::None);
-    Some(with_partition_codes(response, |topic, index| match exists(topic, index) {
-        true => ErrorCode::OperationNotAttempted,
-        false => ErrorCode::UnknownTopicOrPartition,
+    Some(with_partition_codes(response, |topic, index| {
+        match exists(topic, index) {
+            true => ErrorCode::OperationNotAttempted,
+            false => ErrorCode::UnknownTopicOrPartition,
+        }
     }))
 }
 

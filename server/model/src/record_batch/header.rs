@@ -122,7 +122,7 @@ impl Attributes {
 }
 
 /// The raw header fields. [`BatchHeader::parse`] checks that offsets and counts are in range.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct BatchHeader {
     pub base_offset: i64,
     /// Bytes from the partition leader epoch on; [`BatchHeader::size_bytes`] is the whole batch.

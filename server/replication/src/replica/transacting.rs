@@ -14,6 +14,8 @@ enum Place {
     Duplicate,
     Continues,
     Opens,
+    /// It must wait for the marker of the producer's transaction of an earlier epoch.
+    Early,
 }
 
 impl<D: Disk> Replica<D> {
@@ -43,20 +45,19 @@ impl<D: Disk> Replica<D> {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if this replica does not lead. INVALID_PRODUCER_EPOCH if the producer is fenced.
-    /// CONCURRENT_TRANSACTIONS if a transaction of an earlier epoch is open, which the batch would join.
     pub fn begin_verification(&self, header: &BatchHeader) -> Result<Option<VerificationGuard>, ErrorCode> {
         let guard = VerificationGuard {
             epoch: (self.state.leader_epoch, self.leader()?.epoch_start()),
             log_end: self.log.log_end_offset(),
         };
-        Ok((self.place(header)? == Place::Opens).then_some(guard))
+        Ok(matches!(self.place(header)?, Place::Opens | Place::Early).then_some(guard))
     }
 
     /// Call this under the same lock as the append of a transactional batch.
     ///
     /// # Errors
-    /// INVALID_TXN_STATE if the batch would open a transaction without a guard, or if its producer has had a marker since
-    /// the guard was taken. NOT_LEADER_OR_FOLLOWER if the leader epoch has changed since. Otherwise as
+    /// CONCURRENT_TRANSACTIONS if the batch must be verified again: its producer has had a marker since it was, or a
+    /// transaction of an earlier epoch is still open. NOT_LEADER_OR_FOLLOWER if the leader epoch has changed. Otherwise as
     /// [`Replica::begin_verification`].
     pub fn check_verified(&self, header: &BatchHeader, guard: Option<VerificationGuard>) -> Result<(), ErrorCode> {
         let leader = self.leader()?;
@@ -70,8 +71,8 @@ impl<D: Disk> Replica<D> {
             (_, Some(guard)) if guard.epoch != (self.state.leader_epoch, leader.epoch_start()) => {
                 Err(ErrorCode::NotLeaderOrFollower)
             }
-            (_, Some(guard)) if !has_marker(guard) => Ok(()),
-            _ => Err(ErrorCode::InvalidTxnState),
+            (Place::Opens | Place::Continues, Some(guard)) if !has_marker(guard) => Ok(()),
+            _ => Err(ErrorCode::ConcurrentTransactions),
         }
     }
 
@@ -142,7 +143,7 @@ impl<D: Disk> Replica<D> {
         {
             None => Ok(Place::Opens),
             Some((epoch, _)) if Some(epoch) == header.producer_epoch() => Ok(Place::Continues),
-            Some(_) => Err(ErrorCode::ConcurrentTransactions),
+            Some(_) => Ok(Place::Early),
         }
     }
 }

@@ -39,16 +39,19 @@ impl TopicLookup for AnyTopic {
 async fn call(coordinator: &Arc<Coordinator<GroupShard>>, request: Request) -> Option<Response> {
     let deadline = Instant::now() + LOAD_WAIT_MAX;
     loop {
-        let answer = coordinator.submit(Call {
-            request: &request,
-            version: 7,
-            client_id: "",
-            client_address: Ipv4Addr::LOCALHOST.into(),
-            connection: 0,
-            new_producer_id: None,
-            entropy: [0; 16],
-            topics: &AnyTopic,
-        }, None);
+        let answer = coordinator.submit(
+            Call {
+                request: &request,
+                version: 7,
+                client_id: "",
+                client_address: Ipv4Addr::LOCALHOST.into(),
+                connection: 0,
+                new_producer_id: None,
+                entropy: [0; 16],
+                topics: &AnyTopic,
+            },
+            None,
+        );
         match answer {
             Err(ErrorCode::CoordinatorLoadInProgress) if Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(1)).await;

@@ -18,7 +18,12 @@ const FIRST_THAT_ADDS: i16 = 12;
 
 /// Asks the coordinator about those of a request's batches that would open a transaction, and returns the batches that may
 /// be appended.
-pub(super) async fn verify(workers: &Workers, id: &Text, started: &mut Started, mut batches: Vec<Accepted>) -> Vec<Accepted> {
+pub(super) async fn verify(
+    workers: &Workers,
+    id: &Text,
+    started: &mut Started,
+    mut batches: Vec<Accepted>,
+) -> Vec<Accepted> {
     let version = started.context.api_version;
     let mut retain = |batches: &mut Vec<Accepted>, check: &mut dyn FnMut(&mut Accepted) -> Result<(), Refusal>| {
         batches.retain_mut(|accepted| {
@@ -62,7 +67,11 @@ pub(super) async fn verify(workers: &Workers, id: &Text, started: &mut Started, 
 }
 
 /// With transactions V2, each transaction has its own epoch. Its first batch is missing unless the sequence begins at 0.
-pub(super) fn check_first_sequence(accepted: &Accepted, history: ProducerHistory, started: &Started) -> Result<(), Refusal> {
+pub(super) fn check_first_sequence(
+    accepted: &Accepted,
+    history: ProducerHistory,
+    started: &Started,
+) -> Result<(), Refusal> {
     let is_first = accepted.guard.is_some() && history != ProducerHistory::Known;
     let has_gap = || BatchHeader::parse(&accepted.batch).is_ok_and(|it| it.base_sequence != 0);
     match is_first && started.context.api_version >= FIRST_THAT_ADDS && has_gap() {
@@ -76,16 +85,20 @@ fn judge(verdicts: &Verdicts, accepted: &Accepted, version: i16) -> Result<(), R
     match verdicts.of(topic.as_str(), index.get()) {
         _ if accepted.guard.is_none() => Ok(()),
         Ok(()) => Ok(()),
-        Err(code @ ErrorCode::ConcurrentTransactions) if version >= FIRST_THAT_ADDS => Err(code.into()),
-        // All producers retry after this code, whereas some fail after the coordinator's.
-        Err(code) if code.is_retriable() => Err(Refusal::new(
-            ErrorCode::NotEnoughReplicas,
-            format!("cannot verify that the transaction includes this partition: {code}"),
-        )),
+        Err(code) if code.is_retriable() => Err(unverified(code, version)),
         Err(ErrorCode::TransactionAbortable) if version < FIRST_WITH_ABORTABLE_ERROR => Err(Refusal::new(
             ErrorCode::InvalidTxnState,
             "the partition was not added to the transaction",
         )),
         Err(code) => Err(code.into()),
     }
+}
+
+/// All producers retry after NOT_ENOUGH_REPLICAS, whereas some fail after a coordinator's code.
+pub(super) fn unverified(cause: ErrorCode, version: i16) -> Refusal {
+    if cause == ErrorCode::ConcurrentTransactions && version >= FIRST_THAT_ADDS {
+        return cause.into();
+    }
+    let message = format!("cannot verify that the transaction includes this partition: {cause}");
+    Refusal::new(ErrorCode::NotEnoughReplicas, message)
 }

@@ -43,13 +43,12 @@ impl Partition {
         origin: Origin,
         now: Timestamp,
     ) -> Vec<Result<(Appended, Option<Committed>), Refusal>> {
-        self.append_if(produced, expected_end, origin, now, |_| Ok(()))
+        self.append_if(produced, origin, now, |replica| check_end(replica, expected_end))
     }
 
-    /// As [`Replica::begin_verification`]. Only coordinators write to internal topics, so their sequences are ignored.
+    /// As [`Replica::begin_verification`].
     pub(crate) fn begin_verification(&self, header: &BatchHeader) -> Result<Option<VerificationGuard>, ErrorCode> {
-        let header = without_sequence_if(self.internal, *header);
-        self.lock().replica.begin_verification(&header)
+        self.lock().replica.begin_verification(header)
     }
 
     /// Like [`Partition::append_all`] for one transactional batch, with the guard of its verification.
@@ -65,9 +64,25 @@ impl Partition {
             IncomingBatch::Raw(batch) => BatchHeader::parse(batch).map_err(AppendError::from)?,
             IncomingBatch::Validated(batch) => batch.header(),
         };
-        let header = without_sequence_if(origin != Origin::Client, header);
-        let check = |replica: &Replica<LogDisk>| replica.check_verified(&header, guard);
-        let mut outcomes = self.append_if(&[produced], expected_end, origin, now, check);
+        // All transactional batches of a coordinator have sequence 0, so each would look like a repeat of the one before.
+        let base_sequence = if origin == Origin::Client {
+            header.base_sequence
+        } else {
+            -1
+        };
+        let header = BatchHeader {
+            base_sequence,
+            ..header
+        };
+        let check = |replica: &Replica<LogDisk>| {
+            replica.check_verified(&header, guard)?;
+            // A retry finds the log longer by its own first attempt.
+            check_end(
+                replica,
+                expected_end.filter(|_| !matches!(replica.log().check_sequence(&header), Ok(Some(_)))),
+            )
+        };
+        let mut outcomes = self.append_if(&[produced], origin, now, check);
         outcomes.pop().expect("each batch has an outcome")
     }
 
@@ -108,7 +123,6 @@ impl Partition {
     fn append_if(
         self: &Arc<Self>,
         produced: &[Produced<'_>],
-        expected_end: Option<Offset>,
         origin: Origin,
         now: Timestamp,
         check: impl FnOnce(&Replica<LogDisk>) -> Result<(), ErrorCode>,
@@ -121,9 +135,6 @@ impl Partition {
         let State { replica, effects, .. } = &mut *state;
         if let Err(code) = check(replica) {
             return refuse_all(code.into());
-        }
-        if expected_end.is_some_and(|end| replica.is_leader() && end != self.log_end_offset()) {
-            return refuse_all(client::conditional::CONFLICT.into());
         }
         let outcomes = match replica.append_all(produced, origin, now, effects) {
             Ok(outcomes) => outcomes,
@@ -188,10 +199,9 @@ impl Partition {
     }
 }
 
-/// All transactional batches of a coordinator have sequence 0, so each would look like a repeat of the one before.
-fn without_sequence_if(is_coordinators: bool, mut header: BatchHeader) -> BatchHeader {
-    if is_coordinators {
-        header.base_sequence = -1;
+fn check_end(replica: &Replica<LogDisk>, expected: Option<Offset>) -> Result<(), ErrorCode> {
+    match expected.is_some_and(|end| replica.is_leader() && end != replica.log().log_end_offset()) {
+        true => Err(client::conditional::CONFLICT),
+        false => Ok(()),
     }
-    header
 }
