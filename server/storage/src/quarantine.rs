@@ -113,9 +113,12 @@ impl<D: Disk> Shared<D> {
         let quarantine = &self.quarantine;
         let _one = quarantine.examining.lock().unwrap_or_else(PoisonError::into_inner);
         let truncations = self.truncations.load(Ordering::Acquire);
+        // An append publishes its epoch and its end before its size. A batch beyond those would look corrupt.
+        let size = segment.size();
         let epochs = self.with_epochs(Clone::clone);
-        let limit = segment.limit().unwrap_or_else(|| self.log_end_offset());
-        let examined = examine(segment, limit, &epochs, |_| Ok(()))?;
+        let appended_to = Some(segment.end_max()).filter(|end| end.get() < i64::MAX);
+        let limit = segment.limit().unwrap_or_else(|| self.log_end_offset().max(appended_to.unwrap_or_default()));
+        let examined = examine_first(size, segment, limit, &epochs, |_| Ok(()))?;
         if truncations != self.truncations.load(Ordering::Acquire) {
             return Ok(());
         }
@@ -252,9 +255,19 @@ pub(crate) fn examine<F: File>(
     segment: &Segment<F>,
     limit: Offset,
     epochs: &LeaderEpochs,
+    visit: impl FnMut(&BatchHeader) -> io::Result<()>,
+) -> io::Result<Examined> {
+    examine_first(segment.size(), segment, limit, epochs, visit)
+}
+
+/// Like [`examine`], for the first `size` bytes.
+fn examine_first<F: File>(
+    size: u64,
+    segment: &Segment<F>,
+    limit: Offset,
+    epochs: &LeaderEpochs,
     mut visit: impl FnMut(&BatchHeader) -> io::Result<()>,
 ) -> io::Result<Examined> {
-    let size = segment.size();
     let bases = segment.load_bases()?;
     let rules = Rules::sealed(segment.base_offset, limit, epochs, bases.as_ref());
     let found = survey(&segment.log, size, rules, Check::Checksums, |header, _| visit(header))?;

@@ -60,7 +60,7 @@ async fn verify(
             .iter()
             .any(|it| view.has_partition(&name, it.partition_index))
     });
-    if !has_known_partition {
+    if !has_known_partition || request.group_id.is_empty() {
         // Nothing will be written, so no transaction begins.
         return Ok(None);
     }

@@ -251,13 +251,9 @@ impl GroupShard {
             GroupRecord::Offset {
                 group_id,
                 topic,
-                partition,
-                ..
-            },
-            None,
-        ) = (&record, transaction)
+                partition, value }, None) = (&record, transaction)
         {
-            self.transactional_offsets.supersede(group_id, topic, *partition);
+            self.transactional_offsets.supersede(group_id, topic, *partition, value.is_none());
         }
         match record {
             GroupRecord::Offset {

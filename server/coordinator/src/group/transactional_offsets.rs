@@ -15,8 +15,8 @@ pub(super) type OffsetKey = (Text, Text, i32);
 
 #[derive(Debug, Default)]
 pub(super) struct TransactionalOffsets {
-    /// In the order of the log. A list is never empty.
-    by_key: BTreeMap<OffsetKey, Vec<(ProducerId, CommittedOffset)>>,
+    /// In the order of the log. A list is never empty. A replaced offset is `None`, and still makes its partition unstable.
+    by_key: BTreeMap<OffsetKey, Vec<(ProducerId, Option<CommittedOffset>)>>,
     by_producer: BTreeMap<ProducerId, BTreeSet<OffsetKey>>,
 }
 
@@ -25,13 +25,19 @@ impl TransactionalOffsets {
         self.by_producer.entry(producer).or_default().insert(key.clone());
         let offsets = self.by_key.entry(key).or_default();
         offsets.retain(|(of, _)| *of != producer);
-        offsets.push((producer, offset));
+        offsets.push((producer, Some(offset)));
     }
 
-    /// Drops the offsets that a commit or a tombstone outside of a transaction replaces.
-    pub(super) fn supersede(&mut self, group_id: &Text, topic: &Text, partition: i32) {
-        if !self.by_key.is_empty() {
-            self.by_key.remove(&(group_id.clone(), topic.clone(), partition));
+    /// Applies a commit or a tombstone outside of a transaction.
+    pub(super) fn supersede(&mut self, group_id: &Text, topic: &Text, partition: i32, is_tombstone: bool) {
+        if self.by_key.is_empty() {
+            return;
+        }
+        let key = (group_id.clone(), topic.clone(), partition);
+        if is_tombstone {
+            self.by_key.remove(&key);
+        } else if let Some(offsets) = self.by_key.get_mut(&key) {
+            offsets.iter_mut().for_each(|(_, offset)| *offset = None);
         }
     }
 
@@ -41,9 +47,10 @@ impl TransactionalOffsets {
         for key in self.by_producer.remove(&producer).unwrap_or_default() {
             let mut offsets = self.by_key.remove(&key).unwrap_or_default();
             if let Some(at) = offsets.iter().position(|(of, _)| *of == producer) {
-                let (_, offset) = offsets.remove(at);
-                if commits {
-                    offsets.drain(..at);
+                if let (_, Some(offset)) = offsets.remove(at)
+                    && commits
+                {
+                    offsets[..at].iter_mut().for_each(|(_, earlier)| *earlier = None);
                     effective.push((key.clone(), offset));
                 }
             }
@@ -84,7 +91,7 @@ mod tests {
                     effective.extend(ended.into_iter().map(|(_, it)| it.offset));
                 }
                 ["-", topic, offset] => {
-                    offsets.supersede(&"g".into(), &topic.into(), 0);
+                    offsets.supersede(&"g".into(), &topic.into(), 0, false);
                     effective.push(offset.parse().unwrap());
                 }
                 [producer, topic, offset] => {

@@ -40,6 +40,7 @@ impl GroupShard {
             ..*call
         };
         let checked = match Producer::from_wire(request.producer_id, request.producer_epoch) {
+            _ if request.group_id.is_empty() => Err(ErrorCode::InvalidGroupId),
             None => Err(ErrorCode::InvalidProducerIdMapping),
             Some(_) if self.transactional_offsets.keys().len() >= TRANSACTIONAL_OFFSETS_MAX => {
                 Err(ErrorCode::CoordinatorNotAvailable)

@@ -225,14 +225,15 @@ fn only_a_verified_batch_opens_a_transaction() {
     let guard = leader.begin_verification(&header(0, 0)).unwrap();
     assert_eq!(
         leader.check_verified(&header(0, 0), None),
-        Err(ErrorCode::InvalidTxnState)
+        Err(ErrorCode::ConcurrentTransactions)
     );
     assert_eq!(leader.check_verified(&header(0, 0), guard), Ok(()));
     produce(&mut leader, 0, 0);
     assert_eq!(leader.begin_verification(&header(0, 1)), Ok(None));
     assert_eq!(leader.check_verified(&header(0, 1), guard), Ok(()));
+    let early = leader.begin_verification(&header(1, 0)).unwrap();
     assert_eq!(
-        leader.begin_verification(&header(1, 0)),
+        leader.check_verified(&header(1, 0), early),
         Err(ErrorCode::ConcurrentTransactions)
     );
     end(&mut leader, commit(0)).unwrap();
@@ -240,7 +241,7 @@ fn only_a_verified_batch_opens_a_transaction() {
     for stale in [guard, None] {
         assert_eq!(
             leader.check_verified(&header(0, 1), stale),
-            Err(ErrorCode::InvalidTxnState)
+            Err(ErrorCode::ConcurrentTransactions)
         );
     }
     let fresh = leader.begin_verification(&header(0, 1)).unwrap();
@@ -250,6 +251,19 @@ fn only_a_verified_batch_opens_a_transaction() {
         leader.check_verified(&header(0, 1), fresh),
         Err(ErrorCode::InvalidProducerEpoch)
     );
+}
+
+#[test]
+fn the_marker_of_the_previous_epoch_does_not_undo_a_verification() {
+    let mut leader = alone();
+    produce(&mut leader, 0, 0);
+    let guard = leader.begin_verification(&header(1, 0)).unwrap();
+    let raising = Marker {
+        raises_epoch: true,
+        ..commit(1)
+    };
+    end(&mut leader, raising).unwrap();
+    assert_eq!(leader.check_verified(&header(1, 0), guard), Ok(()));
 }
 
 #[test]
@@ -265,7 +279,7 @@ fn a_guard_outlives_neither_its_leader_epoch_nor_a_forgotten_marker() {
     leader.on_tick(Duration::MAX, now, &mut Vec::new());
     assert_eq!(
         leader.check_verified(&header(0, 0), guard),
-        Err(ErrorCode::InvalidTxnState)
+        Err(ErrorCode::ConcurrentTransactions)
     );
     let guard = leader.begin_verification(&header(0, 0)).unwrap();
     tell(&mut leader, state(1, 1, 1, &[1]));
