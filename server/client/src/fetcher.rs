@@ -118,6 +118,22 @@ pub struct Fetched {
     pub log_start: Option<Offset>,
     /// When the records arrived. Apache Kafka and releases before 0.3.0 do not tell.
     pub arrivals: Arrivals,
+    /// How many of the offsets up to `next` belong to markers and aborted records.
+    pub hidden_offsets: i64,
+}
+
+impl Fetched {
+    /// Whether compaction has removed any offset between the start of the fetch and `next`.
+    #[must_use]
+    pub fn has_gaps(&self, start: Offset) -> bool {
+        usize::try_from(self.next.since(start) - self.hidden_offsets) != Ok(self.records.len())
+    }
+
+    /// Whether an open transaction keeps a reader of committed records from going beyond `next`.
+    #[must_use]
+    pub fn is_held_back(&self) -> bool {
+        (self.last_stable_offset..self.high_watermark).contains(&self.next)
+    }
 }
 
 impl Client {
@@ -134,11 +150,36 @@ impl Client {
         start: Start,
         limits: &'a FetchLimits,
     ) -> Boxed<'a, Result<Fetched, Error>> {
+        self.fetch_until(context, partition, start, limits, true)
+    }
+
+    /// Like [`Client::fetch`], but also returns as soon as it has passed markers or aborted records.
+    ///
+    /// # Errors
+    /// As for [`Client::fetch`].
+    pub fn fetch_step<'a>(
+        &'a self,
+        context: &'a CallContext,
+        partition: &'a TopicPartition,
+        start: Start,
+        limits: &'a FetchLimits,
+    ) -> Boxed<'a, Result<Fetched, Error>> {
+        self.fetch_until(context, partition, start, limits, false)
+    }
+
+    fn fetch_until<'a>(
+        &'a self,
+        context: &'a CallContext,
+        partition: &'a TopicPartition,
+        start: Start,
+        limits: &'a FetchLimits,
+        needs_records: bool,
+    ) -> Boxed<'a, Result<Fetched, Error>> {
         Box::pin(async move {
             let (mut position, mut epoch) = self.locate(context, partition, start, limits.isolation).await?;
             let until = Instant::now() + limits.wait;
             let mut retry = Retry::within(limits.wait.max(RETRY_WAIT));
-            let (mut was_fenced, mut first_end) = (false, None);
+            let (mut was_fenced, mut first_end, mut hidden_offsets) = (false, None, 0);
             loop {
                 let left = until.saturating_duration_since(Instant::now());
                 let wanted = PartitionFetch {
@@ -170,12 +211,14 @@ impl Client {
                 let decoded = answer.decode(partition, position, limits)?;
                 let Decoded { records, next, .. } = decoded;
                 epoch = epoch.max(decoded.epoch);
+                hidden_offsets += decoded.hidden_offsets;
                 let nothing_skipped = next == position;
                 position = next;
                 // Aborted records that keep arriving must not prolong the call.
                 let end = answer.end.min(*first_end.get_or_insert(answer.end));
                 let is_over = left.is_zero() && (nothing_skipped || position >= end);
-                if !records.is_empty() || is_over {
+                let has_advanced = !records.is_empty() || !(needs_records || nothing_skipped);
+                if has_advanced || is_over {
                     return Ok(Fetched {
                         records,
                         next,
@@ -185,6 +228,7 @@ impl Client {
                         high_watermark: answer.high_watermark,
                         log_start: answer.log_start,
                         arrivals: answer.arrivals,
+                        hidden_offsets,
                     });
                 }
                 if position > answer.end {

@@ -416,6 +416,18 @@ impl Client {
         Ok(id)
     }
 
+    /// Asks whether the cluster can run the transactions of this id. An answer that does not tell counts as yes.
+    ///
+    /// # Errors
+    /// UNSUPPORTED_VERSION, with a message that says how to enable transactions.
+    pub async fn check_transactions_enabled(&self, context: &CallContext, transactional_id: &str) -> Result<(), Error> {
+        let found = self.find_coordinator(context, KEY_TYPE_TRANSACTION, transactional_id);
+        match found.await {
+            Err(error) if error.code() == ErrorCode::UnsupportedVersion => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     async fn find_coordinator(&self, context: &CallContext, key_type: i8, key: &str) -> Result<BrokerId, Error> {
         let request = FindCoordinatorRequest {
             key_type,

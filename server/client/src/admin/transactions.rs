@@ -58,7 +58,8 @@ pub struct TransactionDescription {
 
 impl TransactionDescription {
     /// Whether its outcome is decided, and the markers are not all written yet.
-    pub(super) fn is_ending(&self) -> bool {
+    #[must_use]
+    pub fn is_ending(&self) -> bool {
         self.state.starts_with(PREPARE)
     }
 

@@ -24,6 +24,8 @@ pub(super) struct Decoded {
     pub(super) next: Offset,
     /// The latest leader epoch of the batches.
     pub(super) epoch: Option<LeaderEpoch>,
+    /// How many of the offsets belong to markers and aborted records.
+    pub(super) hidden_offsets: i64,
 }
 
 impl PartitionAnswer {
@@ -112,6 +114,7 @@ impl<'a> Decoding<'a> {
             records: Vec::new(),
             next: position,
             epoch: None,
+            hidden_offsets: 0,
         };
         let mut decoded_bytes = 0;
         while decoded.records.len() < records_max && decoded_bytes < bytes_max {
@@ -159,7 +162,10 @@ impl<'a> Decoding<'a> {
             return Ok(true);
         }
         decoded.epoch = decoded.epoch.max(header.leader_epoch());
-        if !is_hidden {
+        if is_hidden {
+            let first = decoded.next.get().max(header.base_offset);
+            decoded.hidden_offsets += (header.next_offset().get() - first).max(0);
+        } else {
             let ahead = header.next_offset().since(position).min(header.record_count.into());
             let room = records_max
                 .saturating_sub(decoded.records.len())
@@ -344,7 +350,7 @@ mod tests {
             .into();
         let decoded = decode(&bytes, Offset::new(1), ALL, &[]).unwrap();
         assert_eq!(values(&decoded), [(3, "a")]);
-        assert_eq!(decoded.next, Offset::new(5));
+        assert_eq!((decoded.next, decoded.hidden_offsets), (Offset::new(5), 1));
     }
 
     #[test]
@@ -391,7 +397,7 @@ mod tests {
         }];
         let decoded = decode(&bytes, Offset::ZERO, ALL, &aborted).unwrap();
         assert_eq!(values(&decoded), [(1, "other"), (3, "kept")]);
-        assert_eq!(decoded.next, Offset::new(5));
+        assert_eq!((decoded.next, decoded.hidden_offsets), (Offset::new(5), 3));
         let mut decoding = Decoding::new(&bytes, Offset::ZERO, &aborted);
         let parts = [decoding.part(ALL, 1).unwrap(), decoding.part(ALL, 1).unwrap()];
         assert_eq!(parts.each_ref().map(values), [vec![(1, "other")], vec![(3, "kept")]]);

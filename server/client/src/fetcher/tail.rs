@@ -408,6 +408,7 @@ impl Driver {
             records: mut rest,
             next,
             epoch,
+            ..
         } = part;
         loop {
             let after = rest.split_off(records_max.min(rest.len()));
