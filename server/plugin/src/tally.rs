@@ -11,6 +11,7 @@
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
 //! | module | module changed at + 1, or 0 | has closed all | has found a partner | has changed a value |
+//! | has seen all offsets | emitted panes |
 //! ```
 
 mod keys;
@@ -99,7 +100,12 @@ pub struct Tally {
     pub has_changed_value: bool,
     /// By input.
     pub keys: [KeySample; 2],
-    /// Whether the task has written nothing since this commit. It commits again before it does.
+    /// The task began at offset 0, and no record has been deleted or compacted away ahead of it. Any offset that it has passed
+    /// without a record was a marker or aborted.
+    pub has_seen_all_offsets: bool,
+    /// In the middle of an interval's updates: how many of the changed panes, in key order, have had theirs.
+    pub emitted_panes: u64,
+    /// Whether the task has written nothing since this commit that a reader can see. It commits again before it does.
     pub is_flushed: bool,
     /// By input: where the task first resumed after a run that ended without a flush. Empty if it never has.
     pub repeated_from: Vec<i64>,
@@ -289,6 +295,7 @@ impl Tally {
         }
         numbers.extend([self.settings[MODULE], upgraded_at]);
         numbers.extend([self.has_closed_all, self.has_found_partner, self.has_changed_value].map(u64::from));
+        numbers.extend([u64::from(self.has_seen_all_offsets), self.emitted_panes]);
         numbers
     }
 
@@ -364,6 +371,8 @@ impl Tally {
         tally.has_closed_all = numbers.next() == Some(1);
         tally.has_found_partner = numbers.next() != Some(0);
         tally.has_changed_value = numbers.next() == Some(1);
+        tally.has_seen_all_offsets = numbers.next() == Some(1);
+        tally.emitted_panes = numbers.next().unwrap_or(0);
         Some(tally)
     }
 
@@ -495,7 +504,8 @@ mod tests {
         let stored = Vec::from_iter(
             first
                 .chain([8, 9, 0, 0, 0])
-                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1, 0, 1]),
+                .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1, 0, 1])
+                .chain([1, 12]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
@@ -514,6 +524,7 @@ mod tests {
             (tally.skew_ms, &*tally.unused_times[0].as_ref().unwrap().path),
             (6, "at")
         );
+        assert_eq!((tally.has_seen_all_offsets, tally.emitted_panes), (true, 12));
         assert_eq!((tally.behind_ms, &tally.numbers()), (95, &stored));
         assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);

@@ -3,7 +3,8 @@
 //! The caller executes effects in order. It produces the results and dead letters of each [`Delivery`] and waits for
 //! their acknowledgement. It appends each [`Commit`] to the changelog as one batch. That append is the commit point:
 //! rows below its positions are never read again. On failure the task is discarded and restored from the changelog, so
-//! uncommitted rows are reprocessed (at least once).
+//! uncommitted rows are reprocessed (at least once). For a [transactional](TaskOptions::is_transactional) task, a delivery
+//! opens a transaction, the next commit ends it, and a failure aborts it (exactly once).
 //!
 //! ```text
 //! Task ──► work: cuts rows into calls, isolates bad rows ──► Operator: aligned | stepwise | transform
@@ -12,7 +13,7 @@
 //!
 //! Results do not depend on how rows are batched, apart from what follows the clock. Invariants:
 //! - Stream time and positions never decrease, and every commit includes them.
-//! - A commit follows the output of the changes that it holds, so one transaction could cover both.
+//! - A commit follows the output of the changes that it holds. A transactional task never repeats output that precedes a commit.
 //! - Output never follows a flush without a commit in between, so a restored task knows whether it repeats any.
 //! - A closed window is deleted in the first commit after its final result and never reopens.
 //! - A failed plugin call has no effect, nor has a row that a transform rejects.
@@ -52,9 +53,11 @@ pub use restore::{Restoration, RestoreError};
 pub use setback::QueryError;
 
 use std::ops::Range;
+use std::time::Duration;
 
 use model::{Monotonic, Offset, Timestamp};
 use plugin::Batch;
+use plugin::operation::TimeSource;
 use plugin::state::{StatePage, StateQuery};
 use plugin::tally::Tally;
 
@@ -83,7 +86,7 @@ pub enum TaskState {
 /// One partition of one processor.
 pub struct Task {
     operator: Box<dyn Operator>,
-    /// Whether the task was restored from the commit of an earlier epoch, and has not committed since.
+    /// Whether the task has yet to show in the changelog that it has taken over.
     is_inherited: bool,
     idle: idle::Idle,
     /// See [`Task::note_rejected_results`]. The next step counts them.
@@ -166,10 +169,21 @@ impl Task {
 
     /// Reports that the rows at these offsets were deleted before they could be read. Call it before the batch that skips them.
     pub fn note_deleted(&mut self, input: usize, offsets: Range<Offset>) {
+        self.note_compacted();
         let gaps = &mut self.operator.core_mut().gaps;
         // A reader that has gone back to the position finds the same gap again, perhaps larger.
         gaps.retain(|(other, gap)| *other != input || gap.end <= offsets.start);
         gaps.push((input, offsets));
+    }
+
+    /// Reports that the next batch skips offsets which belong to neither markers nor aborted records.
+    pub fn note_compacted(&mut self) {
+        self.operator.core_mut().tally.has_seen_all_offsets = false;
+    }
+
+    /// Reports how long a commit took that ended a transaction.
+    pub fn note_transaction_cost(&mut self, elapsed: Duration) {
+        self.operator.core_mut().schedule.transaction_cost = Some(elapsed);
     }
 
     /// Reports results that their topic has refused.
@@ -196,6 +210,16 @@ impl Task {
         self.idle = idle;
     }
 
+    /// Like [`Task::on_idle`], when an input waits for an open transaction. Its rows may be of any time, so the task is not idle.
+    pub fn on_held_back(&mut self, effects: &mut Vec<Effect>) {
+        // Those rows will get a later processing time.
+        if self.options().time == TimeSource::Processing {
+            return self.on_idle(effects);
+        }
+        self.idle = idle::Idle::since(self.core().schedule.now());
+        self.resume(effects);
+    }
+
     /// Emits outstanding interval updates, commits and asks for a checkpoint, regardless of the intervals. Call it
     /// before the task pauses or ends.
     pub fn flush(&mut self, effects: &mut Vec<Effect>) {
@@ -209,6 +233,8 @@ impl Task {
 
     /// Commits if the changelog was last written in an earlier epoch. Call it first after a restore: if a last commit of
     /// the previous owner is on its way, one of the two is refused before this task has written any result.
+    ///
+    /// A transactional task always commits, so that its successor knows to end its transaction.
     pub fn claim(&mut self, effects: &mut Vec<Effect>) {
         self.operator.core_mut().uncommitted.is_changed |= std::mem::take(&mut self.is_inherited);
         self.commit_now(effects);
@@ -355,7 +381,11 @@ impl Task {
         }
         let (before, first, reopening) = (self.counters(), effects.len(), self.core().reopening.clone());
         let mut step = Step::new(effects, &self.options().limits, self.calls().guest_calls);
-        let outcome = work(self.operator.as_mut(), &mut step);
+        // The step may be long, and an open transaction holds readers back.
+        let outcome = match self.core().is_output_due() {
+            true => Err(Halt::Yield),
+            false => work(self.operator.as_mut(), &mut step),
+        };
         // A failed store may have interrupted a change.
         if !matches!(outcome, Err(Halt::Store(_))) {
             let is_halting = matches!(outcome, Err(Halt::BackOff(_) | Halt::Stop(_)));

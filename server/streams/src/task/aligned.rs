@@ -37,6 +37,8 @@ pub(super) struct Aggregation {
     /// How the latest plugin call's rows advanced stream time.
     advances: Vec<close::Advance>,
     emission: Option<Emission>,
+    /// The first changed panes of the store, which had their updates before the restore.
+    panes_to_skip: u64,
     /// What the latest call amounts to if its only row is given up. A row that fails in a window still advances stream
     /// time and keeps its late counts.
     admitted: Folded,
@@ -48,6 +50,7 @@ impl Aggregation {
         let owes_updates = rules.emit == Emit::Interval && core.emitted_below < core.positions[0];
         Aggregation {
             emission: owes_updates.then(|| Emission::Stored(first_pane.clone())),
+            panes_to_skip: core.tally.emitted_panes,
             closed_below: first_pane,
             advances: Vec::new(),
             admitted: Folded::default(),

@@ -216,13 +216,20 @@ impl Cache {
         self.unemitted > 0
     }
 
-    /// The panes that owe an update, by window and then in the order in which they changed.
+    /// The panes that owe an update, by window and then in the order in which they changed, unless they were sorted since.
     pub(super) fn unemitted(&self) -> impl Iterator<Item = (Timestamp, &CachedPane)> {
         let panes = self.windows.iter().flat_map(|(&start, window)| {
             let indexes = window.unemitted.iter();
             indexes.map(move |&index| (start, window.get(index)))
         });
         panes.filter(|(_, pane)| pane.is(Flag::Unemitted))
+    }
+
+    /// Brings [`Cache::unemitted`] into the order of the store.
+    pub(super) fn sort_unemitted(&mut self) {
+        for window in self.windows.values_mut().filter(|window| window.unemitted.len() > 1) {
+            window.unemitted = window.sorted(window.unemitted.iter().copied()).into();
+        }
     }
 
     /// Marks the first of [`Cache::unemitted`], which is in the given window.

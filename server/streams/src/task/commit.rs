@@ -2,6 +2,8 @@
 //!
 //! A commit is one batch, so it also comes early when the next change would not fit. The store is written far less
 //! often, because a write to it costs several times as much as one to the changelog.
+//!
+//! Readers see the output of a transactional task only when it commits, so such output has a shorter interval of its own.
 
 use std::time::Duration;
 
@@ -19,6 +21,12 @@ use crate::store::StoreError;
 const CHECKPOINT_STEP_BYTES: usize = 8 << 20;
 /// This bounds the changelog that is read after a crash.
 const CHECKPOINT_STEPS_MAX: u32 = 8;
+/// The least time between two commits for the sake of output. Each [`OUTPUT_STEP_BYTES`] of changed state add as much again.
+const OUTPUT_INTERVAL: Duration = Duration::from_millis(100);
+const OUTPUT_STEP_BYTES: usize = 1 << 20;
+/// The interval is at least this many times as long as the last transaction took to commit, up to [`SLOW_INTERVAL_MAX`].
+const TRANSACTION_COST_FACTOR: u32 = 4;
+const SLOW_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
 /// Changes since the last commit, apart from the panes in the cache.
 #[derive(Default)]
@@ -27,6 +35,8 @@ pub(super) struct Uncommitted {
     tombstone_bytes: usize,
     /// Whether anything has changed, if only the progress.
     pub is_changed: bool,
+    /// Whether a transaction is open.
+    has_output: bool,
 }
 
 impl Uncommitted {
@@ -55,6 +65,10 @@ impl Core {
         self.schedule.done(Action::Checkpoint);
         if self.is_cache_full() {
             self.cache.evict(kept_bytes);
+            // An emission may be under way, and eviction loses its order.
+            if self.options.is_transactional {
+                self.cache.sort_unemitted();
+            }
         }
         Ok(())
     }
@@ -69,6 +83,7 @@ impl Core {
                 options.emit_interval,
             ),
             (!self.is_committed(), Action::Commit, options.commit_interval),
+            (self.uncommitted.has_output, Action::Commit, self.output_interval()),
             (
                 self.is_committed() && schedule.is_store_behind,
                 Action::Checkpoint,
@@ -83,9 +98,13 @@ impl Core {
 
     /// Ends a step with a commit and a checkpoint, as far as they are due.
     pub(super) fn commit_if_due(&mut self, is_halting: bool, step: &mut Step<'_>) {
+        if self.options.is_transactional && step.delivery.has_records() {
+            (self.uncommitted.has_output, self.uncommitted.is_changed) = (true, true);
+        }
         let (options, needs_checkpoint) = (&self.options, self.is_cache_full() || self.has_many_tombstones());
         let is_due = is_halting
             || needs_checkpoint
+            || self.is_output_due()
             || self.uncommitted_bytes() >= options.commit_after_bytes
             || self.schedule.is_due(Action::Commit, options.commit_interval);
         if is_due && !self.is_committed() {
@@ -97,6 +116,17 @@ impl Core {
         if self.is_committed() && (needs_checkpoint || (is_store_due && self.schedule.is_store_behind)) {
             step.push(Effect::Checkpoint);
         }
+    }
+
+    /// Whether a transaction is open and should commit now.
+    pub(super) fn is_output_due(&self) -> bool {
+        self.uncommitted.has_output && self.schedule.is_due(Action::Commit, self.output_interval())
+    }
+
+    /// The first output of a run commits at once. Each run then makes progress, even if its next step outlasts a transaction.
+    fn output_interval(&self) -> Duration {
+        let cost = self.schedule.transaction_cost;
+        cost.map_or(Duration::ZERO, |cost| output_interval(self.uncommitted_bytes(), cost))
     }
 
     /// Commits first if changes of this size would not fit into the commit.
@@ -165,7 +195,7 @@ impl Core {
     /// Sets whether the last commit was a flush. Everything must be committed.
     pub(super) fn set_flushed(&mut self, is_flushed: bool) {
         self.tally.is_flushed = is_flushed;
-        self.reopening = is_flushed.then(|| Commit {
+        self.reopening = (is_flushed && !self.options.is_transactional).then(|| Commit {
             changelog: vec![self.progress_record(false)],
             position: self.positions[0],
         });
@@ -193,6 +223,11 @@ impl Core {
 
     fn commit_as(&mut self, is_flush: bool, step: &mut Step<'_>) {
         let uncommitted = std::mem::take(&mut self.uncommitted);
+        if uncommitted.has_output {
+            self.schedule.transaction_cost.get_or_insert_default();
+        }
+        // After a crash, no reader sees the output that followed the last commit of a transactional task.
+        let is_flush = is_flush || self.options.is_transactional;
         self.count_gaps();
         self.set_flushed(is_flush);
         let mut changelog = vec![self.progress_record(is_flush)];
@@ -204,5 +239,38 @@ impl Core {
             changelog,
             position: self.positions[0],
         });
+    }
+}
+
+/// The time from one commit to the next while output waits. A commit writes every changed pane and waits for several syncs, so
+/// the interval grows with both costs.
+fn output_interval(uncommitted_bytes: usize, transaction_cost: Duration) -> Duration {
+    let steps = u32::try_from(1 + uncommitted_bytes / OUTPUT_STEP_BYTES).unwrap_or(u32::MAX);
+    let by_cost = transaction_cost.saturating_mul(TRANSACTION_COST_FACTOR);
+    OUTPUT_INTERVAL
+        .saturating_mul(steps)
+        .max(by_cost.min(SLOW_INTERVAL_MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_waits_longer_when_commits_are_large_or_slow() {
+        for (bytes, cost_ms, expected_ms) in [
+            (0, 0, 100),
+            (1_000, 25, 100),
+            (3 << 20, 0, 400),
+            (0, 80, 320),
+            (0, 60_000, 2_000),
+        ] {
+            let interval = output_interval(bytes, Duration::from_millis(cost_ms));
+            assert_eq!(
+                interval,
+                Duration::from_millis(expected_ms),
+                "{bytes} bytes, {cost_ms} ms"
+            );
+        }
     }
 }

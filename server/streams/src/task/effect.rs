@@ -15,7 +15,7 @@ pub enum Effect {
     Commit(Commit),
     /// Call [`checkpoint`](super::Task::checkpoint) before anything else.
     Checkpoint,
-    /// The task has stopped early to bound its memory. Repeat the call.
+    /// The task has stopped early to bound its memory, or to commit. Repeat the call.
     Yield,
     /// Wait, call [`resume`](super::Task::resume), then continue from the task's position.
     BackOff {
@@ -34,6 +34,7 @@ pub enum Effect {
 }
 
 /// Records to produce. They must be acknowledged before the next commit, and are repeated if the task fails before it.
+/// For a [transactional](super::TaskOptions::is_transactional) task, they belong to the transaction of that commit.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Delivery {
     pub results: Vec<ResultRow>,
@@ -42,6 +43,14 @@ pub struct Delivery {
     pub late: Vec<DeadLetter>,
     /// Rows skipped for some or all of their windows, for logging. The counters already include them.
     pub refusals: Vec<Refusal>,
+}
+
+impl Delivery {
+    /// Whether there is anything to write.
+    #[must_use]
+    pub fn has_records(&self) -> bool {
+        !(self.results.is_empty() && self.dead_letters.is_empty() && self.late.is_empty())
+    }
 }
 
 /// The state that has changed since the last commit.

@@ -107,6 +107,9 @@ pub struct TaskOptions {
     pub keeps_late_rows: bool,
     /// The shortest time between two updates of a window with [`Emit::Interval`].
     pub emit_interval: Duration,
+    /// Whether the caller writes the output between two commits in one transaction with the second commit. Output then
+    /// commits sooner than other changes.
+    pub is_transactional: bool,
     /// The longest time for which a change stays uncommitted. Zero commits after every step.
     pub commit_interval: Duration,
     /// A step ends with a commit if this many bytes of state have changed.
@@ -164,6 +167,7 @@ impl TaskOptions {
             idle_after: None,
             keeps_late_rows: false,
             emit_interval: Duration::ZERO,
+            is_transactional: false,
             commit_interval: Duration::ZERO,
             commit_after_bytes: usize::MAX,
             checkpoint_interval: Duration::from_secs(10),

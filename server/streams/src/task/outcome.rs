@@ -360,7 +360,10 @@ impl Core {
         end: Offset,
         step: &mut Step<'_>,
     ) {
-        if outcome.first_time.is_some() && rows.row(0).offset().get().unsigned_abs() > self.counters.processed {
+        if outcome.first_time.is_some()
+            && !self.tally.has_seen_all_offsets
+            && rows.row(0).offset().get().unsigned_abs() > self.counters.processed
+        {
             self.tally.joined_at_ms = outcome.first_time.map(Timestamp::millis);
         }
         self.track_rejections(&outcome, rows, count);

@@ -52,6 +52,15 @@ pub struct Restoration {
 }
 
 impl Restoration {
+    /// Whether a task must take over the transactional id before it restores, which ends the open transaction of its
+    /// predecessor. `last_writer` is the epoch of the last commit, if a transactional task has written that.
+    ///
+    /// A task that is already fenced must not. It would fence its successor at each retry.
+    #[must_use]
+    pub fn must_fence(options: &TaskOptions, last_writer: Option<TaskEpoch>) -> bool {
+        last_writer.map_or(options.is_transactional, |theirs| theirs <= options.epoch)
+    }
+
     /// `store` must be empty or hold a prefix of the same changelog.
     ///
     /// # Errors
@@ -147,7 +156,7 @@ impl Restoration {
             // The count stays, so a revision that is still wrong is reported at its first rejection.
             progress.rejections.last_reason = None;
         }
-        let is_inherited = progress.epoch < options.epoch;
+        let is_inherited = progress.epoch < options.epoch || (options.is_transactional && !is_new);
         let mut core = Core {
             cache: Cache::new(options.hash_key),
             entries: Entries::restored(store, options.cache_bytes / 2)?,

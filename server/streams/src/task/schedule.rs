@@ -20,6 +20,8 @@ pub(super) struct Schedule {
     last: [Monotonic; 3],
     /// Whether the changelog has commits that the store lacks.
     pub is_store_behind: bool,
+    /// How long the last commit of output took, as far as the caller has told. `None` before the first.
+    pub transaction_cost: Option<Duration>,
 }
 
 impl Schedule {

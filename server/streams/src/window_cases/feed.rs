@@ -20,6 +20,8 @@ pub enum Crashes {
     Uncommitted,
     /// Each call commits, so each new task continues from the changelog.
     Committed,
+    /// The task is transactional, and crashes between the output of each call and its commit. Only committed output counts.
+    Aborted,
 }
 
 pub(super) struct Row {
@@ -48,6 +50,8 @@ struct Written {
     deliveries: Vec<Delivery>,
     /// The number of deliveries before the last commit.
     committed: usize,
+    /// The task crashes when it tries to commit.
+    is_cut_off: bool,
 }
 
 pub(super) fn feed(
@@ -61,6 +65,7 @@ pub(super) fn feed(
     if crashes != Crashes::Committed {
         options.commit_interval = Duration::from_secs(1);
     }
+    options.is_transactional = crashes == Crashes::Aborted;
     let mut restore = |changelog: &[ChangelogRecord]| {
         Task::restore(
             options.clone(),
@@ -78,9 +83,11 @@ pub(super) fn feed(
         let same_input = input[at..].iter().take_while(|row| row.input == input[at].input);
         let rows = at..at + same_input.take(cut().max(1)).count();
         at = rows.end;
+        written.is_cut_off = crashes == Crashes::Aborted;
         written.call(&mut task, input, rows.clone());
         calls.push(rows);
-        if crashes == Crashes::None || *task.state() != TaskState::Running {
+        let was_cut_off = std::mem::take(&mut written.is_cut_off);
+        if crashes == Crashes::None || (!was_cut_off && *task.state() != TaskState::Running) {
             continue;
         }
         guest_calls += task.calls().guest_calls;
@@ -91,11 +98,15 @@ pub(super) fn feed(
                 written.call(&mut task, input, rows.clone());
             }
         }
-        if written.deliveries[written.committed..] != uncommitted {
+        if !was_cut_off && written.deliveries[written.committed..] != uncommitted {
             faults.push(format!(
                 "the output was repeated differently after a crash at input {at}"
             ));
         }
+    }
+    if crashes == Crashes::Aborted {
+        written.run(&mut task, Task::flush);
+        written.deliveries.truncate(written.committed);
     }
     Ok(Fed {
         guest_calls: guest_calls + task.calls().guest_calls,
@@ -108,13 +119,18 @@ pub(super) fn feed(
 impl Written {
     fn call(&mut self, task: &mut Task, input: &[Row], rows: Range<usize>) {
         let batch = batch(input, rows.clone());
+        self.run(task, |task, effects| task.on_rows(&batch, offset(rows.end), effects));
+    }
+
+    fn run(&mut self, task: &mut Task, call: impl Fn(&mut Task, &mut Vec<Effect>)) {
         loop {
             let mut effects = Vec::new();
-            task.on_rows(&batch, offset(rows.end), &mut effects);
+            call(task, &mut effects);
             let yields = effects.last() == Some(&Effect::Yield);
             for effect in effects {
                 match effect {
                     Effect::Deliver(delivery) => self.deliveries.push(delivery),
+                    Effect::Commit(_) if self.is_cut_off => return,
                     Effect::Commit(commit) => {
                         self.changelog.extend(commit.changelog);
                         self.committed = self.deliveries.len();

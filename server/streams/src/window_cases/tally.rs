@@ -10,6 +10,7 @@ const RUNS: &[(usize, Crashes)] = &[
     (usize::MAX, Crashes::None),
     (1, Crashes::Uncommitted),
     (1, Crashes::Committed),
+    (1, Crashes::Aborted),
 ];
 
 /// The results so far.

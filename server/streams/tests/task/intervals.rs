@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::Monotonic;
+use model::{Monotonic, Timestamp};
 use streams::definition::{Session, Sliding};
 use streams::{DeadLetterSource, Definition, Emit, Restoration, Task, TaskOptions, Tumbling, Windows};
 
@@ -123,6 +123,71 @@ fn an_update_that_was_committed_but_not_emitted_follows_the_restore() {
     assert_eq!(run.shell.results.len(), 2, "a commit emits nothing");
     run.task = restore(&options(Emit::Interval), Box::default(), run.shell.compacted());
     assert_eq!(run.at(0, &[]), ["b=1,2"]);
+}
+
+fn transactional(emit: Emit) -> TaskOptions {
+    TaskOptions {
+        is_transactional: true,
+        ..options(emit)
+    }
+}
+
+#[test]
+fn output_in_a_transaction_commits_soon_and_before_the_next_step() {
+    let mut run = Run::new(transactional(Emit::Update));
+    run.at(1, &[("a", 1)]);
+    assert_eq!(run.shell.commits, 1, "the first output commits at once");
+    run.at(50, &[("a", 2)]);
+    assert_eq!((run.shell.commits, run.deadline_ms()), (1, Some(101)));
+    run.at(101, &[("a", 3)]);
+    assert_eq!((run.shell.committed[0], run.shell.results.len()), (2, 3));
+    run.task.note_transaction_cost(Duration::from_millis(100));
+    assert_eq!(run.deadline_ms(), Some(501));
+    let restored = restore(&transactional(Emit::Update), Box::default(), run.shell.compacted());
+    assert!(restored.tally().repeated_from.is_empty());
+
+    let mut quiet = Run::new(transactional(Emit::Final));
+    quiet.at(1, &[("a", 1)]);
+    assert_eq!(
+        quiet.deadline_ms(),
+        Some(1_000),
+        "state alone keeps the commit interval"
+    );
+}
+
+#[test]
+fn a_transaction_in_the_middle_of_an_emission_repeats_no_update() {
+    let mut options = transactional(Emit::Interval);
+    (options.limits.firings_per_call, options.limits.step_results) = (1, 1);
+    let mut run = Run::new(options.clone());
+    assert_eq!(run.at(100, &[("bb", 1)]), ["bb=0"]);
+    assert_eq!(run.at(110, &[("c", 1), ("a", 1), ("d", 1), ("b", 1)]), NONE);
+    run.task.set_clock(Monotonic::from_millis(200));
+    for _ in 0..6 {
+        let mut effects = Vec::new();
+        run.task.resume(&mut effects);
+        run.shell.execute(&mut run.task, effects);
+        run.shell.abort();
+        run.task = restore(&options, Box::default(), run.shell.compacted());
+    }
+    let keys = Vec::from_iter(run.shell.results.iter().map(|seen| seen.key.as_str()));
+    assert_eq!(keys, ["bb", "a", "b", "c", "d"]);
+}
+
+#[test]
+fn time_behind_an_open_transaction_is_not_idle_time() {
+    let mut run = Run::new(TaskOptions {
+        idle_after: Some(Duration::from_millis(100)),
+        ..options(Emit::Final)
+    });
+    run.task.set_wall_clock(Timestamp::from_millis(1_000_000));
+    run.at(1, &[("a", 1)]);
+    run.task.set_clock(Monotonic::from_millis(200));
+    run.shell.run(&mut run.task, Task::on_held_back);
+    assert_eq!((run.shell.results.len(), run.deadline_ms()), (0, Some(300)));
+    run.task.set_clock(Monotonic::from_millis(300));
+    run.shell.run(&mut run.task, Task::on_idle);
+    assert_eq!(run.shell.results.len(), 1);
 }
 
 fn sessions() -> TaskOptions {

@@ -27,7 +27,7 @@ pub(super) struct DuePane {
     timestamp: Timestamp,
     updated_by: Option<Offset>,
     /// Whether the pane has a result that has not been emitted.
-    owes_result: bool,
+    pub owes_result: bool,
     pub is_cached: bool,
     pub is_stored: bool,
 }

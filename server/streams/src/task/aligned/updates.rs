@@ -2,6 +2,9 @@
 //!
 //! An emission can span several steps, but no row is processed until it has ended. Its end therefore covers all rows
 //! below the position. A full cache starts an emission early, because a pane that owes an update cannot be evicted.
+//!
+//! A commit can fall into an emission. A transactional task therefore emits in the order of the store, and commits how many
+//! panes it has done. A restore finds the same changed panes in the same order, and skips that many.
 
 use bytes::Bytes;
 
@@ -9,6 +12,7 @@ use super::Aggregation;
 use super::firing::{DuePane, DuePanes};
 use super::stored::pane_end;
 use crate::changelog::pane_after;
+use crate::store::StoreError;
 use crate::task::schedule::Action;
 use crate::task::setback::Halt;
 use crate::task::step::Step;
@@ -29,11 +33,15 @@ impl Aggregation {
     pub(super) fn emit_now(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
         if self.core.cache.owes_updates() {
             self.emission = Some(Emission::Cached);
+            if self.core.options.is_transactional {
+                self.core.cache.sort_unemitted();
+            }
         }
         self.continue_emission(step)
     }
 
     pub(super) fn continue_emission(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
+        self.skip_emitted()?;
         while let Some(emission) = &self.emission {
             let mut due = DuePanes::default();
             match emission {
@@ -49,7 +57,7 @@ impl Aggregation {
             }
             if due.panes.is_empty() {
                 (self.emission, self.core.emitted_below) = (None, self.core.positions[0]);
-                self.core.uncommitted.is_changed = true;
+                (self.core.tally.emitted_panes, self.core.uncommitted.is_changed) = (0, true);
                 self.core.schedule.done(Action::Emit);
                 break;
             }
@@ -61,7 +69,29 @@ impl Aggregation {
         Ok(())
     }
 
+    fn skip_emitted(&mut self) -> Result<(), StoreError> {
+        while self.panes_to_skip > 0
+            && let Some(Emission::Stored(from)) = &self.emission
+        {
+            let page = self.stored_page(from, &pane_end())?;
+            if page.is_empty() {
+                break;
+            }
+            for pane in page {
+                if self.panes_to_skip > 0 {
+                    self.panes_to_skip -= u64::from(pane.updated_by >= Some(self.core.emitted_below));
+                    self.emission = Some(Emission::Stored(pane_after(pane.window.start, &pane.key)));
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn mark_emitted(&mut self, due: &DuePanes, panes: &[DuePane], _: &mut Step<'_>) -> Result<(), Halt> {
+        if self.core.options.is_transactional {
+            self.core.tally.emitted_panes += panes.iter().filter(|pane| pane.owes_result).count() as u64;
+            self.core.uncommitted.is_changed = true;
+        }
         match (&mut self.emission, panes.last()) {
             (Some(Emission::Stored(from)), Some(last)) => *from = pane_after(last.start, due.key(last)),
             _ => panes.iter().for_each(|pane| self.core.cache.mark_emitted(pane.start)),

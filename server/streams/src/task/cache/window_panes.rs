@@ -70,9 +70,13 @@ impl WindowPanes {
 
     /// The indexes of some panes, sorted by key.
     pub(super) fn in_key_order(&self, is_wanted: impl Fn(&CachedPane) -> bool) -> Vec<u32> {
-        // Most comparisons are decided by the prefixes, without a cache miss for each key.
         let wanted = self.iter().zip(0u32..).filter(|(pane, _)| is_wanted(pane));
-        let mut order = Vec::from_iter(wanted.map(|(pane, index)| (prefix(pane.key()), index)));
+        self.sorted(wanted.map(|(_, index)| index))
+    }
+
+    pub(super) fn sorted(&self, indexes: impl Iterator<Item = u32>) -> Vec<u32> {
+        // Most comparisons are decided by the prefixes, without a cache miss for each key.
+        let mut order = Vec::from_iter(indexes.map(|index| (prefix(self.get(index).key()), index)));
         order.sort_unstable_by(|(left_prefix, left), (right_prefix, right)| {
             let by_key = || self.get(*left).key().cmp(self.get(*right).key());
             left_prefix.cmp(right_prefix).then_with(by_key)
