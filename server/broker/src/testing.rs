@@ -3,18 +3,20 @@
 #![allow(clippy::unwrap_used, reason = "only tests compile this module")]
 
 use std::path::Path;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::Client;
 use config::{BrokerSettings, ServerProperties, Setting};
 use metadata::Replay;
+use metadata::image::FeaturesImage;
 use model::{BrokerId, Offset, TopicId, Uuid};
+use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use plugin::placement::Placement;
-use protocol::internal_records::metadata::register_broker_record::BrokerEndpoint;
+use protocol::internal_records::metadata::register_broker_record::{BrokerEndpoint, BrokerFeature};
 use protocol::internal_records::metadata::{
-    MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    FeatureLevelRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
 use protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
 use protocol::{Request, Response};
@@ -56,8 +58,40 @@ impl ControllerChannel for Controller {
     }
 }
 
+/// The connection of a client that crashes.
+struct Mortal {
+    node: Arc<BrokerDispatch>,
+    writes_left: AtomicI64,
+    is_dead: Arc<AtomicBool>,
+}
+
+impl Dispatch for Mortal {
+    fn api_versions(&self) -> &[ApiVersionRange] {
+        self.node.api_versions()
+    }
+
+    fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
+        Box::pin(async move {
+            let is_write = matches!(request, Request::Produce(_) | Request::EndTxn(_));
+            let left = self.writes_left.fetch_sub(i64::from(is_write), Ordering::Relaxed);
+            if left > 0 {
+                let mut answer = self.node.clone().dispatch(context, request).await;
+                if !is_write || left > 1 {
+                    return answer;
+                }
+                while let Answer::Later(later) = answer {
+                    answer = later.await;
+                }
+                self.is_dead.store(true, Ordering::Release);
+            }
+            std::future::pending::<Answer>().await
+        })
+    }
+}
+
 pub struct TestBroker {
     pub client: Client,
+    dispatch: Arc<BrokerDispatch>,
     broker: Arc<Broker>,
     workers: Arc<Workers>,
     replay: Mutex<Replay>,
@@ -74,7 +108,8 @@ impl TestBroker {
         let mut tasks = JoinSet::new();
         tasks.spawn(crate::housekeeping::flush(broker.clone()));
         let node = TestBroker {
-            client: Client::in_process(dispatch, broker.id(), client::Options::default()),
+            client: Client::in_process(dispatch.clone(), broker.id(), client::Options::default()),
+            dispatch,
             broker,
             workers,
             replay: Mutex::default(),
@@ -110,6 +145,44 @@ impl TestBroker {
     #[must_use]
     pub fn placement(&self) -> Arc<dyn Placement> {
         Arc::new(LeaderPlacement(self.broker.clone()))
+    }
+
+    /// A client that dies at the last of so many Produce and EndTxn requests. That one takes effect, and then sets the flag.
+    /// Neither it nor any later request is answered.
+    #[must_use]
+    pub fn mortal_client(&self, writes: i64) -> (Client, Arc<AtomicBool>) {
+        let is_dead = Arc::new(AtomicBool::new(false));
+        let mortal = Arc::new(Mortal {
+            node: self.dispatch.clone(),
+            writes_left: AtomicI64::new(writes),
+            is_dead: is_dead.clone(),
+        });
+        let client = Client::in_process(mortal, self.broker.id(), client::Options::default());
+        (client, is_dead)
+    }
+
+    /// Starts a transaction coordinator, with transactions V2.
+    pub fn enable_transactions(&self) {
+        self.tell([MetadataRecord::from(FeatureLevelRecord {
+            name: FeaturesImage::TRANSACTION.into(),
+            feature_level: 2,
+            ..FeatureLevelRecord::default()
+        })]);
+        self.create_topic(crate::internal_topics::TRANSACTIONS_TOPIC, TopicId::from_bytes([8; 16]));
+    }
+
+    /// Registers a second broker that is down and cannot take markers.
+    pub fn register_outdated_broker(&self) {
+        self.tell([MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+            broker_id: NODE + 1,
+            broker_epoch: 2,
+            fenced: true,
+            features: vec![BrokerFeature {
+                name: FeaturesImage::TRANSACTION.into(),
+                ..BrokerFeature::default()
+            }],
+            ..RegisterBrokerRecord::default()
+        })]);
     }
 
     /// Creates a topic with one partition, and deletes an earlier one of that name.

@@ -92,6 +92,12 @@ impl ProcessorName {
         self.topic(CHANGELOG_SUFFIX)
     }
 
+    /// The transactional id that all tasks of this name and input partition share.
+    #[must_use]
+    pub fn transactional_id(&self, partition: PartitionIndex) -> String {
+        format!("{}.task-{partition}", self.0)
+    }
+
     fn topic(&self, suffix: &str) -> TopicName {
         TopicName::new(format!("{}{suffix}", self.0).as_str()).expect("the name leaves room for the suffix")
     }
@@ -112,6 +118,22 @@ pub enum From {
     Offset(Offset),
     /// The first record at or after this timestamp.
     Time(Timestamp),
+}
+
+/// How often a result can appear after a crash or a failover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Guarantee {
+    #[default]
+    AtLeastOnce,
+    /// Results commit in one transaction with the state and the position.
+    ExactlyOnce,
+}
+
+impl Guarantee {
+    fn is_default(&self) -> bool {
+        *self == Guarantee::default()
+    }
 }
 
 /// How each task of a processor commits and caches its state. Changing these settings keeps the state.
@@ -173,6 +195,8 @@ pub struct Deployment {
     pub operation: Operation,
     #[serde(skip_serializing_if = "StateSettings::is_default", default)]
     pub state: StateSettings,
+    #[serde(skip_serializing_if = "Guarantee::is_default", default)]
+    pub guarantee: Guarantee,
     /// How far an event time may be ahead of the wall clock. `None` for no limit, as in records that predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub max_future_ms: Option<i64>,
@@ -216,6 +240,11 @@ pub struct PreviousVersion {
 }
 
 impl Deployment {
+    #[must_use]
+    pub fn is_exactly_once(&self) -> bool {
+        self.guarantee == Guarantee::ExactlyOnce
+    }
+
     /// Where a new task starts. A partition that was added later has only records that came after the deployment.
     #[must_use]
     pub fn start_of(&self, partition: PartitionIndex) -> From {
@@ -442,6 +471,7 @@ mod tests {
                 ..Operation::default()
             },
             state: StateSettings::default(),
+            guarantee: Guarantee::AtLeastOnce,
             max_future_ms: None,
             config: BTreeMap::from([("value_field".to_owned(), "delay".to_owned())]),
             paused: false,
@@ -463,6 +493,12 @@ mod tests {
         );
         assert!(text.contains(r#""from":"offset:12""#), "{text}");
         assert_eq!(decode_value::<Deployment>(&written).unwrap(), deployment());
+        assert!(!text.contains("guarantee"), "a task's revision is a hash of this text");
+        let exact = Deployment {
+            guarantee: Guarantee::ExactlyOnce,
+            ..deployment()
+        };
+        assert_eq!(decode_value::<Deployment>(&encode_value(&exact)).unwrap(), exact);
         let bound = TopicPlugins {
             topic_id: Some(TopicId::from_bytes([5; 16])),
             value_serde: Some(Digest::new([9; 32])),

@@ -320,6 +320,7 @@ mod tests {
             },
             config: [("aggregate".to_owned(), "count".to_owned())].into(),
             state: plugin::deployment::StateSettings::default(),
+            guarantee: plugin::deployment::Guarantee::AtLeastOnce,
             max_future_ms: None,
             paused: false,
             previous: None,

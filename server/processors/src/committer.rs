@@ -9,6 +9,8 @@ pub type Committing<'a> = Pin<Box<dyn Future<Output = Result<Append, client::Err
 
 pub trait Committer: Send + Sync {
     /// Appends a task's state and positions to its changelog. [`Append::Conflict`] means that another task has taken over.
+    ///
+    /// A commit that ends a transaction does not come here. It has the same condition.
     fn commit<'a>(&'a self, context: &'a CallContext, batch: &'a ConditionalBatch) -> Committing<'a>;
 }
 

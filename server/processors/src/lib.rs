@@ -33,6 +33,7 @@ mod runtime;
 mod tasks;
 mod trials;
 mod validator_pool;
+mod written;
 
 pub use changes::{Omitted, Shadow, ShadowChanges, Stored, check_time};
 pub use committer::{Committer, Committing};

@@ -137,4 +137,10 @@ impl Runtime {
         self.followers.shutdown().await;
         self.supervisor.stop(STOP_WAIT_MAX).await;
     }
+
+    #[cfg(test)]
+    pub(crate) async fn kill(mut self) {
+        self.supervisor.kill().await;
+        self.followers.shutdown().await;
+    }
 }

@@ -10,7 +10,7 @@
 //! - Each partition of a processor has at most one run on a node. The next starts after the previous one has ended.
 //! - A deposed leader may still have a run. It cannot damage the state: see `changelog`.
 //! - The commits of a step are executed in order, each with the results first and the changelog last. If a commit
-//!   fails, the task is discarded and restored.
+//!   fails, the task is discarded and restored. With `exactly_once`, its results are aborted: see `transactions`.
 //! - A plugin failure stops only its own task.
 
 mod board;
@@ -27,6 +27,7 @@ mod step_size;
 mod supervisor;
 #[cfg(test)]
 pub(crate) mod tests;
+mod transactions;
 
 pub(crate) use board::TaskBoard;
 pub(crate) use changelog::{check_kept, input_id};

@@ -88,9 +88,16 @@ pub(crate) struct DeployArgs {
     /// grace period plus one minute.
     #[arg(long, value_name = "DURATION|none", value_parser = max_future, help_heading = "Time")]
     max_future: Option<MaxFuture>,
+    /// How often a result can appear after a crash or a failover (at_least_once for a new processor).
+    ///
+    /// With exactly_once, results commit in a transaction with the state and the position. Kafka consumers need
+    /// isolation.level=read_committed. A change keeps the state.
+    #[arg(long, value_name = "GUARANTEE", value_parser = ["exactly_once", "at_least_once"])]
+    guarantee: Option<String>,
     /// Longest time until a task commits its state and position (0ms to 1h; 500ms for a new processor).
     ///
-    /// After a crash, the results since the last commit are written again. `wasm status` shows the last commit.
+    /// With at_least_once, a crash repeats the results since the last commit. With exactly_once, results commit after
+    /// about 100ms. `wasm status` shows the last commit.
     #[arg(long, value_name = "DURATION", value_parser = duration_argument)]
     commit_interval: Option<i64>,
     /// Commit earlier if this much of a task's state has changed (1KiB to 16MiB; 8MiB for a new processor).
@@ -250,6 +257,7 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
         "output": output.as_str(),
         "extra_outputs": (!extra_outputs.is_empty()).then_some(extra_outputs),
         "late_topic": args.late_topic.as_ref().map(TopicName::as_str),
+        "guarantee": args.guarantee,
         "commit_interval_ms": args.commit_interval,
         "commit_bytes": args.commit_bytes,
         "cache_bytes": args.cache_bytes,
@@ -399,6 +407,7 @@ mod tests {
             ("--max-future 2m", "max_future_ms", json!(120_000)),
             ("--max-future none", "max_future_ms", Value::Null),
             ("--emit interval --emit-interval 5s", "emit_interval_ms", json!(5_000)),
+            ("--guarantee exactly_once", "guarantee", json!("exactly_once")),
             ("--commit-interval 0ms", "commit_interval_ms", json!(0)),
             ("--commit-bytes 4096", "commit_bytes", json!(4_096)),
             ("--cache-bytes 1MiB", "cache_bytes", json!(1_048_576)),

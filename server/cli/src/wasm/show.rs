@@ -80,6 +80,7 @@ pub(super) fn processors(rows: &[Value]) -> Table<'_, Value> {
         .column("FUTURE ROWS", |row| cell(row, "future_rows"))
         .column("KIND", |row| cell(row, "kind"))
         .column("LAST REJECTION", |row| cell(row, "last_rejection"))
+        .column("GUARANTEE", |row| cell(row, "guarantee"))
 }
 
 /// The processor if it has windows, or null.
@@ -159,6 +160,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
                 .map_or_else(|| "none".to_owned(), shown),
         ),
         ("emit", cell(windowed(processor), "emit")),
+        ("guarantee", cell(processor, "guarantee")),
     ];
     // A node of an earlier release reports none of these.
     let setting = |what, field, show: fn(i64) -> String| Some((what, show(processor[field].as_i64()?)));

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use model::TopicName;
-use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, StateSettings};
+use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use processors::Omitted;
 use serde::{Deserialize, Deserializer};
@@ -64,8 +64,11 @@ pub(crate) struct ProcessorSpec<'a> {
     /// The time between two updates of a window. Required if `emit` is `interval`, and not allowed otherwise.
     #[schema(value_type = Option<u64>, minimum = 1, maximum = 86_400_000)]
     emit_interval_ms: Option<&'a RawValue>,
-    /// The longest time until a task commits its state and position. After a crash, results since the last commit are
-    /// written again. If omitted, a new processor gets 500 and an existing one keeps its value.
+    /// If omitted, a new processor gets `at_least_once` and an existing one keeps its value. A change keeps the state.
+    #[schema(value_type = Option<ProcessorGuarantee>, nullable = false)]
+    guarantee: Option<&'a RawValue>,
+    /// The longest time until a task commits its state and position. With `exactly_once`, results commit after about 100 ms.
+    /// If omitted, a new processor gets 500 and an existing one keeps its value.
     #[schema(value_type = Option<u64>, minimum = 0, maximum = 3_600_000)]
     commit_interval_ms: Option<&'a RawValue>,
     /// A task commits earlier if this many bytes of its state have changed. If omitted, a new processor gets 8 MiB and an
@@ -98,6 +101,16 @@ pub(crate) enum Emit {
     Update,
     Final,
     Interval,
+}
+
+/// `at_least_once`: after a crash, the results since the last commit are written again. `exactly_once`: results commit in a
+/// transaction, and a consumer with `isolation.level=read_committed` sees each of them once.
+#[derive(ToSchema)]
+#[schema(rename_all = "snake_case")]
+#[allow(dead_code, reason = "it only describes `Guarantee` in the OpenAPI document")]
+pub(crate) enum ProcessorGuarantee {
+    AtLeastOnce,
+    ExactlyOnce,
 }
 
 /// A high share of `late`, `unmatched`, `without_key`, `without_value`, `misordered` or `rejected` records, one key in several partitions,
@@ -148,6 +161,7 @@ impl ProcessorSpec<'_> {
             max_future_ms: self.max_future_ms(operation.grace_ms())?,
             operation,
             state: self.state()?,
+            guarantee: self.guarantee()?,
             config: config(self.config)?,
             paused: false,
             previous: None,
@@ -186,6 +200,16 @@ impl ProcessorSpec<'_> {
             cache_bytes: self.cache_bytes.is_none(),
             allow: self.allow.is_none(),
             max_future_ms: self.max_future_ms.is_none(),
+            guarantee: self.guarantee.is_none(),
+        }
+    }
+
+    fn guarantee(&self) -> Result<Guarantee, Problem> {
+        let name: Option<String> = optional("guarantee", self.guarantee)?;
+        match name.as_deref() {
+            None | Some("at_least_once") => Ok(Guarantee::AtLeastOnce),
+            Some("exactly_once") => Ok(Guarantee::ExactlyOnce),
+            Some(_) => Err(Problem::field("guarantee", "must be exactly_once or at_least_once")),
         }
     }
 

@@ -152,7 +152,7 @@ pub(crate) struct ProcessorTask {
     /// The next input offset to read. Null until the state is restored.
     #[schema(required)]
     position: Option<i64>,
-    /// The last known end offset of the input partition.
+    /// The last known end offset of the input partition, with the records of open transactions.
     #[schema(required)]
     end_offset: Option<i64>,
     /// In a join: the next offset to read from the right side.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use plugin::deployment::Guarantee;
 use plugin::faults::Allowance;
 use plugin::operation::{EmitSpec, JoinSpec, Kind, RekeySpec, TableSpec};
 use plugin::{Deployment, ProcessorName};
@@ -18,7 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::parameters::{Caller, NamedProcessor, Parameters};
 use super::processor_operation::{ProcessorJoin, ProcessorRekey, ProcessorTable, ProcessorWindow};
-use super::processor_spec::{Emit, ProcessorAllowance, ProcessorSpec};
+use super::processor_spec::{Emit, ProcessorAllowance, ProcessorGuarantee, ProcessorSpec};
 use super::processor_status::{ProcessorState, future_rows, last_rejection};
 use crate::bodies::SmallBody;
 use crate::fields::shown_config;
@@ -76,6 +77,8 @@ pub(crate) struct Processor {
     /// The time between two updates of a window, if `emit` is `interval`.
     #[serde(skip_serializing_if = "Option::is_none")]
     emit_interval_ms: Option<u64>,
+    #[schema(value_type = ProcessorGuarantee)]
+    guarantee: Guarantee,
     /// The longest time until a task commits its state and position.
     commit_interval_ms: u64,
     /// A task commits earlier if this many bytes of its state have changed.
@@ -181,6 +184,7 @@ impl Processor {
             emit_interval_ms: operation.emit_interval_ms,
             time: operation.time.to_string(),
             idle_after_ms: operation.idle_after_ms,
+            guarantee: deployment.guarantee,
             commit_interval_ms: deployment.state.commit_interval_ms,
             commit_bytes: deployment.state.commit_bytes,
             cache_bytes: deployment.state.cache_bytes,

@@ -35,7 +35,8 @@ const PREVIEW_BYTES_MAX: usize = 1024;
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Rejections {
     dead_letter_topic: String,
-    /// The number of dead letters that have not been redriven.
+    /// The number of dead letters that have not been redriven. Beyond 100,000 or 16 MiB, it also counts the offsets that
+    /// transactions take.
     pending: i64,
     /// How many of them were grouped: the newest 10,000, and at most 32 MiB.
     scanned: usize,
@@ -169,12 +170,13 @@ pub(crate) async fn list(
     let backlog = Backlog::find(&gateway.plugins, &context, &name).await?;
     let _permit = gateway.reads.turns.acquire().await;
     let (mut reasons, latest) = group(client, &context, &backlog).await?;
+    let pending = backlog.count(client, &context).await;
     let scanned = reasons.iter().map(|it| it.count).sum();
     reasons.sort_by_key(|it| Reverse(it.count));
     reasons.truncate(REASONS_MAX);
     Ok(Json(Rejections {
         dead_letter_topic: name.dead_letter_topic().to_string(),
-        pending: backlog.count(),
+        pending,
         scanned,
         reasons,
         latest,

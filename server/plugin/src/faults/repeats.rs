@@ -41,7 +41,8 @@ impl ProcessorStatus {
         ))
     }
 
-    /// Repeated updates replace their first copies, so they need no warning.
+    /// Repeated updates replace their first copies, so they need no warning. A change to `exactly_once` does not end the
+    /// warning, because the repeats stay in the output.
     pub(super) fn repeated_after_crash(&self) -> Option<Fault> {
         let writes_events = match &self.operation().table {
             Some(table) => table.count_by.is_some(),
@@ -57,10 +58,15 @@ impl ProcessorStatus {
             let (from, _) = inputs.find(|(from, end)| end.is_some_and(|it| it.get() > **from))?;
             Some((task.partition, from))
         })?;
-        let detail =
+        let mut detail =
             format!("After a crash or a failover, the task of partition {partition} went back to offset {offset}.");
-        let remedy =
-            "If its readers must count each record once, replay it with a new `--output-topic` and replace them.";
+        let remedy = if self.deployed.deployment.is_exactly_once() {
+            detail += " That crash came while its guarantee was at_least_once.";
+            "If its readers must count each record once, replay it with a new `--output-topic` and replace them."
+        } else {
+            "If its readers must count each record once, deploy it with `--guarantee exactly_once`. Then replay it with a new \
+             `--output-topic` and replace them."
+        };
         Some(incomplete(
             "repeated_after_crash",
             "may have written some results twice",

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::CallContext;
+use model::PartitionIndex;
 use plugin::deployment::PreviousVersion;
 use plugin::running::Deployed;
 use plugin::{Deployment, Descriptor, ProcessorName};
@@ -28,6 +29,7 @@ pub struct Omitted {
     pub cache_bytes: bool,
     pub allow: bool,
     pub max_future_ms: bool,
+    pub guarantee: bool,
 }
 
 impl Omitted {
@@ -43,6 +45,9 @@ impl Omitted {
         }
         if self.max_future_ms {
             wanted.max_future_ms = current.max_future_ms;
+        }
+        if self.guarantee {
+            wanted.guarantee = current.guarantee;
         }
         if self.allow {
             wanted.allow.clone_from(&current.allow);
@@ -209,6 +214,13 @@ pub(super) fn check_room(plugins: &Plugins) -> Result<(), Error> {
 
 pub(super) async fn check(plugins: &Arc<Plugins>, name: &ProcessorName, deployment: &Deployment) -> Result<(), Error> {
     plugins.check_module(deployment)?;
+    if deployment.is_exactly_once() {
+        let id = name.transactional_id(PartitionIndex::new(0));
+        if let Err(error) = plugins.client.check_transactions_enabled(&plugins.context, &id).await {
+            let cause = error.message().unwrap_or("the cluster does not support transactions");
+            return Err(Error::field("guarantee", cause));
+        }
+    }
     let (plugins, name, deployment) = (plugins.clone(), name.clone(), deployment.clone());
     Ok(blocking(move || plugins.check(&name, &deployment)).await??)
 }

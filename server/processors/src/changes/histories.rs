@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::admin::OffsetSpec;
-use client::log_bounds::{bounds, offsets, partitions_of};
+use client::log_bounds::{offsets, partitions_of};
 use model::TopicName;
 use plugin::deployment::{DeploymentsKey, From, encode_value};
 use plugin::repeats::{Change, Histories, StoredHistory, TopicOffsets};
@@ -11,6 +11,7 @@ use plugin::{Deployment, ProcessorName};
 
 use super::{Writer, topics};
 use crate::error::Error;
+use crate::written::written_bounds;
 
 /// Each change removes this many histories of deleted topics at most.
 const REMOVALS_MAX: usize = 256;
@@ -101,7 +102,7 @@ impl Writer<'_> {
     async fn offsets_of(&self, topic: &TopicName, from: From) -> Option<TopicOffsets> {
         let (client, context) = (&self.plugins.client, self.context);
         let partitions = partitions_of(&topics::find(self, topic).await.ok()??);
-        let bounds = bounds(client, context, &partitions).await.ok()?;
+        let bounds = written_bounds(client, context, &partitions).await.ok()?;
         let at_time = match from {
             From::Time(time) => offsets(client, context, &partitions, OffsetSpec::Time(time))
                 .await

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use client::admin::OffsetSpec;
-use client::log_bounds::{offsets, partitions_of};
+use client::log_bounds::partitions_of;
+use client::{FetchLimits, Start};
 use plugin::ProcessorName;
 use tokio::time::{sleep, timeout};
 
@@ -19,11 +19,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) async fn await_start(writer: &Writer<'_>, name: &ProcessorName) {
     let has_started = || async {
         let partitions = partitions_of(&topics::find(writer, &name.changelog_topic()).await.ok()??);
-        let ends = offsets(&writer.plugins.client, writer.context, &partitions, OffsetSpec::Latest).await;
-        Some(ends.ok()?.values().all(|end| *end > 0))
+        let limits = FetchLimits {
+            records_max: 1,
+            bytes_max: 1,
+            ..FetchLimits::default()
+        };
+        // The end offset does not tell, because a marker for the previous changelog can land in this one.
+        for partition in &partitions {
+            let fetched = writer
+                .plugins
+                .client
+                .fetch(writer.context, partition, Start::Earliest, &limits);
+            fetched.await.ok()?.records.first()?;
+        }
+        Some(())
     };
     let started = async {
-        while has_started().await != Some(true) {
+        while has_started().await.is_none() {
             sleep(POLL_INTERVAL).await;
         }
     };

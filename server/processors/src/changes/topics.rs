@@ -24,7 +24,7 @@ const INTERNAL_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
 /// Maximum batch size in a changelog. It fits the largest commit plus overhead.
 const CHANGELOG_MESSAGE_BYTES_MAX: usize =
     (*StateSettings::COMMIT_BYTES.end() + StateSettings::BATCH_OVERHEAD_BYTES) as usize;
-/// A few records are enough to recognize a changelog.
+/// A few records are enough to recognize a changelog. Those of another writer's open transaction count too.
 const FIRST_RECORDS: FetchLimits = FetchLimits {
     records_max: 10,
     bytes_max: 1 << 20,
@@ -263,10 +263,11 @@ async fn check_kept_state(writer: &Writer<'_>, deployment: &Deployment, changelo
     let (client, context) = (&writer.plugins.client, writer.context);
     let limits = FetchLimits {
         records_max: usize::MAX,
+        isolation: Isolation::ReadCommitted,
         ..FIRST_RECORDS
     };
     for partition in partitions_of(changelog) {
-        let bound = |start| client.position(context, &partition, start, Isolation::ReadUncommitted);
+        let bound = |start| client.position(context, &partition, start, limits.isolation);
         let (start, end) = (bound(Start::Earliest).await?, bound(Start::Latest).await?);
         // The record that tells is the first of the last commit. Compaction removes those of earlier ones.
         let (mut until, mut distance) = (end, 1);

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use client::log_bounds::{Bounds, bounds, partitions_of};
-use client::{CallContext, Client, FetchLimits, Start};
+use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
 use plugin::ProcessorName;
@@ -16,11 +16,14 @@ use crate::plugins::Plugins;
 const FETCH_RECORDS_MAX: i64 = 10_000;
 /// How long records that are known to exist may take to be committed.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How much one request reads to count dead letters.
+const COUNTED_OFFSETS_MAX: i64 = 100_000;
+const COUNTED_BYTES_MAX: usize = 16 << 20;
 
 /// The dead letters after a processor's last redrive.
 #[derive(Default)]
 pub struct Backlog {
-    /// Only the partitions that have some.
+    /// Only the partitions that may have some. Markers and aborted records take offsets too.
     pub pending: Bounds,
     pub(super) progress: RedriveProgress,
 }
@@ -31,30 +34,77 @@ impl Backlog {
             Err(error) if error.code() == model::ErrorCode::UnknownTopicOrPartition => return Ok(Backlog::default()),
             found => found?,
         };
+        let progress = Backlog::progress(plugins, name, &topic);
+        let mut pending = bounds(&plugins.client, context, &partitions_of(&topic)).await?;
+        Backlog::cut(&mut pending, &progress);
+        Ok(Backlog { pending, progress })
+    }
+
+    /// How far the dead-letter topic has been redriven.
+    pub(super) fn progress(plugins: &Plugins, name: &ProcessorName, topic: &Topic) -> RedriveProgress {
         let topic_id = topic.id.to_string();
         let progress = plugins
             .deployments
             .redrive_progress(name)
             .filter(|it| it.topic_id == topic_id);
-        let progress = progress.unwrap_or_else(|| RedriveProgress {
+        progress.unwrap_or_else(|| RedriveProgress {
             topic_id,
             ..RedriveProgress::default()
-        });
-        let mut pending = bounds(&plugins.client, context, &partitions_of(&topic)).await?;
+        })
+    }
+
+    /// Removes the offsets that have been redriven.
+    pub(super) fn cut(pending: &mut Bounds, progress: &RedriveProgress) {
         pending.retain(|name, offsets| {
             offsets.start = offsets
                 .start
                 .max(progress.next.get(&name.partition.get()).copied().unwrap_or(0));
             !offsets.is_empty()
         });
-        Ok(Backlog { pending, progress })
     }
 
-    pub fn count(&self) -> i64 {
-        self.pending
-            .values()
-            .map(|it| it.end - it.start)
-            .fold(0, i64::saturating_add)
+    pub async fn count(&self, client: &Client, context: &CallContext) -> i64 {
+        let (mut counter, mut count) = (Counter::new(client, context), 0i64);
+        for (partition, offsets) in &self.pending {
+            count = count.saturating_add(counter.count(partition, offsets.clone()).await);
+        }
+        count
+    }
+}
+
+/// Counts the committed records in ranges. Once it has read as much as it may, each further offset counts as a record.
+pub(super) struct Counter<'a> {
+    client: &'a Client,
+    context: &'a CallContext,
+    offsets_left: i64,
+    bytes_left: usize,
+}
+
+impl<'a> Counter<'a> {
+    pub(super) fn new(client: &'a Client, context: &'a CallContext) -> Self {
+        Counter {
+            client,
+            context,
+            offsets_left: COUNTED_OFFSETS_MAX,
+            bytes_left: COUNTED_BYTES_MAX,
+        }
+    }
+
+    pub(super) async fn count(&mut self, partition: &TopicPartition, offsets: Range<i64>) -> i64 {
+        let end = offsets.end.min(offsets.start.saturating_add(self.offsets_left));
+        let mut scan = Scan::new(self.client, self.context, partition, offsets.start..end);
+        let (mut count, mut next) = (0i64, offsets.start);
+        while next < end && scan.size_bytes < self.bytes_left {
+            match scan.next().await {
+                Ok(Some(record)) => (count, next) = (count + 1, record.offset.get() + 1),
+                Ok(None) => next = end,
+                // That concerns only a request that needs these records.
+                Err(_) => break,
+            }
+        }
+        self.offsets_left -= next - offsets.start;
+        self.bytes_left = self.bytes_left.saturating_sub(scan.size_bytes);
+        count + offsets.end - next
     }
 }
 
@@ -63,6 +113,7 @@ pub struct Scan<'a> {
     client: &'a Client,
     context: &'a CallContext,
     partition: &'a TopicPartition,
+    isolation: Isolation,
     unfetched: Range<i64>,
     fetched: std::vec::IntoIter<Record>,
     /// The size of the records returned so far.
@@ -81,10 +132,17 @@ impl<'a> Scan<'a> {
             client,
             context,
             partition,
+            isolation: Isolation::ReadCommitted,
             unfetched: offsets,
             fetched: Vec::new().into_iter(),
             size_bytes: 0,
         }
+    }
+
+    /// Also returns the records of open and aborted transactions, and those behind them.
+    pub(super) fn uncommitted(mut self) -> Self {
+        self.isolation = Isolation::ReadUncommitted;
+        self
     }
 
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
@@ -92,12 +150,13 @@ impl<'a> Scan<'a> {
             let position = Offset::new(self.unfetched.start);
             let limits = FetchLimits {
                 wait: FETCH_WAIT_MAX,
+                isolation: self.isolation,
                 records_max: (self.unfetched.end - self.unfetched.start).min(FETCH_RECORDS_MAX) as usize,
                 ..FetchLimits::default()
             };
             let fetched = self
                 .client
-                .fetch(self.context, self.partition, Start::Offset(position), &limits)
+                .fetch_step(self.context, self.partition, Start::Offset(position), &limits)
                 .await?;
             if fetched.next <= position {
                 let detail = format!("offset {position} of {} is not replicated yet", self.partition);

@@ -16,18 +16,19 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use client::admin::ConfigResource;
-use client::log_bounds::{Bounds, bounds, partitions_of};
+use client::log_bounds::{Bounds, partitions_of};
 use client::{CallContext, Client, ProduceRecord};
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use plugin::ProcessorName;
 use plugin::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
 use plugin::running::Deployed;
 
-use super::backlog::{Backlog, Scan};
+use super::backlog::{Backlog, Counter, Scan};
 use super::letter::{Letter, copied_offset};
 use crate::changes::Writer;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
+use crate::written::written_bounds;
 
 /// The most dead letters of one request, and their size.
 pub const LETTERS_MAX: usize = 10_000;
@@ -126,7 +127,7 @@ impl<'a> Redrive<'a> {
                 input: input.id,
                 changelog: changelog.id,
             },
-            input: bounds(client, context, &partitions_of(&input)).await?,
+            input: written_bounds(client, context, &partitions_of(&input)).await?,
             progress,
             intent: UnconfirmedRedrive::default(),
             copied: BTreeSet::new(),
@@ -141,6 +142,7 @@ impl<'a> Redrive<'a> {
                 redrive.find_copies(attempt).await?;
             }
         }
+        let mut counter = Counter::new(client, context);
         for (partition, offsets) in pending {
             let index = partition.partition.get();
             let (end, limit) = match &earlier {
@@ -151,12 +153,13 @@ impl<'a> Redrive<'a> {
                 .select(&partition, offsets.start..end.clamp(offsets.start, offsets.end), limit)
                 .await?;
             redrive.outcome.held_because = redrive.outcome.held_because.max(hold);
+            let count = counter.count(&partition, next..offsets.end).await;
             let left = if hold.is_some() {
                 &mut redrive.outcome.held
             } else {
                 &mut redrive.outcome.remaining
             };
-            *left += offsets.end - next;
+            *left += count;
             redrive
                 .intent
                 .until
@@ -201,7 +204,8 @@ impl<'a> Redrive<'a> {
             // Copies that wait for replication may still be committed. The scan waits for them, or fails.
             let end = self.plugins.client.log_end_offset(self.context, partition).await?.get();
             let offsets = from.max(log.start)..from.saturating_add(SEARCHED_OFFSETS_MAX).min(end);
-            let mut scan = Scan::new(&self.plugins.client, self.context, partition, offsets);
+            // Copies are in no transaction, but they may be behind one that is open.
+            let mut scan = Scan::new(&self.plugins.client, self.context, partition, offsets).uncommitted();
             while let Some(record) = scan.next().await? {
                 self.copied
                     .extend(copied_offset(&record, self.target).map(|offset| (index, offset)));
@@ -270,7 +274,14 @@ pub(crate) async fn dismiss_inherited(
         Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {}
         found => return Ok(found.map(drop)?),
     }
-    let Backlog { pending, mut progress } = Backlog::find(plugins, context, name).await?;
+    let topic = match plugins.client.describe_topic(context, &name.dead_letter_topic()).await {
+        Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => return Ok(()),
+        found => found?,
+    };
+    // The last transaction of the earlier processor may not have its markers yet.
+    let mut pending = written_bounds(&plugins.client, context, &partitions_of(&topic)).await?;
+    let mut progress = Backlog::progress(plugins, name, &topic);
+    Backlog::cut(&mut pending, &progress);
     if pending.is_empty() {
         return Ok(());
     }

@@ -6,7 +6,8 @@
 //! Another header of that record holds its tally, because release 0.2.0 refuses a longer value.
 //!
 //! A header of a commit's last record holds the latest leader epoch that the task has seen in each input, or -1. It shows
-//! whether an input has lost records that the task has read.
+//! whether an input has lost records that the task has read. With `exactly_once`, another header of that record holds the task's
+//! epoch. It tells the next task, before that restores, who may have a transaction open.
 //!
 //! A commit is appended only at the offset up to which its task knows the changelog. Of two tasks that both believe they
 //! own a partition, the slower one is refused and must restore. The one with the lower epoch then finds itself fenced.
@@ -15,11 +16,12 @@ use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
 use model::{LeaderEpoch, Timestamp, TopicId};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
-use streams::{ChangelogRecord, TaskOptions};
+use streams::{ChangelogRecord, TaskEpoch, TaskOptions};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
 const TALLY: &str = "tally";
 const INPUT_EPOCHS: &str = "input.leader.epochs";
+const TRANSACTIONAL_EPOCH: &str = "transactional.task.epoch";
 
 /// The latest leader epoch seen in the input, and in the right side of a join.
 pub(super) type Epochs = [Option<LeaderEpoch>; 2];
@@ -42,6 +44,7 @@ pub(crate) fn input_id(left: TopicId, right: Option<TopicId>) -> TopicId {
 pub(super) fn batch(
     input: TopicId,
     epochs: Epochs,
+    transactional_epoch: Option<TaskEpoch>,
     now: Timestamp,
     records: &[ChangelogRecord],
 ) -> Result<Bytes, model::record_batch::BatchError> {
@@ -51,8 +54,20 @@ pub(super) fn batch(
     let epochs = epochs
         .map(|epoch| epoch.map_or(-1, LeaderEpoch::get).to_string())
         .join(",");
+    let own_epoch = transactional_epoch.map(|epoch| epoch.get().to_string());
+    let mut last_headers = vec![(INPUT_EPOCHS, Some(epochs.as_bytes()))];
+    last_headers.extend(
+        own_epoch
+            .as_ref()
+            .map(|epoch| (TRANSACTIONAL_EPOCH, Some(epoch.as_bytes()))),
+    );
     for (index, record) in records.iter().enumerate() {
-        let epochs = (index + 1 == records.len()).then_some((INPUT_EPOCHS, Some(epochs.as_bytes())));
+        let count = if index + 1 == records.len() {
+            last_headers.len()
+        } else {
+            0
+        };
+        let epochs = &last_headers[..count];
         if record.key == progress {
             let mut value = record.value.clone();
             let tally = value.as_mut().and_then(Progress::split_off_tally);
@@ -62,11 +77,11 @@ pub(super) fn batch(
                     .as_deref()
                     .map(|tally| (TALLY, Some(tally)))
                     .into_iter()
-                    .chain(epochs),
+                    .chain(epochs.iter().copied()),
             );
             builder.append(now, Some(&record.key), value.as_deref(), &headers)?;
         } else {
-            builder.append(now, Some(&record.key), record.value.as_deref(), epochs.as_slice())?;
+            builder.append(now, Some(&record.key), record.value.as_deref(), epochs)?;
         }
     }
     builder.build()
@@ -92,12 +107,18 @@ pub(super) fn read(record: Record) -> Result<(ChangelogRecord, Option<Bytes>), C
 
 /// Decodes the epochs in the last record of a commit. Releases before 0.3.0 wrote none.
 pub(super) fn epochs(last: &Record) -> Option<Epochs> {
-    let header = last
-        .headers
-        .iter()
-        .find(|header| header.key == INPUT_EPOCHS.as_bytes())?;
-    let (left, right) = std::str::from_utf8(header.value.as_deref()?).ok()?.split_once(',')?;
+    let (left, right) = header_text(last, INPUT_EPOCHS)?.split_once(',')?;
     Some([left, right].map(|epoch| LeaderEpoch::from_wire(epoch.parse().ok()?)))
+}
+
+/// The epoch of the task that wrote a commit, if it had `exactly_once`.
+pub(super) fn transactional_epoch(last: &Record) -> Option<TaskEpoch> {
+    header_text(last, TRANSACTIONAL_EPOCH)?.parse().ok().map(TaskEpoch::new)
+}
+
+fn header_text<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
+    let header = record.headers.iter().find(|header| header.key == name.as_bytes())?;
+    std::str::from_utf8(header.value.as_deref()?).ok()
 }
 
 /// Whether the topic id in a progress record matches `input`.

@@ -36,6 +36,9 @@ const MISSING_TOPIC_PAUSE: Duration = Duration::from_millis(500);
 impl Job {
     /// Returns when all records are acknowledged. Counts the results that the output topic rejects.
     pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<(), Halt> {
+        if delivery.has_records() {
+            self.begin_transaction();
+        }
         let Delivery {
             results,
             dead_letters,
@@ -74,12 +77,13 @@ impl Job {
         Ok(())
     }
 
-    /// Appends to the changelog as one batch and returns its new end offset.
+    /// Appends to the changelog as one batch, and commits the open transaction. Returns the changelog's new end offset.
     pub(super) async fn append(&mut self, records: Vec<ChangelogRecord>) -> Result<Offset, Halt> {
         let count = i64::try_from(records.len()).expect("a batch's records are bounded");
         let (input, epochs, now) = (self.ids.input, self.input_epochs, crate::clock::now());
         let is_large = records.len() > INLINE_RECORDS_MAX;
-        let encode = move || changelog::batch(input, epochs, now, &records);
+        let transactional_epoch = self.deployment.is_exactly_once().then(|| self.epoch());
+        let encode = move || changelog::batch(input, epochs, transactional_epoch, now, &records);
         let encoded = if is_large {
             self.on_pool(encode).await?
         } else {
@@ -96,10 +100,15 @@ impl Job {
         let layout = parts.placement.layout();
         let epoch = layout.partition(self.changelog.topic.as_str(), self.partition());
         let epoch = epoch.map(|partition| partition.leader_epoch);
-        let reason = match parts.committer.commit(&parts.context, &batch).await {
+        let appended = match self.open_transaction() {
+            Some(transaction) => transaction.append(&batch).await,
+            None => parts.committer.commit(&parts.context, &batch).await,
+        };
+        let reason = match appended {
             Ok(Append::Committed) => {
                 self.changelog_epoch.raise(epoch);
                 self.changelog_end = batch.offset.plus(count);
+                self.commit_transaction().await?;
                 return Ok(self.changelog_end);
             }
             Ok(Append::Conflict) => format!("it no longer ends at offset {}", batch.offset),
@@ -205,11 +214,12 @@ impl Job {
     }
 
     async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Halt> {
-        let sent = self.parts.producer.for_caller(&self.owner).send(topic, records).await;
+        let sent = self.output_producer().send(topic, records).await;
         sent.map_err(|error| cannot_write(topic, error.code(), describe(&error)))
     }
 
-    /// Waits while the topic is missing. A restore would write the uncommitted results again at each retry.
+    /// Waits while the topic is missing. A restore would write the uncommitted results again at each retry. An open
+    /// transaction must not wait, and its abort takes those results back.
     async fn partitions(&self, topic: &TopicName) -> Result<i32, Halt> {
         let (parts, mut commands, mut has_waited) = (&self.parts, self.commands.clone(), false);
         loop {
@@ -224,7 +234,8 @@ impl Job {
                 Err(error) => error,
             };
             let reason = write_failure(topic, error.code(), describe(&error));
-            if error.code() != ErrorCode::UnknownTopicOrPartition || !self.may_run() {
+            let may_wait = self.may_run() && self.open_transaction().is_none();
+            if error.code() != ErrorCode::UnknownTopicOrPartition || !may_wait {
                 return Err(Halt::Again(reason));
             }
             if !std::mem::replace(&mut has_waited, true) {

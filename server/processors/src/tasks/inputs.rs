@@ -2,6 +2,9 @@
 //!
 //! A join merges two inputs by event time. It goes on with one alone only if the other was found at its end after those
 //! rows had been fetched. A record therefore never overtakes an earlier one that was acknowledged before it was sent.
+//!
+//! An input that is behind an open transaction is not at its end, so the task is not idle. The other input's rows wait for the
+//! transactions that were open when they had arrived. They do not wait for later ones, because a busy writer always has one open.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -34,10 +37,32 @@ struct Reader {
     steps: Steps,
     step: Option<Step>,
     epoch: Option<LeaderEpoch>,
-    /// Its last fetch found nothing, and no input has had new rows since.
-    is_at_end: bool,
+    /// Why its last fetch found nothing, unless an input has had new rows or the task has waited since.
+    stop: Option<Stop>,
+    /// The other input's rows wait until this one has been read up to here. `None` until its next fetch.
+    awaited: Option<Offset>,
+    /// The rows below this offset had arrived before the other input's `awaited` was taken.
+    arrived: Offset,
     /// The offsets that were deleted unread, of which the task does not know yet.
     gaps: Vec<Range<Offset>>,
+    /// Likewise, whether compaction has removed any.
+    is_compacted: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stop {
+    End,
+    OpenTransaction,
+}
+
+impl Reader {
+    fn is_held_back(&self) -> bool {
+        self.step.is_none() && self.stop == Some(Stop::OpenTransaction)
+    }
+
+    fn holds_others_back(&self) -> bool {
+        self.is_held_back() && self.awaited.is_none_or(|awaited| self.steps.fetch_position() < awaited)
+    }
 }
 
 pub(super) enum Read {
@@ -45,6 +70,8 @@ pub(super) enum Read {
     Rows(Vec<Step>),
     /// All inputs were at their end when the wait was over.
     Idle,
+    /// An input was behind an open transaction when the wait was over.
+    HeldBack,
     Query(Query),
     /// A command has arrived.
     Interrupted,
@@ -56,8 +83,11 @@ impl Inputs {
             steps: Steps::new(input, task.options().partition, *position),
             step: None,
             epoch: epochs[input as usize],
-            is_at_end: false,
+            stop: None,
+            awaited: None,
+            arrived: *position,
             gaps: Vec::new(),
+            is_compacted: false,
         };
         let mut readers: Vec<_> = (0..).zip(task.positions()).map(reader).collect();
         if readers.len() > 1 && matches!(task.options().time, TimeSource::Field(_)) {
@@ -73,6 +103,9 @@ impl Inputs {
     pub(super) fn report_gaps(&mut self, task: &mut Task) {
         for (input, reader) in self.0.iter_mut().enumerate() {
             reader.gaps.drain(..).for_each(|gap| task.note_deleted(input, gap));
+            if std::mem::take(&mut reader.is_compacted) {
+                task.note_compacted();
+            }
         }
     }
 
@@ -115,19 +148,23 @@ impl Job {
             }
             let unknown = readers
                 .iter()
-                .position(|reader| reader.step.is_none() && !reader.is_at_end);
+                .position(|reader| reader.step.is_none() && reader.stop.is_none());
             let has_rows = readers.iter().any(|reader| reader.step.is_some());
+            let is_held_back = readers.iter().any(Reader::is_held_back);
             let (input, fetched) = match (unknown, &*readers) {
-                (None, _) if has_rows => {
+                (None, _) if has_rows && !readers.iter().any(Reader::holds_others_back) => {
                     return Ok(Read::Rows(
                         readers.iter_mut().filter_map(|reader| reader.step.take()).collect(),
                     ));
                 }
-                (None, _) if has_waited => return Ok(Read::Idle),
+                (None, _) if has_waited => return Ok(if is_held_back { Read::HeldBack } else { Read::Idle }),
                 (Some(input), [_, _]) => (input, self.fetch(input, &readers[input], Duration::ZERO).await),
                 (_, waiting) => {
                     has_waited = true;
-                    self.wait_for_rows(waiting, deadline).await
+                    let waited = self.wait_for_rows(waiting, deadline).await;
+                    // A transaction may have begun in the other input meanwhile.
+                    readers.iter_mut().for_each(|reader| reader.stop = None);
+                    waited
                 }
             };
             self.take(readers, input, fetched)?;
@@ -145,9 +182,11 @@ impl Job {
             .map_or(FETCH_WAIT, |deadline| deadline.since(now) + Duration::from_micros(999))
             .min(FETCH_WAIT);
         let fetch = |input: usize| async move { (input, self.fetch(input, &readers[input], wait).await) };
+        // At least one does. Otherwise there would be nothing to wait for.
+        let needs_rows = |input: usize| readers.get(input).is_some_and(|reader| reader.step.is_none());
         tokio::select! {
-            fetched = fetch(0) => fetched,
-            fetched = fetch(1), if readers.len() > 1 => fetched,
+            fetched = fetch(0), if needs_rows(0) => fetched,
+            fetched = fetch(1), if needs_rows(1) => fetched,
         }
     }
 
@@ -162,24 +201,38 @@ impl Job {
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts
             .client
-            .fetch(&self.owner, &self.inputs[input], start, &limits)
+            .fetch_step(&self.owner, &self.inputs[input], start, &limits)
             .await
     }
 
     fn take(&self, readers: &mut [Reader], input: usize, fetched: Result<Fetched, client::Error>) -> Result<(), Halt> {
         let position = readers[input].steps.fetch_position();
+        let stop = match &fetched {
+            Ok(fetched) if fetched.is_held_back() => Stop::OpenTransaction,
+            _ => Stop::End,
+        };
+        readers[input].is_compacted |= fetched.as_ref().is_ok_and(|fetched| fetched.has_gaps(position));
         let (records, next, end) = match fetched {
             Ok(Fetched {
                 mut records,
                 next,
                 epoch,
                 end,
+                high_watermark,
                 arrivals,
                 ..
             }) => {
                 readers[input].steps.add_arrivals(&arrivals);
                 readers[input].epoch = epoch;
-                self.entry.set_end(input, end);
+                readers[input].awaited.get_or_insert(high_watermark);
+                if next > readers[input].arrived {
+                    readers[input].arrived = end;
+                    if let Some(other) = readers.get_mut(1 - input) {
+                        other.awaited = None;
+                    }
+                }
+                // The records of an open transaction count as lag.
+                self.entry.set_end(input, high_watermark);
                 records.retain(|record| !self.redrive_targets[input].ignores(record));
                 (records, next, end)
             }
@@ -211,9 +264,9 @@ impl Job {
         };
         readers[input].steps.add(records, next, end);
         if next > position {
-            readers.iter_mut().for_each(|reader| reader.is_at_end = false);
+            readers.iter_mut().for_each(|reader| reader.stop = None);
         } else {
-            readers[input].is_at_end = true;
+            readers[input].stop = Some(stop);
         }
         Ok(())
     }
@@ -247,7 +300,7 @@ impl Job {
         for (input, partition) in self.inputs.iter().enumerate() {
             let end = parts
                 .client
-                .position(&parts.context, partition, Start::Latest, Isolation::ReadCommitted);
+                .position(&parts.context, partition, Start::Latest, Isolation::ReadUncommitted);
             if let Ok(end) = end.await {
                 self.entry.set_end(input, end);
             }

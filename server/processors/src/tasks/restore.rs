@@ -3,6 +3,9 @@
 //! An empty changelog means a new task. Its start offset is resolved once and written as the first changelog record,
 //! before any row is read. A crash therefore does not change the start offset, and `latest` means the end of the input
 //! at deployment time.
+//!
+//! Only committed records count, and they are read up to the high watermark. The transaction that an earlier task has left open
+//! is ended first, because its outcome decides what the state is.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -67,40 +70,48 @@ impl Job {
         self.check_join()?;
         self.changelog_topic().await?;
         let options = self.options()?;
+        let last = self.last_record().await?;
+        // The local store does not keep the epochs.
+        self.input_epochs = last.as_ref().and_then(changelog::epochs).unwrap_or_default();
+        if Restoration::must_fence(&options, last.as_ref().and_then(changelog::transactional_epoch)) {
+            self.take_over_transactions().await?;
+        }
         let (store, from, end) = self.store().await?;
         self.changelog_epoch = store.epoch.clone();
         let replay = self.replay(options.clone(), store, from, end).await?;
         let Replay {
             mut restoration, begun, ..
         } = replay;
-        if begun {
-            self.input_epochs = self.last_epochs().await?;
-        } else {
+        if !begun {
             let (record, end) = self.begin(&options).await?;
             restoration.begin(record).map_err(halt)?;
             restoration.committed(end).map_err(halt)?;
         }
         // The module comes last, so that compiling it does not delay the choice of the start offset.
         let plugin = self.plugin(&options).await?;
-        self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)
+        let task = self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)?;
+        // The commit that had fenced this task is gone, as after an unclean election.
+        if options.is_transactional && self.transactions.is_none() {
+            return Err(Halt::Again(format!(
+                "{} has changed during the restore",
+                self.changelog
+            )));
+        }
+        Ok(task)
     }
 
-    /// Reads the epochs of the last commit. The local store does not keep them.
-    async fn last_epochs(&self) -> Result<changelog::Epochs, Halt> {
-        let Some(last) = Offset::from_wire(self.changelog_end.get() - 1) else {
-            return Ok([None; 2]);
-        };
+    /// Reads the last record of the last commit. `None` if the changelog is empty.
+    async fn last_record(&self) -> Result<Option<Record>, Halt> {
         let (parts, limits) = (&self.parts, FetchLimits::default());
         let fetched = parts
             .client
-            .fetch(&parts.context, &self.changelog, Start::Offset(last), &limits);
-        let fetched = match fetched.await {
-            // That commit has been deleted, and only the local store has it.
-            Err(client::Error::OutOfRange { log_start, .. }) if last < log_start => return Ok([None; 2]),
-            fetched => fetched.map_err(|error| Halt::Again(describe(&error)))?,
-        };
-        let last = fetched.records.first().filter(|record| record.offset == last);
-        Ok(last.and_then(changelog::epochs).unwrap_or_default())
+            .fetch(&parts.context, &self.changelog, Start::Last(1), &limits);
+        let fetched = fetched.await.map_err(|error| Halt::Again(describe(&error)))?;
+        Ok(fetched.records.into_iter().next())
+    }
+
+    pub(super) fn epoch(&self) -> TaskEpoch {
+        TaskEpoch::new(self.assignment.leader_epoch.get().unsigned_abs())
     }
 
     /// Records with the same key meet in one task only if both sides have the same number of partitions, and keep it.
@@ -194,7 +205,8 @@ impl Job {
 
     fn options(&self) -> Result<TaskOptions, Halt> {
         let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
-        options.epoch = TaskEpoch::new(self.assignment.leader_epoch.get().unsigned_abs());
+        options.epoch = self.epoch();
+        options.is_transactional = self.deployment.is_exactly_once();
         options.partition = self.partition();
         options.revision = revision(&self.deployment);
         let random = RandomState::new();
@@ -217,7 +229,9 @@ impl Job {
     async fn store(&self) -> Result<(LocalStore, Offset, Offset), Halt> {
         let ids = self.ids;
         let start = self.bound(&self.changelog, Start::Earliest).await?;
-        let (end, epoch) = self.locate(&self.changelog, Start::Latest).await?;
+        let (end, epoch) = self
+            .locate(&self.changelog, Start::Latest, Isolation::ReadUncommitted)
+            .await?;
         let (stores, name, partition) = (self.parts.stores.clone(), self.name.clone(), self.partition());
         let opened = self.on_pool(move || {
             match stores.open(&name, partition, ids) {
@@ -265,7 +279,7 @@ impl Job {
     }
 
     async fn bound(&self, partition: &TopicPartition, bound: Start) -> Result<Offset, Halt> {
-        Ok(self.locate(partition, bound).await?.0)
+        Ok(self.locate(partition, bound, Isolation::ReadUncommitted).await?.0)
     }
 
     /// Fetches from `position`, and fails if the log ends there instead of at `end`.
@@ -280,19 +294,22 @@ impl Job {
         let fetched = parts.client.fetch(&parts.context, partition, start, limits).await;
         let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
         if fetched.next == position {
-            return Err(Halt::Again(format!(
-                "{partition} ends at offset {position}, expected {end}"
-            )));
+            return Err(Halt::Again(match fetched.is_held_back() {
+                true => format!("{partition} has an open transaction at offset {position}"),
+                false => format!("{partition} ends at offset {position}, expected {end}"),
+            }));
         }
         Ok(fetched)
     }
 
-    async fn locate(&self, partition: &TopicPartition, start: Start) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
+    async fn locate(
+        &self,
+        partition: &TopicPartition,
+        start: Start,
+        isolation: Isolation,
+    ) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
         let parts = &self.parts;
-        let found = parts
-            .client
-            .locate(&parts.context, partition, start, Isolation::ReadUncommitted)
-            .await;
+        let found = parts.client.locate(&parts.context, partition, start, isolation).await;
         found.map_err(|error| Halt::Again(describe(&error)))
     }
 
@@ -329,13 +346,16 @@ impl Job {
             self.entry.set_restored(Some((position, end)));
             let fetched = self.fetch_towards(&self.changelog, position, end, &limits).await?;
             // Compaction may have removed tombstones that the store has not seen. Closed windows would then stay in it.
-            if from > Offset::ZERO && usize::try_from(fetched.next.since(position)) != Ok(fetched.records.len()) {
+            if from > Offset::ZERO && fetched.has_gaps(position) {
                 return Err(Halt::Store(format!(
                     "{} was compacted beyond the local store",
                     self.changelog
                 )));
             }
             position = fetched.next;
+            if let Some(last) = fetched.records.last() {
+                self.input_epochs = changelog::epochs(last).unwrap_or_default();
+            }
             let taken = self.on_pool(move || {
                 replay.take(fetched.records, position)?;
                 Ok(replay)
@@ -380,8 +400,10 @@ impl Job {
         }
         self.check_still_deployed().await?;
         let mut progress = Progress::initial(options, positions);
+        let tally = progress.tally.get_or_insert_default();
         // A task can end before its first step, as in a replay. Its successor must not take that for a crash.
-        progress.tally.get_or_insert_default().is_flushed = true;
+        tally.is_flushed = true;
+        tally.has_seen_all_offsets = position == Offset::ZERO;
         let record = ChangelogRecord {
             key: ChangelogKey::Progress.encode(),
             value: Some(progress.encode()),
@@ -434,7 +456,12 @@ impl Job {
                 Start::Offset(offset.max(earliest))
             }
         };
-        self.locate(input, start).await
+        // A transaction that is open now commits after the deployment, so `latest` includes all of it.
+        let isolation = match from {
+            From::Latest => Isolation::ReadCommitted,
+            _ => Isolation::ReadUncommitted,
+        };
+        self.locate(input, start, isolation).await
     }
 }
 

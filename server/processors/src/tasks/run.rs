@@ -25,9 +25,11 @@ use super::board::TaskEntry;
 use super::changelog::{Epochs, Ids};
 use super::inputs::{Inputs, Read};
 use super::local_store::ChangelogEpoch;
+use super::queries::Query;
 use super::rows::Step;
 use super::step_size::StepSize;
 use super::supervisor::TaskParts;
+use super::transactions::Transactions;
 use crate::back_off::BackOff;
 
 /// The interval at which a paused task refreshes the end offset of its input.
@@ -62,6 +64,7 @@ pub(super) enum Halt {
 enum Call {
     Rows(Arc<Vec<Step>>),
     Idle,
+    HeldBack,
     Resume,
     Claim,
     Commit,
@@ -92,6 +95,8 @@ pub(super) struct Job {
     pub(super) changelog_end: Offset,
     pub(super) changelog_epoch: ChangelogEpoch,
     pub(super) input_epochs: Epochs,
+    /// With `exactly_once`, from a restore until the next halt.
+    pub(super) transactions: Option<Transactions>,
     pub(super) ids: Ids,
     pub(super) assignment: TaskAssignment,
     pub(super) logs: Arc<Logs>,
@@ -119,7 +124,9 @@ impl Job {
         self.log(Level::Info, format!("starting version {version}"), Vec::new());
         self.log_time_zone_rules();
         loop {
-            let halt = match self.go(&mut back_off).await {
+            let halt = self.go(&mut back_off).await;
+            self.abandon_transactions().await;
+            let halt = match halt {
                 Halt::Store(reason) => self.wipe(reason).await,
                 halt => halt,
             };
@@ -229,14 +236,23 @@ impl Job {
                     inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
                 }
                 Read::Idle => task = self.advance(task, Call::Idle, &mut size).await?,
-                Read::Query(query) => task = self.answer(task, query).await?,
+                Read::HeldBack => task = self.advance(task, Call::HeldBack, &mut size).await?,
+                Read::Query(query) => task = self.commit_and_answer(task, query, &mut size).await?,
                 Read::Interrupted => {}
             }
             // With a backlog, a read never waits. Steps and queries then take turns.
             if let Some(query) = self.entry.queries.waiting() {
-                task = self.answer(task, query).await?;
+                task = self.commit_and_answer(task, query, &mut size).await?;
             }
         }
+    }
+
+    /// With `exactly_once`, an answer shows nothing that an abort could take back.
+    async fn commit_and_answer(&mut self, mut task: Task, query: Query, size: &mut StepSize) -> Result<Task, Halt> {
+        if self.deployment.is_exactly_once() && !task.is_committed() {
+            task = self.advance(task, Call::Commit, size).await?;
+        }
+        self.answer(task, query).await
     }
 
     /// Commits before a pause or a stop, so that no result is repeated afterwards.
@@ -246,7 +262,8 @@ impl Job {
         let flushed = self.advance(task, Call::Flush, size).await;
         if let (Err(Halt::Again(reason)), Err(stop)) = (&flushed, self.check_commands()) {
             let deployed = self.parts.deployments.all().unwrap_or_default();
-            if has_changes && deployed.iter().any(|it| it.deployed.name == self.name) {
+            let repeats = has_changes && !self.deployment.is_exactly_once();
+            if repeats && deployed.iter().any(|it| it.deployed.name == self.name) {
                 warn!(plugin = %self.name, partition = %self.partition(), reason, "cannot commit before stopping; the latest results will be repeated");
             }
             return Err(stop);
@@ -332,6 +349,7 @@ impl Job {
                     task.on_inputs(&inputs, &mut effects);
                 }
                 Call::Idle => task.on_idle(&mut effects),
+                Call::HeldBack => task.on_held_back(&mut effects),
                 Call::Resume => task.resume(&mut effects),
                 Call::Claim => task.claim(&mut effects),
                 Call::Commit => task.commit_now(&mut effects),
@@ -365,8 +383,12 @@ impl Job {
                         self.check_commands()?;
                     }
                     let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
+                    let (start, ends_transaction) = (Instant::now(), self.open_transaction().is_some());
                     let appended = tokio::time::timeout(wait_max, self.append(commit.changelog)).await;
                     appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
+                    if ends_transaction {
+                        task.note_transaction_cost(start.elapsed());
+                    }
                 }
                 Effect::Checkpoint => task = self.checkpoint(task).await?,
                 Effect::Yield => next = Next::Repeat,

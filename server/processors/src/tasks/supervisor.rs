@@ -27,8 +27,16 @@ use crate::modules::Modules;
 
 /// The maximum wait for results to be acknowledged before the step is repeated.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
-/// The maximum unacknowledged bytes across all tasks.
+/// The maximum unacknowledged bytes of a producer. All tasks without transactions share one.
 const DELIVERY_BYTES_MAX: usize = 16 << 20;
+
+pub(super) fn producer_options() -> ProducerOptions {
+    ProducerOptions {
+        delivery_wait_max: DELIVERY_WAIT_MAX,
+        buffer_bytes_max: DELIVERY_BYTES_MAX,
+        ..ProducerOptions::default()
+    }
+}
 
 /// The dependencies shared by all tasks.
 pub(crate) struct TaskParts {
@@ -55,15 +63,10 @@ impl TaskParts {
         board: Arc<TaskBoard>,
         stores: Arc<Stores>,
     ) -> Self {
-        let options = ProducerOptions {
-            delivery_wait_max: DELIVERY_WAIT_MAX,
-            buffer_bytes_max: DELIVERY_BYTES_MAX,
-            ..ProducerOptions::default()
-        };
         let context = CallContext::node();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         TaskParts {
-            producer: Producer::new(client.clone(), context.clone(), options),
+            producer: Producer::new(client.clone(), context.clone(), producer_options()),
             placement,
             committer,
             client,
@@ -99,6 +102,13 @@ impl Supervisor {
             supervising.abort();
             let _ = supervising.await;
         }
+    }
+
+    /// Ends all tasks where they are, as a crash does.
+    #[cfg(test)]
+    pub(crate) async fn kill(self) {
+        self.supervising.abort();
+        let _ = self.supervising.await;
     }
 }
 
@@ -292,6 +302,7 @@ impl Supervision {
             changelog_end: Offset::ZERO,
             changelog_epoch: ChangelogEpoch::new(None),
             input_epochs: [None; 2],
+            transactions: None,
             assignment: wanted.assignment(),
             deployment: deployed.deployment,
             name,

@@ -1,6 +1,7 @@
 //! Tests of processors on an in-process node. Native plugins trigger failures at exact moments, which real modules
 //! cannot do. Restarts, kills and other cases are in tests/acceptance/processors.py.
 
+mod exactly_once;
 mod fencing;
 pub(crate) mod node;
 
@@ -12,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::Offset;
 use plugin::Digest;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, From, ProcessorName, StateSettings, encode_value};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, From, Guarantee, ProcessorName, StateSettings, encode_value};
 use plugin::operation::{EmitSpec, Operation, WindowSpec};
 use plugin::running::{TaskPhase, TaskStatus};
 use streams::{ChangelogRecord, ScanLimit, Store as _, StoreError};
@@ -47,6 +48,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         },
         config: BTreeMap::new(),
         state: StateSettings::default(),
+        guarantee: Guarantee::AtLeastOnce,
         max_future_ms: None,
         paused: false,
         previous: None,

@@ -280,6 +280,7 @@ async fn a_processor_gets_the_topics_that_it_needs() {
         ("state", "running"),
         ("kind", "aggregate"),
         ("time", "record"),
+        ("guarantee", "at_least_once"),
         ("dead_letter_topic", "delays-dead-letter"),
         ("changelog_topic", "delays-changelog"),
     ] {

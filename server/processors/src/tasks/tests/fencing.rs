@@ -14,23 +14,25 @@ use crate::tasks::changelog;
 /// After `counted`, the changelog holds the start offset, the record that precedes the first result, and a commit of two.
 const END: i64 = 4;
 
-/// Tries to repeat the task's first commit at `offset`, with a count of 70.
-async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Append {
-    let stored = node.records("p-changelog").await;
-    let mut progress = Progress::decode(stored[2].value.clone().unwrap()).unwrap();
+/// Tries to repeat the task's last commit at `offset`, with a count of 70.
+pub(super) async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Append {
+    let all = node.records("p-changelog").await;
+    let stored = &all[all.len() - 2..];
+    let mut progress = Progress::decode(stored[0].value.clone().unwrap()).unwrap();
     progress.epoch = TaskEpoch::new(epoch);
-    let mut pane = PaneState::decode(stored[3].value.as_ref().unwrap()).unwrap();
+    let mut pane = PaneState::decode(stored[1].value.as_ref().unwrap()).unwrap();
     pane.accumulator = b"70";
-    let records = [(2, progress.encode()), (3, pane.encode())].map(|(at, value)| ChangelogRecord {
+    let records = [(0, progress.encode()), (1, pane.encode())].map(|(at, value)| ChangelogRecord {
         key: stored[at].key.clone().unwrap(),
         value: Some(value),
     });
-    let ids = node.ids("p");
+    let (ids, now) = (node.ids("p"), Timestamp::from_millis(1));
+    let transactional_epoch = changelog::transactional_epoch(&stored[1]).map(|_| progress.epoch);
     let batch = ConditionalBatch {
         partition: partition_of("p-changelog", 0),
         topic_id: ids.changelog,
         offset: Offset::new(offset),
-        batch: changelog::batch(ids.input, [None; 2], Timestamp::from_millis(1), &records).unwrap(),
+        batch: changelog::batch(ids.input, [None; 2], transactional_epoch, now, &records).unwrap(),
     };
     node.client.append_at(&CallContext::anonymous(), &batch).await.unwrap()
 }

@@ -145,25 +145,35 @@ fn id_of(text: &str) -> TopicId {
     TopicId::from_bytes(digest[..16].try_into().unwrap())
 }
 
+fn start_runtime(folder: &Path, client: Client, placement: Arc<dyn Placement>) -> Runtime {
+    Runtime::start(RuntimeParts {
+        committer: Arc::new(client.clone()),
+        client,
+        placement,
+        host: Arc::new(Doubles),
+        data_directory: folder.to_owned(),
+    })
+}
+
 impl TestNode {
     /// Starts a node in `folder`, which may hold the data of a stopped node.
     pub(crate) fn start(folder: &Path) -> Self {
         let broker = TestBroker::start(&folder.join("log"));
         let (client, placement) = (broker.client.clone(), broker.placement());
-        let parts = RuntimeParts {
-            client: client.clone(),
-            placement: placement.clone(),
-            committer: Arc::new(client.clone()),
-            host: Arc::new(Doubles),
-            data_directory: folder.to_owned(),
-        };
         TestNode {
-            runtime: Runtime::start(parts),
+            runtime: start_runtime(folder, client.clone(), placement.clone()),
             producer: Producer::new(client.clone(), CallContext::anonymous(), ProducerOptions::default()),
             client,
             placement,
             broker,
         }
+    }
+
+    /// Kills the tasks and starts new ones that use `client`. The broker goes on.
+    pub(super) async fn crash(mut self, folder: &Path, client: Client) -> Self {
+        self.runtime.kill().await;
+        self.runtime = start_runtime(folder, client, self.placement.clone());
+        self
     }
 
     /// Creates topics, or announces existing ones again. A topic's id is derived from its name.
