@@ -117,7 +117,9 @@ impl<D: Disk> Shared<D> {
         let size = segment.size();
         let epochs = self.with_epochs(Clone::clone);
         let appended_to = Some(segment.end_max()).filter(|end| end.get() < i64::MAX);
-        let limit = segment.limit().unwrap_or_else(|| self.log_end_offset().max(appended_to.unwrap_or_default()));
+        let limit = segment
+            .limit()
+            .unwrap_or_else(|| self.log_end_offset().max(appended_to.unwrap_or_default()));
         let examined = examine_first(size, segment, limit, &epochs, |_| Ok(()))?;
         if truncations != self.truncations.load(Ordering::Acquire) {
             return Ok(());

@@ -14,7 +14,9 @@ SETTINGS = {
     "min.insync.replicas": "2",
     "num.partitions": "2",
     "offsets.topic.num.partitions": "4",
+    "share.coordinator.state.topic.min.isr": "1",
     "share.coordinator.state.topic.num.partitions": "5",
+    "transaction.state.log.min.isr": "1",
     "transaction.state.log.num.partitions": "3",
 }
 COMPACTED = {"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}

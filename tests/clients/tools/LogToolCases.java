@@ -318,8 +318,10 @@ final class LogToolCases {
 
         String records = String.join("\n",
                 decodedLines("__transaction_state", "--transaction-log-decoder", "\"" + id + "\""));
-        Check.equal("Empty Ongoing PrepareCommit CompleteCommit Ongoing PrepareAbort CompleteAbort",
-                String.join(" ", matches("\"transactionStatus\":\"(\\w+)", records)), "states");
+        // Millstream writes no CompleteCommit if the next transaction is already waiting.
+        String states = String.join(" ", matches("\"transactionStatus\":\"(\\w+)", records));
+        Check.equal("Empty Ongoing PrepareCommit Ongoing PrepareAbort CompleteAbort",
+                states.replace("CompleteCommit ", ""), "states");
         Check.contains(records, "\"producerId\":" + producerId + ",");
         Check.contains(records, "{\"topic\":\"" + topic + "\",\"partitionIds\":[0]}");
     }

@@ -251,9 +251,14 @@ impl GroupShard {
             GroupRecord::Offset {
                 group_id,
                 topic,
-                partition, value }, None) = (&record, transaction)
+                partition,
+                value,
+            },
+            None,
+        ) = (&record, transaction)
         {
-            self.transactional_offsets.supersede(group_id, topic, *partition, value.is_none());
+            self.transactional_offsets
+                .supersede(group_id, topic, *partition, value.is_none());
         }
         match record {
             GroupRecord::Offset {

@@ -46,13 +46,12 @@ impl TransactionalOffsets {
         let mut effective = Vec::new();
         for key in self.by_producer.remove(&producer).unwrap_or_default() {
             let mut offsets = self.by_key.remove(&key).unwrap_or_default();
-            if let Some(at) = offsets.iter().position(|(of, _)| *of == producer) {
-                if let (_, Some(offset)) = offsets.remove(at)
-                    && commits
-                {
-                    offsets[..at].iter_mut().for_each(|(_, earlier)| *earlier = None);
-                    effective.push((key.clone(), offset));
-                }
+            if let Some(at) = offsets.iter().position(|(of, _)| *of == producer)
+                && let (_, Some(offset)) = offsets.remove(at)
+                && commits
+            {
+                offsets[..at].iter_mut().for_each(|(_, earlier)| *earlier = None);
+                effective.push((key.clone(), offset));
             }
             if !offsets.is_empty() {
                 self.by_key.insert(key, offsets);
