@@ -43,7 +43,7 @@ pub use health::{ClusterFault, FaultKind};
 pub use moves::MoveOptions;
 pub use node_report::{NodeReport, Warning};
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
-pub use open_transactions::{OpenTransaction, OpenTransactions, TransactionStatus};
+pub use open_transactions::{OpenTransaction, OpenTransactions, StableEnds, TransactionStatus};
 pub use plan::{Destination, Move};
 pub use producers::ActiveProducer;
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};

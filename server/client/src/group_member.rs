@@ -105,6 +105,8 @@ pub enum GroupEvent {
         next: Offset,
         /// The end offset visible at the reader's isolation level.
         end: Offset,
+        /// Above `end` while an open transaction holds the reader back.
+        high_watermark: Offset,
     },
 }
 
@@ -191,6 +193,7 @@ impl GroupMember {
                 records: chunk.records,
                 next: chunk.next,
                 end: chunk.end,
+                high_watermark: chunk.high_watermark,
             });
         }
     }

@@ -122,10 +122,10 @@ pub struct ClusterFault {
     /// `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
     /// `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
     /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
-    /// `hanging_transaction`, `long_transaction`,
-    /// `uncleanable_partitions`, `stray_partitions`, `unenforced_validator` or `processor_fault`.
+    /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`
+    /// or `processor_fault`.
     pub code: &'static str,
-    /// `critical` if requests fail now, otherwise `warning`.
+    /// `critical` if requests fail or readers are stuck now, otherwise `warning`.
     pub severity: &'static str,
     /// What is wrong, and why.
     pub detail: String,

@@ -8,5 +8,6 @@ mod history_file;
 pub mod lookups;
 mod sampler;
 pub mod stats;
+pub mod transaction_documents;
 
 pub use sampler::{Error, Monitor, ProcessorSource};

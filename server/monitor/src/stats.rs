@@ -18,11 +18,14 @@ mod tests;
 pub mod topics;
 mod waiting;
 
+use std::collections::BTreeMap;
+
 use client::admin::ClusterSample;
-use model::Monotonic;
+use model::{Monotonic, TopicPartition};
 use plugin::running::ProcessorStatus;
 use serde::{Deserialize, Serialize};
 
+use crate::transaction_documents::OpenTransaction;
 use brokers::Brokers;
 use events::Events;
 use faults::Faults;
@@ -47,6 +50,9 @@ pub struct Stats {
     pub events: Events,
     #[serde(skip)]
     pub faults: Faults,
+    /// The open transactions of each partition that is held back, the oldest first.
+    #[serde(skip)]
+    pub open_transactions: BTreeMap<TopicPartition, Vec<OpenTransaction>>,
     #[serde(skip)]
     pub sampled_at: i64,
     #[serde(skip)]
@@ -76,6 +82,11 @@ impl Stats {
         };
         self.sampled_at = now;
         self.recorded_since = Some(self.recorded_since.map_or(now, |since| since.min(now)));
+        self.open_transactions.clear();
+        for found in &sample.state.open_transactions {
+            let of_partition = self.open_transactions.entry(found.partition.clone()).or_default();
+            of_partition.push(found.into());
+        }
         self.topics.observe(sample, tick);
         self.groups.observe(sample, &mut self.topics, &mut self.events, tick);
         if let Some(processors) = processors {

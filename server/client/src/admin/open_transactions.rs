@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{BrokerId, ErrorCode, Gather, Offset, ProducerId, Timestamp, TopicPartition};
-use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -26,7 +25,7 @@ use super::offsets::{OffsetSpec, probe_offsets};
 use super::probe::{PROBE_WAIT_MAX, Session};
 use super::producers::{ActiveProducer, producer_from, producers_request};
 use super::state::refusal;
-use super::transactions::{TransactionDescription, description_from};
+use super::transactions::TransactionDescription;
 use crate::call::Route;
 use crate::topic_rows::with_partitions;
 use crate::{Boxed, CallContext, Client, Error, Isolation, Target};
@@ -41,6 +40,15 @@ pub struct OpenTransactions {
     pub transactions: Vec<OpenTransaction>,
     /// The partitions whose leader did not tell.
     pub unchecked: BTreeSet<TopicPartition>,
+}
+
+/// What [`Client::stable_ends`] found.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct StableEnds {
+    /// Lacks the partitions whose leader did not tell.
+    pub last_stable_offsets: BTreeMap<TopicPartition, Offset>,
+    /// The oldest open transaction of each partition that is held back.
+    pub held_back_by: BTreeMap<TopicPartition, OpenTransaction>,
 }
 
 /// A transaction in one partition. Readers of committed records cannot pass its first offset.
@@ -83,6 +91,52 @@ struct Owners {
 type OpenProducers = BTreeMap<TopicPartition, Vec<(Offset, ActiveProducer)>>;
 
 impl Client {
+    /// Looks up the last stable offsets that belong to high watermarks which the caller has just looked up. In this order, a
+    /// difference always means an open transaction. Leaves out the partitions whose leader does not tell.
+    pub async fn last_stable_offsets(
+        &self,
+        context: &CallContext,
+        high_watermarks: &BTreeMap<TopicPartition, Offset>,
+    ) -> BTreeMap<TopicPartition, Offset> {
+        let specs: BTreeMap<_, _> = high_watermarks
+            .keys()
+            .map(|it| (it.clone(), OffsetSpec::Latest))
+            .gather();
+        let listed = self
+            .list_available_offsets(context, &specs, Isolation::ReadCommitted)
+            .await;
+        let mut offsets = BTreeMap::new();
+        for (partition, found) in listed {
+            if let (Ok(Some(found)), Some(end)) = (found, high_watermarks.get(&partition)) {
+                offsets.insert(partition, found.offset.min(*end));
+            }
+        }
+        offsets
+    }
+
+    /// Like [`Client::last_stable_offsets`], and finds out who holds the partitions back.
+    pub async fn stable_ends(
+        &self,
+        context: &CallContext,
+        high_watermarks: &BTreeMap<TopicPartition, Offset>,
+    ) -> StableEnds {
+        let last_stable_offsets = self.last_stable_offsets(context, high_watermarks).await;
+        let mut held = BTreeSet::new();
+        for (partition, offset) in &last_stable_offsets {
+            if high_watermarks.get(partition) != Some(offset) {
+                held.insert(partition.clone());
+            }
+        }
+        let mut held_back_by = BTreeMap::new();
+        for transaction in self.open_transactions(context, &held).await.transactions {
+            held_back_by.entry(transaction.partition.clone()).or_insert(transaction);
+        }
+        StableEnds {
+            last_stable_offsets,
+            held_back_by,
+        }
+    }
+
     /// Finds the open transactions in `partitions`, for example in those of a group. If there are none, this takes two
     /// ListOffsets requests for each leader.
     pub async fn open_transactions(
@@ -188,28 +242,8 @@ impl Client {
             .list_transactions_of(&context, producer_ids, PROBE_WAIT_MAX)
             .await
             .ok()?;
-        let mut by_coordinator: BTreeMap<BrokerId, Vec<Text>> = BTreeMap::new();
-        for listing in &list.transactions {
-            by_coordinator
-                .entry(listing.coordinator)
-                .or_default()
-                .push(Text::from(&listing.transactional_id));
-        }
-        let mut described = BTreeMap::new();
-        for (coordinator, transactional_ids) in by_coordinator {
-            let request = DescribeTransactionsRequest {
-                transactional_ids,
-                ..Default::default()
-            };
-            let answer = self.call_within(&context, Target::Broker(coordinator), request.into(), PROBE_WAIT_MAX);
-            if let Ok(Response::DescribeTransactions(response)) = answer.await {
-                let rows = response
-                    .transaction_states
-                    .iter()
-                    .filter_map(|row| description_from(row).ok());
-                described.extend(rows.map(|it| (it.producer_id, it)));
-            }
-        }
+        let described = self.describe_listed_transactions(&context, &list.transactions).await;
+        let described: BTreeMap<_, _> = described.into_iter().map(|it| (it.producer_id, it)).gather();
         Some(Owners {
             is_complete: list.is_complete && described.len() == list.transactions.len(),
             described,

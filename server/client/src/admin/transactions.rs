@@ -7,10 +7,11 @@ use model::{BrokerId, Gather, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp,
 use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions_response::TransactionState;
 use protocol::messages::list_transactions_request::ListTransactionsRequest;
-use protocol::{ApiKey, Text};
+use protocol::{ApiKey, Response, Text};
 use tokio::task::JoinSet;
 
 use super::answer_of;
+use super::probe::PROBE_WAIT_MAX;
 use crate::topic_rows::partitions_from;
 use crate::{CallContext, Client, Error, ProducerOptions, Target, TransactionalProducer};
 
@@ -56,6 +57,13 @@ pub struct TransactionDescription {
     pub coordinator: Option<BrokerId>,
 }
 
+impl TransactionListing {
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        is_open(&self.state)
+    }
+}
+
 impl TransactionDescription {
     /// Whether its outcome is decided, and the markers are not all written yet.
     pub(super) fn is_ending(&self) -> bool {
@@ -64,8 +72,12 @@ impl TransactionDescription {
 
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.state == ONGOING || self.is_ending()
+        is_open(&self.state)
     }
+}
+
+fn is_open(state: &str) -> bool {
+    state == ONGOING || state.starts_with(PREPARE)
 }
 
 /// The outcome of [`Client::abort_transaction`].
@@ -161,6 +173,34 @@ impl Client {
         Ok(listings.collect())
     }
 
+    /// Describes listed transactions with one request to each coordinator. Leaves out those without a prompt answer.
+    pub async fn describe_listed_transactions(
+        &self,
+        context: &CallContext,
+        listed: &[TransactionListing],
+    ) -> Vec<TransactionDescription> {
+        let mut by_coordinator: BTreeMap<BrokerId, Vec<Text>> = BTreeMap::new();
+        for listing in listed {
+            by_coordinator
+                .entry(listing.coordinator)
+                .or_default()
+                .push(Text::from(&listing.transactional_id));
+        }
+        let mut described = Vec::new();
+        for (coordinator, transactional_ids) in by_coordinator {
+            let request = DescribeTransactionsRequest {
+                transactional_ids,
+                ..Default::default()
+            };
+            let answer = self.call_within(context, Target::Broker(coordinator), request.into(), PROBE_WAIT_MAX);
+            if let Ok(Response::DescribeTransactions(response)) = answer.await {
+                let rows = response.transaction_states.iter();
+                described.extend(rows.filter_map(|row| description_from(row).ok()));
+            }
+        }
+        described
+    }
+
     /// Describes the latest transaction of a transactional id.
     ///
     /// # Errors
@@ -214,7 +254,7 @@ impl Client {
     }
 }
 
-pub(super) fn description_from(row: &TransactionState) -> Result<TransactionDescription, Error> {
+fn description_from(row: &TransactionState) -> Result<TransactionDescription, Error> {
     Error::check(row.error_code, None, || {
         format!("describing transactional id {}", row.transactional_id)
     })?;

@@ -47,6 +47,12 @@ impl CaughtUp {
     }
 }
 
+impl FromIterator<(TopicPartition, Range<Offset>)> for CaughtUp {
+    fn from_iter<I: IntoIterator<Item = (TopicPartition, Range<Offset>)>>(ranges: I) -> Self {
+        CaughtUp(ranges.into_iter().collect())
+    }
+}
+
 /// What earlier calls have found, by partition and committed offset.
 #[derive(Default)]
 pub(crate) struct Findings(Mutex<BTreeMap<(TopicPartition, Offset), Finding>>);

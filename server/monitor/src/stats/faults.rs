@@ -253,7 +253,10 @@ fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
         code: "group_missed_records",
         severity: Severity::Warning,
         title: format!("Group {name} has missed records"),
-        detail: format!("Records of {partition} were deleted before the group committed them.{also}"),
+        detail: format!(
+            "Records of {partition} were deleted before the group committed them. With transactions, they may have been only \
+             markers or aborted records.{also}"
+        ),
         remedy:
             "Raise the topic's retention, or keep the group's lag lower. This fault ends 24 hours after the last loss."
                 .to_owned(),

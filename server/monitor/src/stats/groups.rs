@@ -49,6 +49,10 @@ pub struct Group {
     /// The commits that were beyond the end, by partition. The group would still skip records after the log has grown past them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     beyond_end: BTreeMap<String, i64>,
+    /// The committed offset and its [`Position::next`], in the partitions that have deleted the markers in between. No later
+    /// sample could tell that those were no records.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    deleted_markers: BTreeMap<String, (i64, i64)>,
     /// A partition whose log start has passed the committed offset, that offset, and when the group last lost records there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overtaken: Option<(String, i64, i64)>,
@@ -88,6 +92,8 @@ pub struct GroupFigures {
 pub struct Position {
     pub partition: TopicPartition,
     pub committed: i64,
+    /// Only transaction markers and aborted records lie between the committed offset and this one.
+    next: i64,
     pub lag: Option<i64>,
     pub rate_read: Meter,
     pub waiting: Waiting,
@@ -98,6 +104,8 @@ pub struct Position {
     pub(super) is_beyond_end: bool,
     /// Records were deleted before the group committed them.
     is_below_start: bool,
+    /// The log start is above the committed offset, and not above `next`.
+    has_deleted_markers: bool,
 }
 
 /// The limits of a group's lag.
@@ -147,9 +155,14 @@ impl Groups {
             let group = self.by_name.entry(id.to_string()).or_default();
             group.note_departures(&found.description, events, tick.now);
             group.beyond_end.extend(lost_commits(found, sample));
-            let (written, read) = group
+            group
                 .current
-                .observe(found, &group.beyond_end, &sample.caught_up, topics, tick);
+                .move_positions(found, &group.beyond_end, &group.deleted_markers, tick);
+            let (written, read) = group.current.observe(found, &sample.caught_up, topics, tick);
+            let past_markers = group.current.positions.iter().filter(|it| it.has_deleted_markers);
+            group.deleted_markers = past_markers
+                .map(|it| (it.partition.to_string(), (it.committed, it.next)))
+                .gather();
             let beyond_end = group.current.positions.iter().filter(|it| it.is_beyond_end);
             group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).gather();
             if group.current.members() > 0 || read > Some(0) {
@@ -304,16 +317,14 @@ impl GroupFigures {
             .filter(|most| *most >= BEHIND_MS_MIN || are_all_known);
     }
 
-    /// Returns the records written and read since the previous sample.
+    /// Completes the moved positions. Returns the records written and read since the previous sample.
     fn observe(
         &mut self,
         found: &GroupSample,
-        beyond_end: &BTreeMap<String, i64>,
         caught_up: &CaughtUp,
         topics: &mut Topics,
         tick: Tick,
     ) -> (Option<i64>, Option<i64>) {
-        self.move_positions(found, beyond_end, tick);
         let is_reading = self.is_reading(found, tick.now);
         if self.description.as_ref() != Some(&found.description) {
             self.description = Some(found.description.clone());
@@ -339,9 +350,15 @@ impl GroupFigures {
                 if let Some((start, end)) = log.start.zip(log.end) {
                     // A sample reads the ends first, so only an offset from the previous one proves this.
                     position.is_beyond_end |= position.previous.min(Some(position.committed)) > Some(end);
-                    let is_caught_up = caught_up.contains(&position.partition, Offset::new(position.committed));
-                    let next = if is_caught_up { end } else { position.committed };
+                    if caught_up.contains(&position.partition, Offset::new(position.committed)) {
+                        position.next = end;
+                    } else if position.next > end {
+                        // The log was truncated.
+                        position.next = position.committed;
+                    }
+                    let next = position.next;
                     position.is_below_start = next < start;
+                    position.has_deleted_markers = position.committed < start && start <= next;
                     position.lag = Some((end - next).max(0)).filter(|_| !position.is_beyond_end);
                     position.waiting.observe(next.max(start), end, tick.now);
                 }
@@ -359,7 +376,13 @@ impl GroupFigures {
         (written, read)
     }
 
-    fn move_positions(&mut self, found: &GroupSample, beyond_end: &BTreeMap<String, i64>, tick: Tick) {
+    fn move_positions(
+        &mut self,
+        found: &GroupSample,
+        beyond_end: &BTreeMap<String, i64>,
+        deleted_markers: &BTreeMap<String, (i64, i64)>,
+        tick: Tick,
+    ) {
         let mut earlier = std::mem::take(&mut self.positions).into_iter().peekable();
         let positions = found.committed.iter().map(|(partition, Commit { offset, .. })| {
             while earlier.next_if(|it| it.partition < *partition).is_some() {}
@@ -367,10 +390,17 @@ impl GroupFigures {
             let previous = before.as_ref().map(|it| it.committed);
             let advance = tick.growth(previous, Some(offset.get()));
             let is_beyond_end = !beyond_end.is_empty() && beyond_end.get(&partition.to_string()) == Some(&offset.get());
+            let passed = match &before {
+                Some(it) => Some((it.committed, it.next)),
+                None if deleted_markers.is_empty() => None,
+                None => deleted_markers.get(&partition.to_string()).copied(),
+            };
+            let passed = passed.filter(|(committed, _)| *committed == offset.get());
             let (rate_read, waiting) = before.map(|it| (it.rate_read, it.waiting)).unwrap_or_default();
             Position {
                 partition: partition.clone(),
                 committed: offset.get(),
+                next: passed.map_or(offset.get(), |(_, next)| next),
                 lag: None,
                 rate_read,
                 waiting,
@@ -378,6 +408,8 @@ impl GroupFigures {
                 previous,
                 is_beyond_end,
                 is_below_start: false,
+                // This stays if the sample lacks the bounds of the log.
+                has_deleted_markers: passed.is_some_and(|(committed, next)| committed < next),
             }
         });
         self.positions = positions.collect();

@@ -112,6 +112,24 @@ fn records_that_are_deleted_before_a_group_commits_them_are_a_fault_for_a_day() 
 }
 
 #[test]
+fn a_group_misses_nothing_if_only_the_markers_after_its_offset_are_deleted() {
+    let mut script = Script::new();
+    (script.committed, script.end) = (50, 52);
+    let mut sample = script.sample();
+    sample.caught_up = [(partition(), Offset::new(50)..Offset::new(52))].into_iter().collect();
+    script.observe(&sample);
+    script.start = 52;
+    script.run(STEP_MS, 0, 0);
+    script.restart();
+    script.run(STEP_MS, 0, 0);
+    assert_eq!(script.group().lag, Some(0));
+    assert!(script.fault("group_missed_records").is_none());
+    (script.start, script.end) = (53, 60);
+    script.run(STEP_MS, 0, 0);
+    assert!(script.fault("group_missed_records").is_some());
+}
+
+#[test]
 fn a_group_beyond_the_end_is_a_fault_and_a_fast_reader_is_not() {
     let mut script = Script::new();
     script.committed = 50;

@@ -1,4 +1,6 @@
 //! The statistics of topics and their partitions.
+//!
+//! Counts and rates are differences of offsets, so transaction markers and aborted records count as records.
 
 use std::collections::BTreeMap;
 
