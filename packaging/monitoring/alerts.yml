@@ -98,6 +98,19 @@ groups:
         annotations:
           summary: Records were deleted before a consumer group read them
           description: The overview in the web UI names the group. Raise the topic's retention, or keep the group's lag lower.
+      - alert: MillstreamLongTransaction
+        expr: max by (job) (millstream_cluster_transaction_age_max_seconds) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction has held back read_committed consumers for {{ $value | humanizeDuration }}"
+          description: "`millstream cluster health` names the partitions and the producer."
+      - alert: MillstreamHangingTransaction
+        expr: max by (job) (millstream_cluster_transaction_hanging_partitions) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A transaction that no coordinator knows blocks {{ $value }} partitions"
+          description: "`millstream cluster health` names its offset. Abort it with `millstream transaction abort`."
 
   - name: millstream-processors
     rules:

@@ -14,6 +14,7 @@ mod driver;
 mod error;
 mod last_page;
 mod peers;
+mod pending_write;
 mod progress;
 mod reading;
 mod source;
@@ -27,9 +28,10 @@ use tokio::sync::{Semaphore, watch};
 use catalog::Catalog;
 use consumer::{Consumer, Lease};
 
-pub(crate) use definition::{Api, ConsumerId, Delivery, Reset, Settings, idle_timeout};
+pub(crate) use definition::{Api, ConsumerId, Delivery, Reset, Settings, group_id, idle_timeout};
 pub(crate) use error::Error;
 pub(crate) use peers::{FORWARDED_TO, Forwarded, Peers, Search};
+pub(crate) use pending_write::{CommitTurn, PendingWrite};
 pub(crate) use reading::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadLimits};
 pub(crate) use source::{Source, TOPICS_MAX};
 

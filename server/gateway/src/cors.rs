@@ -10,8 +10,8 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 
 const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
-const EXPOSED_HEADERS: &str =
-    "content-disposition, idempotent-replayed, location, retry-after, x-next-cursor, x-request-id";
+const EXPOSED_HEADERS: &str = "content-disposition, idempotent-replayed, location, retry-after, x-held-back-partitions, \
+    x-next-cursor, x-request-id";
 const PREFLIGHT_SECONDS: &str = "600";
 
 /// Whether `origin` is one of `listed`. The scheme and the port count, unlike for a node's own pages.

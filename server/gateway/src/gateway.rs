@@ -16,6 +16,7 @@ use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::merged_logs::MergedLogs;
 use crate::metrics::{Figure, Metrics};
+use crate::producer_pool::ProducerPool;
 use crate::read::Reads;
 use crate::search::Searches;
 
@@ -108,6 +109,7 @@ pub(crate) struct Shared {
     pub(crate) client: Client,
     /// Writes as the node. A request must use [`Producer::for_caller`].
     pub(crate) producer: Producer,
+    pub(crate) transactional_producers: ProducerPool,
     pub(crate) consumers: Consumers,
     pub(crate) plugins: Arc<Plugins>,
     /// Lets one test of a processor run at a time.
@@ -154,6 +156,7 @@ impl Shared {
         Shared {
             idempotency_keys: IdempotencyKeys::new(parts.client.clone(), producer.clone()),
             producer,
+            transactional_producers: ProducerPool::new(parts.client.clone()),
             consumers: Consumers::new(parts.client.clone(), stop.clone()),
             reads: Reads::new(parts.client.clone(), monitor.clone(), stop.clone()),
             monitor,

@@ -4,9 +4,12 @@
 //!   append a claim ──► read the topic up to it ──► first claim? ──► write the records ──► append the response
 //! ```
 //! The order of claims in one partition decides between nodes. A claim without a response means that the records may
-//! have been written, so a repeated request is refused.
+//! have been written, so a repeated request is refused. Atomic writes do better: see [`transactional`].
+//!
+//! The topic is read with its uncommitted records, so that an open transaction does not delay other keys.
 
 mod table;
+mod transactional;
 
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -26,8 +29,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::problem::Problem;
 use table::{Entry, Hash, Stage, Table};
+pub(crate) use transactional::TransactionalKey;
 
 pub(crate) const HEADER: &str = "idempotency-key";
+pub(crate) const REPLAYED_HEADER: &str = "idempotent-replayed";
 pub(crate) const TOPIC: &str = "__millstream_requests";
 const KEY_BYTES_MAX: usize = 255;
 /// How long a repeated request waits for the first one's response.
@@ -66,20 +71,25 @@ impl IdempotencyKeys {
     ) -> Result<Response, Problem> {
         // A cached id could be that of a deleted topic, whose responses must not be replayed.
         let topic_id = self.client.describe_topic(context, topic).await?.id;
+        let request = self.request(context, &topic_id.as_bytes()[..], key, content);
+        // A client that gives up cancels its handler. That client is the one that repeats the request.
+        tokio::spawn(async move { request.run(write).await }).await?
+    }
+
+    /// Each `scope` has its own keys.
+    fn request(self: &Arc<Self>, context: &CallContext, scope: &[u8], key: &str, content: &[&[u8]]) -> KeyedRequest {
         // Each principal has its own keys. Anonymous ones keep the hash that earlier releases stored.
         let principal = Some(&context.principal)
             .filter(|it| !it.is_anonymous())
             .map(ToString::to_string);
-        let mut parts = vec![&topic_id.as_bytes()[..], key.as_bytes()];
+        let mut parts = vec![scope, key.as_bytes()];
         parts.extend(principal.as_deref().map(str::as_bytes));
-        let request = KeyedRequest {
+        KeyedRequest {
             keys: self.clone(),
             context: CallContext::node(),
             key: hash(&parts),
             fingerprint: hash(content),
-        };
-        // A client that gives up cancels its handler. That client is the one that repeats the request.
-        tokio::spawn(async move { request.run(write).await }).await?
+        }
     }
 }
 
@@ -93,6 +103,7 @@ struct Known {
 }
 
 /// A request with a key.
+#[derive(Clone)]
 struct KeyedRequest {
     keys: Arc<IdempotencyKeys>,
     /// The node itself: callers have no rights on the topic of the keys.
@@ -130,10 +141,7 @@ impl KeyedRequest {
                 Some(first) if first.stage == Stage::Unknown || first.age_millis(now()) > CLAIM_MILLIS_MAX => {
                     return Err(outcome_unknown());
                 }
-                _ if Instant::now() > deadline => {
-                    let detail = "the first request with this Idempotency-Key has not ended; repeat this request";
-                    return Err(Problem::conflict("request_in_progress", detail).retryable());
-                }
+                _ if Instant::now() > deadline => return Err(in_progress()),
                 Some(_) => sleep(POLL_INTERVAL).await,
                 None => {
                     let claim = self.append(Stage::Claimed, &[]).await?;
@@ -163,10 +171,10 @@ impl KeyedRequest {
     }
 
     async fn replay(&self, offset: Offset) -> Result<Response, Problem> {
-        let fetched = self.fetch(Start::Offset(offset), 1).await?;
+        let fetched = self.fetch(Start::Offset(offset), 1, RESPONSE_WAIT_MAX).await?;
         let record = fetched.records.first().filter(|it| it.offset == offset);
-        let answer = record.and_then(|it| Answer::decode(table::payload(it)?));
-        Ok(([("idempotent-replayed", "true")], answer.ok_or_else(outcome_unknown)?).into_response())
+        let answer = record.and_then(|it| Answer::decode(table::response(it)?));
+        Ok(([(REPLAYED_HEADER, "true")], answer.ok_or_else(outcome_unknown)?).into_response())
     }
 
     /// Reads the topic to its end and returns the entry of the key.
@@ -174,7 +182,7 @@ impl KeyedRequest {
         let reading = async {
             let (client, partition) = (&self.keys.client, partition());
             let (end, epoch) = client
-                .locate(&self.context, &partition, Start::Latest, Isolation::default())
+                .locate(&self.context, &partition, Start::Latest, Isolation::ReadUncommitted)
                 .await?;
             let mut known = self.keys.known.lock().await;
             known.table.expire(now());
@@ -195,10 +203,14 @@ impl KeyedRequest {
                 };
             }
             while known.next < end {
+                // A fetch that waits would go on waiting for a record after a marker at the end.
                 let fetched = self
-                    .fetch(Start::Resume(known.next, known.epoch), usize::MAX)
+                    .fetch(Start::Resume(known.next, known.epoch), usize::MAX, Duration::ZERO)
                     .await
                     .inspect_err(|_| known.topic_id = None)?;
+                if fetched.next == known.next {
+                    sleep(POLL_INTERVAL).await;
+                }
                 fetched.records.iter().for_each(|record| known.table.apply(record));
                 (known.next, known.epoch) = (fetched.next, fetched.epoch);
             }
@@ -214,20 +226,25 @@ impl KeyedRequest {
     async fn position(&self, start: Start) -> Result<Offset, client::Error> {
         self.keys
             .client
-            .position(&self.context, &partition(), start, Isolation::default())
+            .position(&self.context, &partition(), start, Isolation::ReadUncommitted)
             .await
     }
 
-    async fn fetch(&self, from: Start, records_max: usize) -> Result<client::Fetched, client::Error> {
+    async fn fetch(&self, from: Start, records_max: usize, wait: Duration) -> Result<client::Fetched, client::Error> {
         let limits = FetchLimits {
             records_max,
-            wait: RESPONSE_WAIT_MAX,
+            wait,
+            isolation: Isolation::ReadUncommitted,
             ..FetchLimits::default()
         };
         self.keys.client.fetch(&self.context, &partition(), from, &limits).await
     }
 
     async fn append(&self, stage: Stage, payload: &[u8]) -> Result<Offset, Problem> {
+        self.append_with(&self.keys.producer, stage, payload).await
+    }
+
+    async fn append_with(&self, producer: &Producer, stage: Stage, payload: &[u8]) -> Result<Offset, Problem> {
         let TopicPartition { topic, partition } = partition();
         let record = ProduceRecord {
             partition: Some(partition),
@@ -235,7 +252,7 @@ impl KeyedRequest {
             value: Some(table::value(stage, self.fingerprint, payload)),
             ..ProduceRecord::default()
         };
-        let outcome = self.keys.producer.send(&topic, vec![record]).await?.pop();
+        let outcome = producer.send(&topic, vec![record]).await?.pop();
         let outcome = outcome.expect("the producer returns an outcome for every record");
         Ok(outcome
             .map_err(|error| unavailable(&format!("cannot write to {TOPIC}: {error}")))?
@@ -312,6 +329,11 @@ fn hash(parts: &[&[u8]]) -> Hash {
 
 fn unavailable(detail: &str) -> Problem {
     Problem::unavailable("idempotency_unavailable", detail)
+}
+
+fn in_progress() -> Problem {
+    let detail = "the first request with this Idempotency-Key has not ended; repeat this request";
+    Problem::conflict("request_in_progress", detail).retryable()
 }
 
 fn outcome_unknown() -> Problem {

@@ -8,6 +8,7 @@ mod bodies;
 mod figure;
 mod groups;
 mod plugins;
+mod transactions;
 
 use std::time::{Duration, Instant};
 
@@ -105,6 +106,7 @@ impl Metrics {
     pub(crate) fn page(gateway: &Shared) -> String {
         let mut figures = (gateway.figures)();
         figures.extend(groups::figures(&gateway.monitor.blocking_stats(), now().millis()));
+        figures.extend(transactions::figures(&gateway.monitor.blocking_stats()));
         figures.extend(plugins::figures(
             &gateway.plugins,
             &gateway.coders,

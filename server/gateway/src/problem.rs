@@ -8,7 +8,7 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
-use model::ErrorCode;
+use model::{ErrorCode, TopicName};
 use plugin::ModuleError;
 use plugin::running::DeploymentError;
 use processors::coders::{ItemError, PluginUnavailable};
@@ -64,6 +64,9 @@ pub(crate) struct Document {
     /// With `truncated_to`: a cursor that continues at the new records, and keeps its place in the other partitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
+    /// The topic that has failed an atomic write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
     /// Errors of individual records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<IndexedError>,
@@ -73,7 +76,7 @@ pub(crate) struct Document {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[schema(as = PlacedError)]
 pub(crate) struct IndexedError {
-    /// The zero-based index of the record in the request.
+    /// The zero-based index of the record in the request, or among the records for `topic`.
     index: usize,
     #[serde(flatten)]
     error: RecordProblem,
@@ -126,6 +129,7 @@ impl Problem {
             log_end: None,
             truncated_to: None,
             next: None,
+            topic: None,
             errors: Vec::new(),
         }))
     }
@@ -177,6 +181,14 @@ impl Problem {
             .map(|(index, error)| IndexedError { index, error })
             .collect();
         problem
+    }
+
+    /// Names the topic of an atomic write that has caused the error, and its first failed record.
+    pub(crate) fn in_topic(mut self, topic: &TopicName) -> Self {
+        let record = self.0.errors.first().map(|it| format!(", record {}", it.index));
+        self.0.detail = format!("topic {topic}{}: {}", record.unwrap_or_default(), self.0.detail);
+        self.0.topic = Some(topic.to_string());
+        self
     }
 
     pub(crate) fn with_next(mut self, cursor: String) -> Self {
@@ -278,6 +290,7 @@ impl From<consumers::Error> for Problem {
             E::IllegalState(_) => new(StatusCode::CONFLICT, "illegal_state"),
             E::NotDelivered(_) => new(StatusCode::CONFLICT, "not_delivered"),
             E::NotAssigned(_) => new(StatusCode::CONFLICT, "not_assigned"),
+            E::AlreadyCommitted(_) => new(StatusCode::CONFLICT, "already_committed"),
             E::Rebalancing(_) => new(StatusCode::SERVICE_UNAVAILABLE, "rebalancing").retryable(),
             E::Unreachable(..) => new(StatusCode::SERVICE_UNAVAILABLE, "node_unreachable").retryable(),
             E::Client(error) => Problem::from(&**error),
@@ -520,6 +533,7 @@ fn status_of(code: ErrorCode) -> StatusCode {
         | E::ReassignmentInProgress
         | E::RebalanceInProgress
         | E::ConcurrentTransactions
+        | E::InvalidTxnState
         | E::InvalidProducerEpoch
         | E::ProducerFenced => StatusCode::CONFLICT,
         E::InvalidTopicException

@@ -5,7 +5,7 @@
 
 mod error;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use client::admin::{ListedOffset, OffsetSpec};
@@ -128,6 +128,8 @@ impl Cursor {
 pub(crate) struct RecordPage {
     pub(crate) records: Vec<(PartitionIndex, Record)>,
     pub(crate) next: Cursor,
+    /// The partitions in which the page ends at an open transaction.
+    pub(crate) held_back: BTreeSet<PartitionIndex>,
 }
 
 /// The partitions that a read covers.
@@ -155,6 +157,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) reads: &'a Reads,
     pub(crate) context: &'a CallContext,
     pub(crate) topic: &'a TopicName,
+    pub(crate) isolation: Isolation,
 }
 
 /// What all reads of a node share.
@@ -179,8 +182,18 @@ impl Reads {
 }
 
 impl<'a> Reader<'a> {
+    /// A reader of committed records.
     pub(crate) fn new(reads: &'a Reads, context: &'a CallContext, topic: &'a TopicName) -> Self {
-        Reader { reads, context, topic }
+        Reader {
+            reads,
+            context,
+            topic,
+            isolation: Isolation::ReadCommitted,
+        }
+    }
+
+    pub(crate) fn with_isolation(&self, isolation: Isolation) -> Self {
+        Reader { isolation, ..*self }
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -330,10 +343,7 @@ impl<'a> Reader<'a> {
         spec: OffsetSpec,
     ) -> Result<BTreeMap<PartitionIndex, Option<ListedOffset>>, Error> {
         let specs = wanted.iter().map(|index| (self.partition(*index), spec)).gather();
-        let listed = self
-            .client()
-            .list_offsets(self.context, &specs, Isolation::default())
-            .await;
+        let listed = self.client().list_offsets(self.context, &specs, self.isolation).await;
         let mut offsets = BTreeMap::new();
         for (partition, found) in listed {
             offsets.insert(partition.partition, found?);
@@ -436,6 +446,7 @@ impl<'a> Reader<'a> {
             partition_bytes_max,
             bytes_max,
             wait,
+            isolation: self.isolation,
             ..TailOptions::default()
         };
         let starts = cursor.positions.iter();
@@ -461,6 +472,7 @@ impl<'a> Reader<'a> {
         let poll_wait = POLL_WAIT.min(wait);
         let mut tail = self.tail(&there.next, limit, poll_wait).await?;
         let mut gathering = PageBuilder::new(there.next, limit);
+        gathering.held_back = there.held_back;
         let mut stop: watch::Receiver<bool> = self.reads.stop.clone();
         let first = async {
             tokio::select! {
@@ -509,6 +521,7 @@ struct PageBuilder {
     cursor: Cursor,
     limit: usize,
     partitions: BTreeMap<PartitionIndex, Part>,
+    held_back: BTreeSet<PartitionIndex>,
     bytes: usize,
 }
 
@@ -529,6 +542,7 @@ impl PageBuilder {
         let partitions = cursor.positions.iter();
         PageBuilder {
             partitions: partitions.map(|(index, next)| (*index, part(*next))).gather(),
+            held_back: BTreeSet::new(),
             cursor,
             limit,
             bytes: 0,
@@ -574,6 +588,11 @@ impl PageBuilder {
         self.cursor.note_epoch(&chunk);
         part.next = chunk.next;
         part.is_at_end = chunk.next >= chunk.end;
+        if part.is_at_end && chunk.end < chunk.high_watermark {
+            self.held_back.insert(chunk.partition.partition);
+        } else {
+            self.held_back.remove(&chunk.partition.partition);
+        }
         self.bytes += chunk.records.iter().map(size_bytes).sum::<usize>();
         part.records.extend(chunk.records);
     }
@@ -602,6 +621,8 @@ impl PageBuilder {
                 .and_then(|part| part.records.pop_front());
             records.extend(head.map(|record| (index, record)));
         }
+        let mut held_back = self.held_back;
+        held_back.retain(|index| self.partitions.get(index).is_some_and(|part| part.records.is_empty()));
         let positions = self.partitions.into_iter().map(|(index, part)| {
             let next = part.records.front().map_or(part.next, |record| record.offset);
             (index, next)
@@ -610,7 +631,11 @@ impl PageBuilder {
             positions: positions.gather(),
             ..self.cursor
         };
-        RecordPage { records, next }
+        RecordPage {
+            records,
+            next,
+            held_back,
+        }
     }
 }
 
@@ -702,6 +727,19 @@ mod tests {
         let gathered = gathering.merge();
         assert_eq!(offsets(&gathered), [(0, 0), (1, 0), (1, 1)]);
         assert_eq!(gathered.next.text(true), "*1,2");
+    }
+
+    #[test]
+    fn a_partition_is_held_back_only_if_the_page_ends_at_its_open_transaction() {
+        for (limit, expected) in [(1, vec![]), (2, vec![PartitionIndex::new(0)])] {
+            let mut gathering = PageBuilder::new(Cursor::parse("*0,0").unwrap(), limit);
+            gathering.take(Chunk {
+                high_watermark: Offset::new(9),
+                ..chunk(0, vec![record(0, 10), record(1, 20)], 2, 2)
+            });
+            gathering.take(chunk(1, Vec::new(), 3, 3));
+            assert_eq!(Vec::from_iter(gathering.merge().held_back), expected);
+        }
     }
 
     #[test]

@@ -36,6 +36,7 @@ mod timeline;
 mod topic_plugins;
 mod topic_usage;
 mod topics;
+mod transactions;
 mod truncate;
 mod ui;
 
@@ -101,6 +102,7 @@ fn busy_routes() -> Vec<Route> {
         get "/api/v1/topics/{topic}/search" => search::search, Topic(Read);
         get "/api/v1/topics/{topic}/export" => export::export, Topic(Read);
         get "/api/v1/topics/{topic}/timeline" => timeline::timeline, Topic(Describe);
+        post "/api/v1/transactions" => produce::atomic::write, InBody;
         get "/api/v1/groups" => groups::list, Filtered;
         get "/api/v1/groups/{group}/consumers/{name}" => consumers::describe, Group(Read);
         delete "/api/v1/groups/{group}/consumers/{name}" => consumers::delete, Group(Read);
@@ -173,6 +175,11 @@ fn management_routes() -> Vec<Route> {
         get "/api/v1/groups/{group}" => groups::describe, Group(Describe);
         delete "/api/v1/groups/{group}" => groups::delete, Group(Delete);
         post "/api/v1/groups/{group}/reset" => group_reset::reset, Group(Read);
+        get "/api/v1/transactions" => transactions::list, Filtered;
+        get "/api/v1/transactions/{transactional_id}" => transactions::describe, Transaction(Describe);
+        post "/api/v1/transactions/{transactional_id}/abort" => transactions::abort, Transaction(Write);
+        get "/api/v1/topics/{topic}/partitions/{partition}/producers" => transactions::producers, Topic(Read);
+        post "/api/v1/topics/{topic}/partitions/{partition}/transactions/{offset}/abort" => transactions::abort_hanging, Cluster(ClusterAction);
         get "/api/v1/modules" => modules::list, Open;
         post "/api/v1/modules" => modules::upload, Modules(Write);
         get "/api/v1/modules/{sha256}" => modules::describe, Open;

@@ -9,12 +9,13 @@
 mod matcher;
 mod scan;
 
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::num::NonZero;
 use std::ops::AddAssign;
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::Isolation;
 use client::admin::OffsetSpec;
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId};
@@ -89,6 +90,8 @@ pub(crate) struct Remaining {
     /// The partitions that are left out, and where the cursor continues in them once they have a leader.
     pub(crate) offline: Vec<PartitionIndex>,
     offline_positions: Positions,
+    /// The partitions in which an open transaction hides records that the search would cover.
+    pub(crate) held_back: BTreeSet<PartitionIndex>,
     /// Empty if the search goes back in time, because it then misses no new records.
     epochs: Epochs,
 }
@@ -110,7 +113,14 @@ impl Search {
                 .map(|()| Positions::new())?,
         };
         let partitions = selected.online;
+        let mut high_watermarks = Positions::new();
+        if reader.isolation == Isolation::ReadCommitted && (self.order == Order::Oldest || from == From::Latest) {
+            // These come first: otherwise a record appended between the two lookups would look like an open transaction.
+            let uncommitted = reader.with_isolation(Isolation::ReadUncommitted);
+            high_watermarks = uncommitted.list(&partitions, OffsetSpec::Latest).await?;
+        }
         let (ends, mut epochs) = reader.locate(&partitions, OffsetSpec::Latest).await?;
+        high_watermarks.retain(|index, high_watermark| ends.get(index).is_some_and(|end| *end < *high_watermark));
         match (&from, self.order) {
             (_, Order::Newest) => epochs.clear(),
             (From::Cursor(cursor), Order::Oldest) => {
@@ -146,6 +156,7 @@ impl Search {
             scans: scans.collect(),
             offline: selected.offline,
             offline_positions,
+            held_back: high_watermarks.into_keys().gather(),
             epochs,
         };
         if remaining.offsets() == 0 {

@@ -43,7 +43,7 @@ const HEADERS_MAX: usize = 100;
 const START_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a response with a [`Receipt`] waits for the client to close its side.
 const LINGER_MAX: Duration = Duration::from_secs(5);
-const CONSUMERS_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
+const BACKGROUND_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
 ///
@@ -106,6 +106,13 @@ impl Server {
         let gateway: Gateway = Arc::new(Shared::new(parts, self.stop.clone()));
         let router = routes::router(gateway.clone(), management);
         self.front.api.send_replace(Some((gateway.clone(), router)));
+        let (recovering, mut stop) = (gateway.clone(), self.stop.clone());
+        self.tasks.spawn(async move {
+            tokio::select! {
+                () = recovering.transactional_producers.recover() => {}
+                () = stopped(&mut stop) => {}
+            }
+        });
         let mut stop = self.stop.clone();
         self.tasks
             .spawn(async move { gateway.monitor.run(stopped(&mut stop)).await });
@@ -115,8 +122,10 @@ impl Server {
     pub async fn stopped(&mut self) {
         while self.tasks.join_next().await.is_some() {}
         if let Some((gateway, _)) = self.front.api.send_replace(None) {
-            // A consumer that does not leave its group keeps its partitions until its session times out.
-            let _ = timeout(CONSUMERS_STOP_WAIT_MAX, gateway.consumers.ended()).await;
+            // A consumer that does not leave its group keeps its partitions until its session times out. An atomic write goes on
+            // without its connection, and would hold readers back until its own timeout.
+            let ended = async { tokio::join!(gateway.consumers.ended(), gateway.transactional_producers.idle()) };
+            let _ = timeout(BACKGROUND_STOP_WAIT_MAX, ended).await;
         }
     }
 }

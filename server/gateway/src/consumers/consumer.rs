@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::admin::OffsetSpec;
 use client::group_member::{Commit, Membership};
-use client::{CallContext, Client, Isolation, Start};
+use client::{CallContext, Client, Start};
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -21,7 +21,7 @@ use super::progress::{Offsets, Progress};
 use super::source::Source;
 
 /// How long a request other than a read waits for a rebalance.
-const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
+pub(super) const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
 const COMMIT_PAUSE: Duration = Duration::from_millis(200);
 /// A request on a new connection can overtake the reset of the old one by this much.
 const RESET_WAIT: Duration = Duration::from_millis(10);
@@ -40,7 +40,7 @@ pub(crate) struct Consumer {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) source: Source,
-    /// Counts changes of `source`.
+    /// Counts changes of `source`, and other reasons to read the group's offsets again.
     pub(super) revision: u64,
     /// The revision that the assignment belongs to.
     pub(super) assigned_revision: u64,
@@ -51,10 +51,12 @@ pub(super) struct State {
     /// Why the consumer cannot get an assignment.
     pub(super) failure: Option<Error>,
     pub(super) progress: Progress,
-    /// Counts assignments and seeks. Records that were fetched in an earlier epoch are not sent.
+    /// Counts assignments, seeks and atomic writes. Records that were fetched in an earlier epoch are not sent.
     pub(super) epoch: u64,
     /// Counts reads. Only the latest may send records.
     pub(super) reads: u64,
+    /// The atomic writes that may still commit offsets.
+    pub(super) pending_writes: usize,
     /// The next read starts after this partition, so that a busy one cannot starve the others.
     pub(super) last_read: Option<TopicPartition>,
     pub(super) last_page: LastPage,
@@ -79,7 +81,11 @@ impl State {
         self.phase == Phase::Stable && self.assigned_revision == self.revision && !self.is_closed
     }
 
-    fn can_commit(&self) -> bool {
+    pub(super) fn can_read(&self) -> bool {
+        self.is_stable() && self.pending_writes == 0
+    }
+
+    pub(super) fn can_commit(&self) -> bool {
         self.phase != Phase::Joining && self.assigned_revision == self.revision
     }
 
@@ -156,7 +162,7 @@ impl Consumer {
         for (partition, start) in &starts {
             let offset = self
                 .client
-                .position(&self.context, partition, *start, Isolation::default());
+                .position(&self.context, partition, *start, self.settings.isolation);
             offsets.insert(partition.clone(), offset.await?);
         }
         self.update(|state| check(state).map(|()| state.seek(&offsets)))
@@ -179,6 +185,10 @@ impl Consumer {
             // The positions of a deleted topic would skip records of its successor.
             self.existing_topics().await?;
             let turn = self.offsets_turn.lock().await;
+            // An atomic write with an unknown outcome may have had the turn.
+            if !self.view(State::can_commit) {
+                continue;
+            }
             let membership = self.view(|state| {
                 self.restrict(state, &mut commit.offsets, is_implicit)
                     .map(|()| state.membership.clone())
@@ -220,12 +230,20 @@ impl Consumer {
         if self.settings.delivery != Delivery::UntilCommitted {
             return Ok(());
         }
+        self.check_delivered(state, offsets)?;
+        offsets.retain(|partition, offset| progress.advances(partition, *offset));
+        Ok(())
+    }
+
+    pub(super) fn check_delivered(&self, state: &State, offsets: &Offsets) -> Result<(), Error> {
         self.check_assigned(state, offsets.keys())?;
-        if let Some((partition, offset)) = offsets.iter().find(|(it, offset)| !progress.has_sent(it, **offset)) {
+        if let Some((partition, offset)) = offsets
+            .iter()
+            .find(|(it, offset)| !state.progress.has_sent(it, **offset))
+        {
             let detail = format!("offset {offset} of {partition} is beyond the records that this consumer received");
             return Err(Error::NotDelivered(detail));
         }
-        offsets.retain(|partition, offset| progress.advances(partition, *offset));
         Ok(())
     }
 
@@ -316,7 +334,7 @@ impl Consumer {
         let specs = lacking.into_iter().map(|partition| (partition, spec)).gather();
         let listed = self
             .client
-            .list_available_offsets(&self.context, &specs, Isolation::default())
+            .list_available_offsets(&self.context, &specs, self.settings.isolation)
             .await;
         let mut starts = Commit::default();
         for (partition, found) in listed {

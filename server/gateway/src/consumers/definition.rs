@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use client::Isolation;
 use model::GroupId;
 
 use super::error::Error;
@@ -29,11 +30,7 @@ pub(crate) struct ConsumerId {
 
 impl ConsumerId {
     pub(crate) fn new(api: Api, group: &str, name: &str) -> Result<Self, Error> {
-        let Some(group) = GroupId::new(group).filter(|_| group.len() <= GROUP_BYTES_MAX) else {
-            return Err(Error::InvalidName(format!(
-                "the group name must have 1 to {GROUP_BYTES_MAX} bytes"
-            )));
-        };
+        let group = group_id(group)?;
         // Clients remove `.` and `..` from a path.
         if matches!(name, "" | "." | "..") || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
             return Err(Error::InvalidName(format!(
@@ -70,6 +67,7 @@ impl ConsumerId {
 pub(crate) struct Settings {
     pub(crate) delivery: Delivery,
     pub(crate) reset: Reset,
+    pub(crate) isolation: Isolation,
     pub(crate) idle_timeout: Duration,
     /// The format, default wait and minimum size of a read. The native API sets them with each request instead.
     pub(crate) format: Format,
@@ -93,6 +91,11 @@ pub(crate) enum Reset {
     Earliest,
     Latest,
     Fail,
+}
+
+pub(crate) fn group_id(name: &str) -> Result<GroupId, Error> {
+    let id = GroupId::new(name).filter(|_| name.len() <= GROUP_BYTES_MAX);
+    id.ok_or_else(|| Error::InvalidName(format!("the group name must have 1 to {GROUP_BYTES_MAX} bytes")))
 }
 
 /// Validates a requested idle timeout.

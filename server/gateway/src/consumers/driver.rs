@@ -2,11 +2,12 @@
 //!
 //! Large futures are boxed, so that an idle task stays small.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::admin::CommittedOffset;
 use client::group_member::{Membership, StaticMember};
 use client::{Error, GroupMemberOptions};
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
@@ -157,7 +158,12 @@ impl Driver<'_> {
         consumer.update(|state| state.phase = Phase::Joining);
         Box::pin(consumer.auto_commit()).await;
         let membership = Arc::new(Box::pin(self.member.join(topics.clone())).await?);
-        Box::pin(self.assign(&membership.assigned, Some(membership.clone()))).await?;
+        // The assignment may wait for a transaction, for longer than a session lasts without heartbeats.
+        tokio::select! {
+            biased;
+            assigned = Box::pin(self.assign(&membership.assigned, Some(membership.clone()))) => assigned?,
+            ended = Box::pin(self.await_rebalance(&membership, topics, pattern)) => return ended,
+        }
         self.await_rebalance(&membership, topics, pattern).await?;
         let sent_at = consumer.update(|state| {
             state.phase = Phase::Revoking;
@@ -179,14 +185,11 @@ impl Driver<'_> {
         partitions: &BTreeSet<TopicPartition>,
         membership: Option<Arc<Membership>>,
     ) -> Result<(), Error> {
-        let Consumer {
-            client, context, id, ..
-        } = self.consumer;
         let turn = self.consumer.offsets_turn.lock().await;
         let committed = if partitions.is_empty() {
             Default::default()
         } else {
-            client.group_offsets(context, &id.group, Some(partitions), true).await?
+            self.stable_offsets(partitions).await?
         };
         let epochs = committed.iter();
         let epochs = epochs.filter_map(|(partition, it)| Some((partition.clone(), it.leader_epoch?)));
@@ -210,6 +213,26 @@ impl Driver<'_> {
             state.failure = None;
         });
         Ok(())
+    }
+
+    /// Waits for the transactions that change these offsets. Their timeouts bound the wait.
+    async fn stable_offsets(
+        &self,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+        let Consumer {
+            client, context, id, ..
+        } = self.consumer;
+        loop {
+            match client.group_offsets(context, &id.group, Some(partitions), true).await {
+                // This was retried for the time of a whole call. From now on, requests learn why they get no records.
+                Err(error) if error.code() == ErrorCode::UnstableOffsetCommit => {
+                    self.consumer.update(|state| state.failure = Some(error.into()));
+                }
+                found => return found,
+            }
+            sleep(FAILURE_PAUSE).await;
+        }
     }
 
     /// Sends heartbeats until the group rebalances, or until a change of topics requires it to.

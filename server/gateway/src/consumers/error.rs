@@ -23,6 +23,8 @@ pub(crate) enum Error {
     NotDelivered(String),
     #[error("{0}")]
     NotAssigned(String),
+    #[error("{0}")]
+    AlreadyCommitted(String),
     #[error("group {0} is still rebalancing")]
     Rebalancing(GroupId),
     #[error("cannot reach the HTTP listener of broker {0}, which may run this consumer: {1}")]

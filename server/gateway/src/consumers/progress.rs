@@ -4,8 +4,8 @@
 //!   committed              confirmed                    position
 //!       │ the client has these │ sent in the last response │ not sent
 //! ```
-//! Only the client moves `confirmed`, by committing, seeking or asking for the next page. Nothing beyond it is
-//! committed automatically.
+//! Only the client moves `confirmed`, by committing, seeking or asking for the next page. It also passes offsets
+//! without records. Nothing beyond it is committed automatically.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -186,6 +186,12 @@ impl Progress {
         });
     }
 
+    /// There are no records between what the client has and these offsets. A later read need not pass them again, and misses
+    /// nothing if they are deleted.
+    pub(super) fn on_passed(&mut self, next: &Offsets) {
+        self.apply(next, |marks, offset| marks.confirmed = marks.confirmed.max(offset));
+    }
+
     /// A response to a counted read ends at the positions.
     pub(super) fn on_offered(&mut self) {
         self.partitions
@@ -236,6 +242,12 @@ impl Progress {
             marks.committed = offset;
             marks.confirmed = offset;
         });
+    }
+
+    /// A read that waited for the transaction has gone back to the previous commit.
+    pub(super) fn on_transaction(&mut self, offsets: &Offsets) {
+        self.on_client_commit(offsets);
+        self.apply(offsets, |marks, offset| marks.position = marks.position.max(offset));
     }
 
     fn select(&self, mark: impl Fn(&Marks) -> Option<Offset>) -> Offsets {
@@ -318,6 +330,27 @@ mod tests {
             [14, 15, 16].map(|next| progress.advances(&partition(), offset(next))),
             [false, false, true]
         );
+    }
+
+    #[test]
+    fn a_read_that_waited_for_a_transaction_starts_after_its_offsets() {
+        let mut progress = after_one_page();
+        progress.rewind();
+        progress.on_transaction(&at(15));
+        assert_eq!(progress.positions(), at(15));
+        assert_eq!(
+            [15, 20].map(|next| progress.advances(&partition(), offset(next))),
+            [false, true]
+        );
+    }
+
+    #[test]
+    fn markers_that_were_passed_are_not_read_again_and_can_be_committed() {
+        let mut progress = after_one_page();
+        progress.on_passed(&at(20));
+        progress.rewind();
+        assert_eq!((progress.positions(), progress.uncommitted()), (at(20), at(20)));
+        assert!(progress.advances(&partition(), offset(20)));
     }
 
     #[test]

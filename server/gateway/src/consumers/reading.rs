@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use client::admin::OffsetSpec;
-use client::{FetchLimits, Fetched, Isolation, Start, TailOptions};
+use client::{FetchLimits, Fetched, Start, TailOptions};
 use model::record_batch::Record;
 use model::{ErrorCode, Gather, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -99,8 +99,18 @@ impl Page {
         true
     }
 
+    /// The positions that have moved only past transaction markers and aborted records.
+    fn without_records(&self) -> Offsets {
+        let mut passed = self.next.clone();
+        let gaps = self.deleted_unread.iter().map(|(partition, _)| partition);
+        for partition in self.records.iter().map(|(partition, _)| partition).chain(gaps) {
+            passed.remove(partition);
+        }
+        passed
+    }
+
     fn is_current(&self, state: &State) -> bool {
-        state.is_stable() && state.epoch == self.epoch && state.reads == self.read
+        state.can_read() && state.epoch == self.epoch && state.reads == self.read
     }
 }
 
@@ -128,7 +138,7 @@ impl Consumer {
         self.reaches(Instant::now() + FIRST_ASSIGNMENT_WAIT_MAX, has_assignment)
             .await?;
         let deadline = Instant::now() + limits.wait;
-        while self.reaches(deadline, State::is_stable).await? {
+        while self.reaches(deadline, State::can_read).await? {
             let (epoch, latest_read) = self.view(|state| (state.epoch, state.reads));
             if latest_read != read && received.is_some() {
                 break;
@@ -163,7 +173,13 @@ impl Consumer {
     /// Moves the positions past the page. If this returns false, the page is outdated and must not be sent.
     #[must_use]
     pub(crate) fn hand_over(&self, page: &Page) -> bool {
-        self.update(|state| page.hand_over(state, &page.next))
+        self.update(|state| {
+            let is_current = page.hand_over(state, &page.next);
+            if is_current && self.settings.delivery == Delivery::UntilCommitted {
+                state.progress.on_passed(&page.without_records());
+            }
+            is_current
+        })
     }
 
     /// Like [`Consumer::hand_over`], for a counted read. Returns the offsets at which the response must end.
@@ -256,7 +272,7 @@ impl Consumer {
             .gather();
         let mut ends = self
             .client
-            .list_available_offsets(&self.context, &specs, Isolation::default())
+            .list_available_offsets(&self.context, &specs, self.settings.isolation)
             .await;
         let (mut due, mut errors) = (Vec::new(), Vec::new());
         let mut epochs = self.view(|state| state.progress.epochs(&state.progress.positions()));
@@ -300,6 +316,7 @@ impl Consumer {
         let room = FetchLimits {
             records_max: limits.records_max.saturating_sub(page.count),
             bytes_max: limits.bytes_max.saturating_sub(page.bytes).clamp(1, FETCH_BYTES_MAX),
+            isolation: self.settings.isolation,
             ..FetchLimits::default()
         };
         match self.client.fetch(&self.context, partition, start, &room).await {
@@ -308,7 +325,6 @@ impl Consumer {
             Ok(fetched) => page.add(partition, fetched, limits),
             Err(client::Error::OutOfRange {
                 log_start,
-                log_end,
                 truncated_to,
                 ..
             }) if self.settings.reset != Reset::Fail => {
@@ -319,7 +335,16 @@ impl Consumer {
                 // Without the seek, each poll reports the gap again until the client commits.
                 let repeats = gap.is_some() && self.settings.delivery == Delivery::UntilCommitted;
                 let skips = self.settings.reset == Reset::Latest && self.settings.delivery != Delivery::UntilCommitted;
-                let start = truncated_to.unwrap_or(if skips { log_end } else { log_start });
+                let start = match truncated_to {
+                    Some(end) => end,
+                    // The high watermark could lie within an open transaction.
+                    None if skips => {
+                        self.client
+                            .position(&self.context, partition, Start::Latest, room.isolation)
+                            .await?
+                    }
+                    None => log_start,
+                };
                 self.update(|state| {
                     if page.is_current(state) && !repeats {
                         state.progress.seek(&[(partition.clone(), start)].into());
@@ -349,6 +374,7 @@ impl Consumer {
         let options = TailOptions {
             partition_bytes_max: 1,
             bytes_max: 1,
+            isolation: self.settings.isolation,
             ..TailOptions::default()
         };
         if let Ok(mut tail) = self.client.tail(&self.context, starts.collect(), options).await {

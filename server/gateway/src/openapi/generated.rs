@@ -11,6 +11,7 @@ use utoipa::openapi::{
 };
 
 use crate::format::{Format, ReadFormat};
+use crate::isolation::IsolationLevel;
 use crate::problem::PROBLEM_JSON;
 use crate::routes;
 use crate::search::Order;
@@ -22,6 +23,7 @@ const TAGS: &[(&str, &str)] = &[
     ("records", "Produce, consume and delete records"),
     ("topics", "Topics and their configuration"),
     ("groups", "Consumer groups"),
+    ("transactions", "Atomic writes, and the transactions of all producers"),
     ("processors", "Deploy, test, monitor and pause stream processors"),
     ("modules", "WebAssembly modules and topic plugins"),
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),
@@ -30,12 +32,13 @@ const TAGS: &[(&str, &str)] = &[
 ];
 
 /// An operation describes these itself only if it has more to say.
-const PATH_PARAMETERS: [(&str, &str); 5] = [
+const PATH_PARAMETERS: [(&str, &str); 6] = [
     ("group", "The group's name"),
     ("name", "The processor's name"),
     ("node", "The node's id"),
     ("sha256", "The SHA-256 of the module's bytes"),
     ("topic", "The topic's name"),
+    ("transactional_id", "The producer's transactional id"),
 ];
 
 /// The document without its routes.
@@ -57,6 +60,7 @@ fn frame() -> OpenApi {
     let components = ComponentsBuilder::new()
         .schema_from::<Format>()
         .schema_from::<ReadFormat>()
+        .schema_from::<IsolationLevel>()
         .schema_from::<Order>()
         .schema_from::<routes::ExportFormat>()
         .schema_from::<routes::RecordPart>()

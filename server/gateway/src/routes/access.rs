@@ -16,7 +16,7 @@ use crate::gateway::{Gateway, Shared};
 use crate::guard;
 use crate::problem::Problem;
 
-/// The right that a route needs. The topic, group or processor is the one in its path.
+/// The right that a route needs. The topic, group, transactional id or processor is the one in its path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rule {
     Open,
@@ -27,6 +27,7 @@ pub enum Rule {
     Cluster(Operation),
     Topic(Operation),
     Group(Operation),
+    Transaction(Operation),
     /// The changelog topic stands for its processor, because Kafka's resource types are fixed.
     Processor(Operation),
     /// What quotes a processor's records needs Describe on the processor and Read on its inputs.
@@ -60,7 +61,7 @@ pub(super) async fn admit(
 }
 
 impl Shared {
-    /// Whether the caller passes `rule` for the topic, group or processor of this name.
+    /// Whether the caller passes `rule` for the resource of this name.
     pub(super) fn allows(&self, caller: &CallContext, rule: Rule, name: &str) -> bool {
         self.client.authorizer().allows_all(caller) || self.check(caller, rule, &|_| name).is_ok()
     }
@@ -90,6 +91,9 @@ impl Shared {
             Rule::Cluster(operation) => authorizer.check(caller, operation, Resource::Cluster),
             Rule::Topic(operation) => on_topic(operation, named("topic")),
             Rule::Group(operation) => authorizer.check(caller, operation, Resource::Group(named("group"))),
+            Rule::Transaction(operation) => {
+                authorizer.check(caller, operation, Resource::TransactionalId(named("transactional_id")))
+            }
             Rule::Processor(operation) => on_topic(operation, &format!("{}{CHANGELOG_SUFFIX}", named("name"))),
             Rule::Modules(operation) => on_topic(operation, PLUGINS_TOPIC),
             Rule::TopicPlugins => [Operation::AlterConfigs, Operation::Read, Operation::Write]

@@ -1,5 +1,6 @@
 //! `GET /api/v1/topics/{topic}/records`: returns a page of records or an event stream.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::Json;
@@ -21,6 +22,7 @@ use crate::bodies::{JSON, NDJSON};
 use crate::decoded::{show_part, show_part_for_line};
 use crate::format::{Format, ReadFormat, Rendered};
 use crate::gateway::Gateway;
+use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
 use crate::read::{Cursor, From, Reader};
 use crate::search::{Conditions, Matcher};
@@ -30,6 +32,7 @@ const LIMIT_MAX: usize = 10_000;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const EVENT_STREAM: &str = "text/event-stream";
 const NEXT_CURSOR: HeaderName = HeaderName::from_static("x-next-cursor");
+const HELD_BACK: HeaderName = HeaderName::from_static("x-held-back-partitions");
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 #[derive(Deserialize, IntoParams)]
@@ -57,6 +60,8 @@ pub(crate) struct ConsumeParameters {
     /// The format of returned values (default `json`). If the topic has a value serde, it decodes values when the
     /// format is `json` or `auto`. `auto` returns JSON, text or base64, whichever fits each record.
     value_format: Option<ReadFormat>,
+    /// Whether the records of open and aborted transactions are returned (default `read_committed`).
+    isolation_level: Option<IsolationLevel>,
     /// Only for event streams: text that the key, the value or a header must contain.
     text: Option<String>,
     /// Only for event streams: a CEL condition, as for a search.
@@ -72,6 +77,9 @@ pub(crate) struct Records {
     /// The partitions that were left out because they have no leader. Once the others are read, the request fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     offline_partitions: Vec<i32>,
+    /// The partitions that have more records behind an open transaction. Those can be read once it has ended.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    held_back_partitions: Vec<i32>,
 }
 
 /// A stored record.
@@ -184,7 +192,8 @@ impl ReadRecord {
 /// send the last event id as `Last-Event-ID`. A `ping` event means there are no new records. An `error` event contains
 /// a problem document and ends the stream.
 ///
-/// With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header.
+/// With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header. The header
+/// `x-held-back-partitions` replaces the field `held_back_partitions`.
 #[schema_attributes::operation(
     tag = "records",
     operation_id = "consume",
@@ -212,7 +221,7 @@ pub(crate) async fn consume(
 ) -> Result<Response, Problem> {
     let formats = Formats::new(wanted.key_format, wanted.value_format);
     let partition = positions::partition(wanted.partition)?;
-    let reader = Reader::new(&gateway.reads, &context, &topic);
+    let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(isolation(wanted.isolation_level));
     let is_filtered = wanted.text.is_some() || wanted.filter.is_some();
     if wants_stream(&headers) {
         if wanted.limit.is_some() || wanted.wait.is_some() {
@@ -255,14 +264,22 @@ pub(crate) async fn consume(
             (CONTENT_TYPE, NDJSON.to_owned()),
             (NEXT_CURSOR, gathered.next.text(gateway.monitor.all_read_full_cursors())),
         ];
-        return Ok((headers, formats.lines(&gateway, &topic, &gathered.records).await).into_response());
+        let lines = formats.lines(&gateway, &topic, &gathered.records).await;
+        return Ok((headers, held_back_header(&gathered.held_back), lines).into_response());
     }
     let answer = Records {
         records: formats.show(&gateway, &topic, &gathered.records).await,
         next: gathered.next.text(gateway.monitor.all_read_full_cursors()),
         offline_partitions: selected.offline.iter().map(|index| index.get()).collect(),
+        held_back_partitions: gathered.held_back.iter().map(|index| index.get()).collect(),
     };
     Ok(Json(answer).into_response())
+}
+
+/// For a response whose body has only records.
+pub(super) fn held_back_header(partitions: &BTreeSet<PartitionIndex>) -> Option<[(HeaderName, String); 1]> {
+    let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
+    (!names.is_empty()).then(|| [(HELD_BACK, names.join(","))])
 }
 
 pub(super) fn wants_stream(headers: &HeaderMap) -> bool {

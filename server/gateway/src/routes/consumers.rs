@@ -23,6 +23,7 @@ use crate::consumers::{
 use crate::fields::{self, parsed};
 use crate::format::{Format, ReadFormat};
 use crate::gateway::Gateway;
+use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
 
 const LIMIT_DEFAULT: usize = 100;
@@ -61,6 +62,9 @@ pub(crate) struct ConsumerPoll {
     key_format: Option<ReadFormat>,
     /// The format of returned values (default `json`).
     value_format: Option<ReadFormat>,
+    /// Whether the records of open and aborted transactions are returned (default `read_committed`). All polls of a consumer
+    /// must agree.
+    isolation_level: Option<IsolationLevel>,
     /// The consumer leaves the group after this many milliseconds without a request (default 300000). Only the poll
     /// that creates the consumer sets this.
     #[schema(minimum = 1000, maximum = 3_600_000)]
@@ -79,9 +83,10 @@ pub(crate) enum ConsumerStart {
 #[derive(Default, Serialize, ToSchema)]
 pub(crate) struct PolledRecords {
     records: Vec<PolledRecord>,
-    /// The offsets that commit these records.
+    /// The offsets that commit these records. They also pass transaction markers, so they can move without records.
     offsets: Vec<ConsumerOffset>,
-    /// Records that were deleted before the group committed them. Absent if there are none.
+    /// Offsets that were deleted before the group committed them. Absent if there are none. With transactions, they can be
+    /// those of markers and aborted records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     deleted_unread: Vec<DeletedOffsets>,
 }
@@ -167,6 +172,10 @@ pub(crate) async fn poll(
         gateway.client.topic(&context, topic).await?;
     }
     let consumer = gateway.consumers.get_or_create(&id, context, settings).await?;
+    if consumer.settings.isolation != settings.isolation {
+        let reason = "differs from that of the poll that created this consumer; delete the consumer first";
+        return Err(Problem::field("isolation_level", reason));
+    }
     consumer.set_source(Source::Topics(topics))?;
     let page = match consumer.read(&limits, None).await {
         // The node is stopping or the consumer was replaced. The next poll finds or creates its successor.
@@ -309,6 +318,7 @@ impl ConsumerPoll {
                 None | Some(ConsumerStart::Earliest) => Reset::Earliest,
                 Some(ConsumerStart::Latest) => Reset::Latest,
             },
+            isolation: isolation(self.isolation_level),
             idle_timeout: parsed("idle_timeout_ms", idle_timeout(self.idle_timeout_ms))?,
             format: Format::Json,
             wait: Duration::ZERO,
@@ -318,7 +328,7 @@ impl ConsumerPoll {
 }
 
 impl ConsumerOffset {
-    fn read(&self) -> Result<(TopicPartition, Offset), Problem> {
+    pub(super) fn read(&self) -> Result<(TopicPartition, Offset), Problem> {
         let topic = topic_name(&self.topic)?;
         match (
             PartitionIndex::from_wire(self.partition),
@@ -333,7 +343,7 @@ impl ConsumerOffset {
     }
 }
 
-fn shown(offsets: BTreeMap<TopicPartition, Offset>) -> Vec<ConsumerOffset> {
+pub(super) fn shown(offsets: BTreeMap<TopicPartition, Offset>) -> Vec<ConsumerOffset> {
     let rows = offsets.into_iter().map(|(it, offset)| ConsumerOffset {
         topic: it.topic.to_string(),
         partition: it.partition.get(),

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use chrono::{DateTime, SecondsFormat};
-use client::CallContext;
+use client::{CallContext, Isolation};
 use futures_util::stream::{StreamExt, iter, try_unfold};
 use model::TopicName;
 use plugin::json_field::JsonFields;
@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
-use super::consume::{Formats, ReadRecord};
+use super::consume::{Formats, ReadRecord, held_back_header};
 use super::parameters::{Caller, NamedTopic, ParameterPair};
 use super::search::{Selection, WAIT_DEFAULT};
 use crate::bodies::NDJSON;
@@ -68,6 +68,7 @@ struct Export {
     permit: StreamPermit,
     context: CallContext,
     topic: TopicName,
+    isolation: Isolation,
     search: Search,
     remaining: Remaining,
     formats: Formats,
@@ -82,7 +83,8 @@ struct Export {
 /// Export records
 ///
 /// Streams the matching records that exist when the request starts. An NDJSON file can be written to a topic again. If
-/// reading fails partway, the connection is closed before the end of the body.
+/// reading fails partway, the connection is closed before the end of the body. The header `x-held-back-partitions` lists
+/// the partitions whose newest records are left out, because they are behind an open transaction.
 #[schema_attributes::operation(
     tag = "records",
     operation_id = "export_records",
@@ -98,7 +100,8 @@ pub(crate) async fn export(
     ParameterPair(selection, file): ParameterPair<Selection, FileOptions>,
 ) -> Result<Response, Problem> {
     let (format, columns) = (file.format.unwrap_or(ExportFormat::Ndjson), file.check()?);
-    let reader = Reader::new(&gateway.reads, &context, &topic);
+    let isolation = selection.isolation();
+    let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(isolation);
     let (search, remaining, formats) = selection.start(&gateway, &reader, Order::Oldest).await?;
     reader.check_none_offline(&remaining.offline)?;
     let (mut first, content_type, extension) = match format {
@@ -106,10 +109,12 @@ pub(crate) async fn export(
         ExportFormat::Csv => (csv_head(&columns), "text/csv; charset=utf-8", "csv"),
     };
     let disposition = format!("attachment; filename=\"{topic}.{extension}\"");
+    let held_back = held_back_header(&remaining.held_back);
     let mut export = Export {
         permit: StreamPermit::new(gateway)?,
         context,
         topic,
+        isolation,
         search,
         remaining,
         formats,
@@ -136,7 +141,7 @@ pub(crate) async fn export(
         (CONTENT_TYPE, content_type.to_owned()),
         (CONTENT_DISPOSITION, disposition),
     ];
-    Ok((headers, Body::from_stream(iter([Ok(first)]).chain(rest))).into_response())
+    Ok((headers, held_back, Body::from_stream(iter([Ok(first)]).chain(rest))).into_response())
 }
 
 impl FileOptions {
@@ -164,7 +169,7 @@ impl FileOptions {
 impl Export {
     async fn next_page(&mut self) -> Result<String, Problem> {
         let (gateway, limit) = (&self.permit.gateway, self.records_left.min(PAGE_RECORDS_MAX));
-        let reader = Reader::new(&gateway.reads, &self.context, &self.topic);
+        let reader = Reader::new(&gateway.reads, &self.context, &self.topic).with_isolation(self.isolation);
         let page = self
             .search
             .page(&reader, &mut self.remaining, limit, WAIT_DEFAULT)

@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, Request, State};
 use axum::http::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use axum::http::request::Parts;
-use axum::http::{self, HeaderMap, HeaderName, StatusCode, Uri};
+use axum::http::{self, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use crate::bodies::SmallBody;
 use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
 use crate::gateway::{Gateway, Shared};
 use crate::guard::REQUEST_ID;
+use crate::idempotency;
 use crate::problem::Problem;
 use crate::receipt::Receipt;
 
@@ -51,20 +52,40 @@ pub(super) async fn to_owner(
     request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    let is_here = gateway.consumers.contains(&id);
-    if let Some(label) = request.headers().get(FORWARDED_TO).cloned() {
-        let own = gateway.client.local_id().filter(|_| is_here).ok_or_else(misdirected)?;
-        if label != gateway.consumers.peers.label(own).await? {
-            return Err(misdirected());
-        }
-    }
-    if is_here {
+    let label = request.headers().get(FORWARDED_TO).cloned();
+    if runs_here(&gateway, &id, label).await? {
         return Ok(next.run(request).await);
     }
     let (mut head, body) = request.into_parts();
     let body = SmallBody::read(Request::from_parts(head.clone(), body), &gateway).await?;
     head.headers.remove(http::header::CONTENT_ENCODING);
-    let mut copy = http::Request::new(body.bytes.clone());
+    match ask_owner(&gateway, &id, &head, body.bytes.clone()).await? {
+        Some(response) => Ok(response),
+        None => Ok(next.run(Request::from_parts(head, body.bytes.into())).await),
+    }
+}
+
+/// Whether this node runs the consumer. `label` is the request's [`FORWARDED_TO`]. A forwarded request fails unless it does.
+pub(super) async fn runs_here(gateway: &Shared, id: &ConsumerId, label: Option<HeaderValue>) -> Result<bool, Problem> {
+    let is_here = gateway.consumers.contains(id);
+    if let Some(label) = label {
+        let own = gateway.client.local_id().filter(|_| is_here).ok_or_else(misdirected)?;
+        if label != gateway.consumers.peers.label(own).await? {
+            return Err(misdirected());
+        }
+    }
+    Ok(is_here)
+}
+
+/// Sends a request with its decoded body to the consumer's node. `None` if no other node runs the consumer. After an error,
+/// that node may have acted on the request.
+pub(super) async fn ask_owner(
+    gateway: &Shared,
+    id: &ConsumerId,
+    head: &Parts,
+    body: Bytes,
+) -> Result<Option<Response>, Problem> {
+    let mut copy = http::Request::new(body);
     *copy.method_mut() = head.method.clone();
     *copy.uri_mut() = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
     *copy.headers_mut() = only(
@@ -75,18 +96,23 @@ pub(super) async fn to_owner(
             REQUEST_ID,
             USER_AGENT,
             HeaderName::from_static("sec-fetch-mode"),
+            HeaderName::from_static(idempotency::HEADER),
         ],
     );
-    let Some(answer) = forward(&gateway, &id, copy).await? else {
-        return Ok(next.run(Request::from_parts(head, body.bytes.into())).await);
+    let Some(answer) = forward(gateway, id, copy).await? else {
+        return Ok(None);
     };
     let mut response = answer.map(Body::from);
     // Only the reads of a REST Proxy instance depend on the client's connection.
     if id.api == Api::Native || !head.uri.path().ends_with("/records") {
         response.extensions_mut().remove::<Receipt>();
     }
-    *response.headers_mut() = only(response.headers(), &[ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER]);
-    Ok(response)
+    let replayed = HeaderName::from_static(idempotency::REPLAYED_HEADER);
+    *response.headers_mut() = only(
+        response.headers(),
+        &[ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, replayed],
+    );
+    Ok(Some(response))
 }
 
 /// `None` if no other node runs the consumer.

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::extract::State;
 use client::admin::OffsetSpec;
 use client::log_bounds::{bounds, offsets, partitions_of};
-use client::{CallContext, Client};
+use client::{CallContext, Client, Isolation};
 use model::{ErrorCode, Gather, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use monitor::lookups::records_at;
 use serde::{Deserialize, Serialize};
@@ -93,6 +93,8 @@ pub(crate) struct OffsetChange {
     /// The log start offset.
     start: i64,
     end: i64,
+    /// Where `latest` leads. It is below `end` while a transaction is open.
+    last_stable_offset: i64,
     /// Whether the requested offset was outside the log, so that `new` is its start or end.
     clamped: bool,
     /// The number of offsets that the group will not read.
@@ -281,19 +283,32 @@ async fn plan(
         Target::Time(time) => offsets(client, context, &partitions, OffsetSpec::Time(*time)).await?,
         _ => BTreeMap::new(),
     };
-    let changes = logs.into_iter().map(|(name, log)| {
+    // An offset behind an open transaction is valid, although not all readers can get there yet.
+    let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
+    let mut high_watermarks = BTreeMap::new();
+    for (name, found) in client
+        .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
+        .await
+    {
+        high_watermarks.extend(found?.map(|it| (name, it.offset.get())));
+    }
+    let changes = logs.into_iter().map(|(name, stable)| {
+        let log = stable.start
+            ..high_watermarks
+                .get(&name)
+                .map_or(stable.end, |end| stable.end.max(*end));
         let old = committed.get(&name).map(|it| it.offset.get());
         let wanted = match target {
             Target::Earliest => log.start,
-            Target::Latest => log.end,
-            Target::Time(_) => at_time.get(&name).copied().unwrap_or(log.end),
+            Target::Latest => stable.end,
+            Target::Time(_) => at_time.get(&name).copied().unwrap_or(stable.end),
             Target::Offset(offset) => *offset,
             Target::Shift(shift) => old
                 .ok_or_else(|| Problem::field("shift", format!("{name} has no committed offset")))?
                 .saturating_add(*shift),
             Target::Plan(plan) => check_planned(&name, &plan[&name], old, &log)?,
         };
-        let change = OffsetChange::new(&name, old, wanted, log);
+        let change = OffsetChange::new(&name, old, wanted, log, stable.end);
         Ok((name, change))
     });
     changes.collect()
@@ -316,7 +331,13 @@ fn check_planned(
 }
 
 impl OffsetChange {
-    fn new(name: &TopicPartition, old: Option<i64>, wanted: i64, Range { start, end }: Range<i64>) -> Self {
+    fn new(
+        name: &TopicPartition,
+        old: Option<i64>,
+        wanted: i64,
+        Range { start, end }: Range<i64>,
+        last_stable_offset: i64,
+    ) -> Self {
         let new = wanted.clamp(start, end);
         let distance = old.map_or(0, |old| new - old.clamp(start, end));
         OffsetChange {
@@ -326,6 +347,7 @@ impl OffsetChange {
             new,
             start,
             end,
+            last_stable_offset,
             clamped: new != wanted,
             skipped: distance.max(0),
             repeated: (-distance).max(0),

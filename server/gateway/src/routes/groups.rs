@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use client::Isolation;
 use client::admin::{GroupDescription, OffsetSpec};
 use model::{Gather, TopicName, TopicPartition};
+use monitor::transaction_documents::OpenTransaction;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -83,7 +84,14 @@ pub(crate) struct GroupOffset {
     /// The partition's end offset, or null if unavailable.
     #[schema(required)]
     end: Option<i64>,
-    /// The end offset minus the committed offset. Null if either is unknown, or the committed offset is beyond the end.
+    /// Where readers of committed records stop. It is below `end` while a transaction is open.
+    #[schema(required)]
+    last_stable_offset: Option<i64>,
+    /// The oldest open transaction, if one holds the partition back.
+    #[schema(required)]
+    held_back_by: Option<OpenTransaction>,
+    /// The end offset minus the committed offset, or 0 if only transaction markers and aborted records lie between them. Null
+    /// if either is unknown, or the committed offset is beyond the end.
     #[schema(required)]
     lag: Option<i64>,
     /// The id of the member that the partition is assigned to.
@@ -134,12 +142,16 @@ pub(crate) async fn describe(
     let ends = client
         .list_available_offsets(&context, &specs.gather(), Isolation::ReadUncommitted)
         .await;
-    let end_of = |partition: &TopicPartition| Some(ends.get(partition)?.as_ref().ok()?.as_ref()?.offset);
+    let ends: BTreeMap<_, _> = ends
+        .into_iter()
+        .filter_map(|(name, end)| Some((name, end.ok()??.offset)))
+        .gather();
+    let end_of = |partition: &TopicPartition| ends.get(partition).copied();
     let mut unread = Vec::new();
     for (partition, committed) in &committed {
         unread.extend(end_of(partition).map(|end| (partition.clone(), committed.offset..end)));
     }
-    let caught_up = client.caught_up(unread).await;
+    let (caught_up, stable) = tokio::join!(client.caught_up(unread), client.stable_ends(&context, &ends));
     let offsets: Vec<GroupOffset> = partitions
         .iter()
         .map(|partition| {
@@ -151,6 +163,8 @@ pub(crate) async fn describe(
                 partition: partition.partition.get(),
                 committed: committed.map(|committed| committed.offset.get()),
                 end: end.map(|end| end.get()),
+                last_stable_offset: stable.last_stable_offsets.get(partition).map(|offset| offset.get()),
+                held_back_by: stable.held_back_by.get(partition).map(OpenTransaction::from),
                 lag: committed
                     .zip(end)
                     .map(|(committed, end)| if is_caught_up { 0 } else { end.since(committed.offset) })

@@ -1,5 +1,6 @@
 //! `POST /api/v1/topics/{topic}/records`: writes a JSON list of records, a stream of lines or one raw value.
 
+pub(super) mod atomic;
 mod lines;
 mod records;
 
@@ -241,16 +242,26 @@ async fn read_list(to: &Destination, body: &RecordsBody) -> Result<Vec<Drafted>,
     if wanted.records.is_empty() {
         return Err(Problem::invalid("`records` must contain at least one record"));
     }
-    let (mut drafts, mut headers) = (to.drafts(wanted.records.len()), 0);
-    for (index, text) in wanted.records.into_iter().enumerate() {
+    read_records(to, &wanted.records, &body.bytes, &mut 0).await
+}
+
+/// `texts` are slices of `body`. `headers` counts the record headers of the request.
+async fn read_records(
+    to: &Destination,
+    texts: &[&RawValue],
+    body: &Bytes,
+    headers: &mut usize,
+) -> Result<Vec<Drafted>, Problem> {
+    let mut drafts = to.drafts(texts.len());
+    for (index, text) in texts.iter().enumerate() {
         let record: NewRecord<'_> = serde_json::from_str(text.get())
             .map_err(|error| Problem::invalid(format!("cannot parse record {index}: {error}")))?;
-        headers += record.headers.len();
-        if headers > REQUEST_HEADERS_MAX {
+        *headers += record.headers.len();
+        if *headers > REQUEST_HEADERS_MAX {
             let detail = format!("the request exceeds the limit of {REQUEST_HEADERS_MAX} record headers");
             return Err(Problem::invalid(detail));
         }
-        drafts.add(record, &body.bytes).await?;
+        drafts.add(record, body).await?;
     }
     drafts.finish().await
 }

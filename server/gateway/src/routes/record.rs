@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use client::admin::OffsetSpec;
-use client::{FetchLimits, Start};
+use client::{FetchLimits, Isolation, Start};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex};
 use serde::Deserialize;
@@ -18,6 +18,7 @@ use super::parameters::{Caller, Parameters, topic_name};
 use crate::bodies::{OCTET_STREAM, RawBytes};
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
+use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
 use crate::read::{From, Reader};
 
@@ -31,6 +32,8 @@ pub(crate) struct RecordParameters {
     value_format: Option<ReadFormat>,
     /// Return only the stored bytes of this part.
     raw: Option<RecordPart>,
+    /// Whether the records of open and aborted transactions are returned (default `read_committed`).
+    isolation_level: Option<IsolationLevel>,
 }
 
 /// The key or the value of a record.
@@ -66,7 +69,8 @@ pub(crate) async fn read(
     let position = PartitionIndex::from_wire(partition).zip(Offset::from_wire(offset));
     let (partition, offset) =
         position.ok_or_else(|| Problem::invalid("the partition and the offset must not be negative"))?;
-    let record = find(&Reader::new(&gateway.reads, &context, &topic), partition, offset).await?;
+    let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(isolation(wanted.isolation_level));
+    let record = find(&reader, partition, offset).await?;
     let (name, bytes) = match wanted.raw {
         Some(RecordPart::Key) => ("key", record.key),
         Some(RecordPart::Value) => ("value", record.value),
@@ -89,33 +93,60 @@ pub(crate) async fn read(
 
 async fn find(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Result<Record, Problem> {
     reader.select(Some(index), &From::Earliest).await?;
-    let (partition, ends) = (
-        reader.partition(index),
-        reader.list(&[index], OffsetSpec::Latest).await?,
-    );
-    let missing = |reason: &str| {
-        let detail = format!("{partition} has no record at offset {offset}: {reason}");
-        Problem::not_found("record_not_found", detail)
+    let mut absence = match look(reader, index, offset).await? {
+        Ok(record) => return Ok(record),
+        Err(absence) => absence,
     };
+    if reader.isolation == Isolation::ReadCommitted {
+        let uncommitted = reader.with_isolation(Isolation::ReadUncommitted);
+        absence = match (absence, look(&uncommitted, index, offset).await?) {
+            (Absence::BeyondEnd(start), Ok(_)) => Absence::HeldBack(start),
+            (_, Ok(_)) => Absence::Aborted,
+            (_, Err(absence)) => absence,
+        };
+    }
+    let detail = format!(
+        "{} has no record at offset {offset}: {absence}",
+        reader.partition(index)
+    );
+    Err(Problem::not_found("record_not_found", detail))
+}
+
+/// Why an offset has no record.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum Absence {
+    #[error("the records end before offset {0}")]
+    BeyondEnd(Offset),
+    #[error("the records before {0} are deleted")]
+    Deleted(Offset),
+    #[error("compaction removed it, or it is a transaction marker")]
+    Gap,
+    #[error(
+        "an open transaction holds back the records from offset {0} on; `isolation_level=read_uncommitted` reads them"
+    )]
+    HeldBack(Offset),
+    #[error("its transaction was aborted; `isolation_level=read_uncommitted` reads it")]
+    Aborted,
+}
+
+async fn look(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Result<Result<Record, Absence>, Problem> {
+    let ends = reader.list(&[index], OffsetSpec::Latest).await?;
     if let Some(end) = ends.get(&index).filter(|end| offset >= **end) {
-        return Err(missing(&format!("the committed records end before offset {end}")));
+        return Ok(Err(Absence::BeyondEnd(*end)));
     }
     let limits = FetchLimits {
         records_max: 1,
         bytes_max: 1,
+        isolation: reader.isolation,
         ..FetchLimits::default()
     };
+    let partition = reader.partition(index);
     match reader
         .client()
         .fetch(reader.context, &partition, Start::Offset(offset), &limits)
         .await
     {
-        Err(client::Error::OutOfRange { log_start, .. }) => {
-            Err(missing(&format!("the records before {log_start} are deleted")))
-        }
-        fetched => fetched?
-            .records
-            .pop_if(|it| it.offset == offset)
-            .ok_or_else(|| missing("compaction removed it, or it is a transaction marker")),
+        Err(client::Error::OutOfRange { log_start, .. }) => Ok(Err(Absence::Deleted(log_start))),
+        fetched => Ok(fetched?.records.pop_if(|it| it.offset == offset).ok_or(Absence::Gap)),
     }
 }

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::State;
+use client::Isolation;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -13,6 +14,7 @@ use super::parameters::{Caller, NamedTopic, ParameterPair};
 use super::positions;
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
+use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
 use crate::read::Reader;
 use crate::search::{Conditions, Matcher, Order, Remaining, Search};
@@ -45,6 +47,8 @@ pub(crate) struct Selection {
     key_format: Option<ReadFormat>,
     /// The format of returned values (default `auto`).
     value_format: Option<ReadFormat>,
+    /// Whether the records of open and aborted transactions are returned (default `read_committed`).
+    isolation_level: Option<IsolationLevel>,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -69,6 +73,10 @@ pub(crate) struct SearchPage {
     /// The partitions that were left out because they have no leader. Once the others are searched, the request fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     offline_partitions: Vec<i32>,
+    /// The partitions whose newest records are left out, because they are behind an open transaction. With `newest`, only
+    /// the first page tells.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    held_back_partitions: Vec<i32>,
 }
 
 /// What one request has searched.
@@ -82,7 +90,7 @@ pub(crate) struct SearchProgress {
     filter_errors: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     first_filter_error: Option<String>,
-    /// The offsets that are left. A compacted topic has fewer records than offsets.
+    /// The offsets that are left. Compaction and transactions leave fewer records than offsets.
     offsets_remaining: i64,
     /// The timestamp that the search has reached.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -90,6 +98,10 @@ pub(crate) struct SearchProgress {
 }
 
 impl Selection {
+    pub(super) fn isolation(&self) -> Isolation {
+        isolation(self.isolation_level)
+    }
+
     pub(super) async fn start(
         self,
         gateway: &Gateway,
@@ -133,7 +145,8 @@ pub(crate) async fn search(
     NamedTopic(topic): NamedTopic,
     ParameterPair(selection, size): ParameterPair<Selection, PageSize>,
 ) -> Result<Json<SearchPage>, Problem> {
-    let (start, reader) = (Instant::now(), Reader::new(&gateway.reads, &context, &topic));
+    let start = Instant::now();
+    let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(selection.isolation());
     let (limit, wait) = page_bounds(size.limit, size.wait.map_or(WAIT_DEFAULT, Duration::from_millis))?;
     let (search, mut remaining, formats) = selection.start(&gateway, &reader, Order::Newest).await?;
     let page = search.page(&reader, &mut remaining, limit, wait).await?;
@@ -144,6 +157,7 @@ pub(crate) async fn search(
             .as_ref()
             .map(|cursor| cursor.text(gateway.monitor.all_read_full_cursors())),
         offline_partitions: remaining.offline.iter().map(|index| index.get()).collect(),
+        held_back_partitions: remaining.held_back.iter().map(|index| index.get()).collect(),
         progress: SearchProgress {
             records_read: page.tally.records,
             bytes_read: page.tally.bytes,

@@ -116,7 +116,7 @@ struct Stream {
 
 #[derive(Serialize)]
 struct Ping<'a> {
-    /// The offset of the next record of each partition.
+    /// The end of each partition, as far as this reader can see.
     tail: &'a BTreeMap<i32, i64>,
     /// The records of this connection that the filter has failed on. Absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -48,7 +48,8 @@ pub(crate) struct Timeline {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TimelineBucket {
     start: i64,
-    /// The number of offsets. It is the number of records if timestamps ascend and the topic is not compacted.
+    /// The number of offsets. It is the number of records if timestamps ascend, and the topic has neither compaction nor
+    /// transactions.
     offsets: i64,
 }
 

@@ -8,7 +8,7 @@ use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
 use client::admin::{ConfigResource, NewTopic, OffsetSpec};
 use client::{CallContext, Client, Isolation, Topic};
-use model::{Gather, Offset, PartitionIndex, TopicName};
+use model::{Gather, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::report::TASKS_TOPIC;
 use plugin::validator::VALIDATORS_TOPIC;
@@ -126,6 +126,9 @@ pub(crate) struct PartitionDetail {
     /// The offset of the next record.
     #[schema(required)]
     end: Option<i64>,
+    /// Where readers of committed records stop. It is below `end` while a transaction is open.
+    #[schema(required)]
+    last_stable_offset: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<PartitionCompaction>,
 }
@@ -232,7 +235,10 @@ pub(crate) async fn describe(
         gateway.client.describe_configs(&context, &resource, None),
         compaction(&gateway, &name),
     );
-    let at = |bounds: &BTreeMap<PartitionIndex, Offset>, index| bounds.get(&index).map(|offset| offset.get());
+    let stable = gateway.client.last_stable_offsets(&context, &ends).await;
+    let at = |bounds: &BTreeMap<TopicPartition, Offset>, index| {
+        bounds.get(&name.partition(index)).map(|offset| offset.get())
+    };
     let partitions = topic.partitions.iter().map(|partition| PartitionDetail {
         partition: partition.index.get(),
         leader: partition.leader.map(|id| id.get()),
@@ -241,6 +247,7 @@ pub(crate) async fn describe(
         isr: partition.in_sync_replicas.iter().map(|id| id.get()).collect(),
         start: at(&starts, partition.index),
         end: at(&ends, partition.index),
+        last_stable_offset: at(&stable, partition.index),
         compaction: compaction.remove(&partition.index),
     });
     Ok(Json(TopicDetail {
@@ -265,7 +272,7 @@ async fn bounds(
     context: &CallContext,
     topic: &Topic,
     spec: OffsetSpec,
-) -> BTreeMap<PartitionIndex, Offset> {
+) -> BTreeMap<TopicPartition, Offset> {
     let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
     let specs = led
         .map(|partition| (topic.name.partition(partition.index), spec))
@@ -275,7 +282,7 @@ async fn bounds(
         .await;
     let found = listed
         .into_iter()
-        .filter_map(|(partition, found)| Some((partition.partition, found.ok().flatten()?.offset)));
+        .filter_map(|(partition, found)| Some((partition, found.ok().flatten()?.offset)));
     found.gather()
 }
 

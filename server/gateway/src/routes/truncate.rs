@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
+use client::{Isolation, Start};
 use model::{Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -29,7 +30,7 @@ pub(crate) struct Truncate {
 pub(crate) struct TruncatePartition {
     #[schema(minimum = 0)]
     partition: i32,
-    /// Delete records before this offset. If omitted, all records are deleted.
+    /// Delete records before this offset. If omitted, all records up to the oldest open transaction are deleted.
     #[schema(minimum = 0)]
     before: Option<i64>,
 }
@@ -45,6 +46,9 @@ pub(crate) struct Truncated {
 pub(crate) struct TruncatedPartition {
     partition: i32,
     start: i64,
+    /// True if the deletion has stopped at an open transaction. Absent otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    held_back: Option<bool>,
 }
 
 /// Delete records from the start of partitions
@@ -80,10 +84,21 @@ pub(crate) async fn truncate(
     let mut partitions = Vec::new();
     for (partition, before) in checked {
         let name = topic.partition(partition);
-        let start = gateway.client.delete_records(&context, &name, before).await?;
+        let (before, is_held_back) = match before {
+            Some(before) => (before, false),
+            // An open transaction would otherwise commit without its first records.
+            None => {
+                let end = |isolation| gateway.client.position(&context, &name, Start::Latest, isolation);
+                let high_watermark = end(Isolation::ReadUncommitted).await?;
+                let last_stable_offset = end(Isolation::ReadCommitted).await?;
+                (last_stable_offset, last_stable_offset < high_watermark)
+            }
+        };
+        let start = gateway.client.delete_records(&context, &name, Some(before)).await?;
         partitions.push(TruncatedPartition {
             partition: partition.get(),
             start: start.get(),
+            held_back: is_held_back.then_some(true),
         });
     }
     Ok(Json(Truncated { partitions }))

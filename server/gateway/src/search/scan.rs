@@ -197,6 +197,7 @@ impl PartitionScan {
         let limits = FetchLimits {
             records_max: end.since(from).min(self.window_offsets).min(FETCH_RECORDS_MAX) as usize,
             bytes_max: self.fetch_bytes,
+            isolation: reader.isolation,
             ..FetchLimits::default()
         };
         let mut fetched = match client

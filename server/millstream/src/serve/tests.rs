@@ -197,10 +197,11 @@ async fn start_node(directory: &Path, id: u32, settings: &[&str], policy: &Arc<T
         "millstream.cluster.id=hg1RK-tcrIC9ZQhWJleeVg",
         "millstream.http.listeners=http://127.0.0.1:0",
     ];
-    let settings = common
-        .iter()
-        .chain(settings)
-        .chain(&["offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"]);
+    let settings = common.iter().chain(settings).chain(&[
+        "offsets.topic.num.partitions=1",
+        "transaction.state.log.num.partitions=1",
+        "group.initial.rebalance.delay.ms=0",
+    ]);
     let words = ["millstream", "serve", &data]
         .into_iter()
         .chain(settings.flat_map(|it| ["--set", it]));
@@ -226,6 +227,7 @@ fn a_caller_without_a_right_is_refused_by_every_api_and_route_on_every_node() {
         routes::every_route_refuses_mallory(&cluster).await;
         routes::a_node_judges_what_it_reads_from_another_for_its_caller(&cluster).await;
         routes::each_user_has_their_own_idempotency_keys(&cluster).await;
+        routes::an_atomic_write_needs_the_rights_for_its_records_and_offsets(&cluster).await;
         routes::a_processor_has_the_rights_of_its_owner(&cluster).await;
     });
     runtime.shutdown_timeout(RUNTIME_WAIT_MAX);

@@ -8,6 +8,7 @@ use model::{BrokerId, Gather};
 use monitor::stats::Stats;
 use monitor::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
+use monitor::transaction_documents::OpenTransaction;
 use security::Operation::Describe;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -116,7 +117,7 @@ pub(crate) struct GroupStats {
     /// The time until the lag is zero, if the group is catching up.
     #[schema(required)]
     catch_up_ms: Option<i64>,
-    /// Records written to its partitions a second.
+    /// Records written to its partitions a second. Both rates include transaction markers and aborted records.
     #[schema(required)]
     rate_written: Option<f64>,
     /// Records committed a second.
@@ -160,6 +161,12 @@ pub(crate) struct PartitionLag {
     start: Option<i64>,
     #[schema(required)]
     end: Option<i64>,
+    /// Where readers of committed records stop. It is below `end` while a transaction is open.
+    #[schema(required)]
+    last_stable_offset: Option<i64>,
+    /// The oldest open transaction, if one holds the partition back.
+    #[schema(required)]
+    held_back_by: Option<OpenTransaction>,
     #[schema(required)]
     lag: Option<i64>,
     #[schema(required)]
@@ -223,6 +230,7 @@ pub(crate) async fn list(
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     NamedGroup(id): NamedGroup,
     Parameters(wanted): Parameters<HistoryParameters>,
 ) -> Result<Json<GroupHistory>, Problem> {
@@ -237,6 +245,11 @@ pub(crate) async fn describe(
     };
     let axis = stats.axis(COARSE, wanted.range.unwrap_or_default(), HistoryRange::ThreeHours);
     let description = group.current.description.as_ref();
+    let mut partitions = partitions(&stats, &group.current);
+    for open in partitions.iter_mut().filter_map(|it| it.held_back_by.as_mut()) {
+        open.transactional_id
+            .take_if(|id| !gateway.allows(&context, Rule::Transaction(Describe), id));
+    }
     Ok(Json(GroupHistory {
         sampled_at: stats.sampled_at,
         group: GroupStats::new(id.as_str(), group, axis),
@@ -244,7 +257,7 @@ pub(crate) async fn describe(
         coordinator: description.and_then(|it| it.coordinator).map(BrokerId::get),
         members: description.map(members).unwrap_or_default(),
         departed: group.departed.clone(),
-        partitions: partitions(&stats, &group.current),
+        partitions,
         axis,
         lag: group.lag_history.points(axis),
         rate_written: group.written_history.points(axis),
@@ -262,13 +275,17 @@ fn partitions(stats: &Stats, group: &GroupFigures) -> Vec<PartitionLag> {
     positions.extend(group.positions.iter().map(|it| (&it.partition, Some(it))));
     let rows = positions.into_iter().map(|(name, position)| {
         let log = stats.topics.partition(name);
+        let oldest = stats.open_transactions.get(name).and_then(|open| open.first());
+        let end = log.and_then(|it| it.end);
         PartitionLag {
             topic: name.topic.to_string(),
             partition: name.partition.get(),
             member: readers.get(name).map(ToString::to_string),
             committed: position.map(|it| it.committed),
             start: log.and_then(|it| it.start),
-            end: log.and_then(|it| it.end),
+            end,
+            last_stable_offset: end.map(|end| oldest.map_or(end, |it| it.start_offset.min(end))),
+            held_back_by: oldest.cloned(),
             lag: position.and_then(|it| it.lag),
             lag_ms: position.and_then(|it| it.lag_ms(stats.sampled_at)),
             rate_written: log.and_then(|it| it.rate_in.rate()),

@@ -103,7 +103,7 @@ pub(crate) struct TopicStats {
     replication_factor: usize,
     under_replicated_partitions: usize,
     offline_partitions: usize,
-    /// End offsets minus log start offsets. A compacted topic may hold fewer records.
+    /// End offsets minus log start offsets. Compaction and transactions leave fewer records than offsets.
     #[schema(required)]
     messages: Option<i64>,
     /// The size of one replica of each partition.
@@ -112,7 +112,7 @@ pub(crate) struct TopicStats {
     /// The size of all replicas on running brokers.
     #[schema(required)]
     disk_bytes: Option<i64>,
-    /// Records written a second.
+    /// Records written a second, including transaction markers and aborted records.
     #[schema(required)]
     rate_in: Option<f64>,
     /// Records a second that groups commit and processors read.

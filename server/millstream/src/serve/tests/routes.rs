@@ -8,6 +8,18 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
     let described = User::Anonymous
         .until(&cluster.http[0], "GET /api/v1/cluster", Value::Null, "id")
         .await;
+    // This gives the list of transactional ids an entry.
+    let bootstrap = [cluster.kafka[0].clone()];
+    let producer = client::TransactionalProducer::init(
+        client::Client::connect(&bootstrap, client::Options::default())
+            .await
+            .unwrap(),
+        CallContext::anonymous(),
+        client::ProducerOptions::default(),
+        SECRET,
+        Duration::from_secs(60),
+    );
+    producer.await.unwrap();
     let routes = management_routes::compiled().with_all_others();
     assert!(routes.len() > 150);
     for (node, route) in cluster
@@ -24,6 +36,9 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
         });
         let request = format!("{} {}", route.method.to_uppercase(), Vec::from_iter(segments).join("/"));
         let body = match route.rule {
+            Rule::InBody if route.path.ends_with("/transactions") => {
+                json!({"writes": [{"topic": SECRET, "records": [{"value": 1}]}]})
+            }
             Rule::InBody if route.path.starts_with("/api") => json!({"name": "new"}),
             Rule::InBody => json!({"topic_name": "new"}),
             _ => Value::Null,
@@ -63,6 +78,27 @@ pub(super) async fn a_node_judges_what_it_reads_from_another_for_its_caller(clus
     );
     cluster.revoke(&[]);
     User::Ada.until(node, request, body, "offset").await;
+}
+
+/// The node's own producers perform the write, so no Kafka request checks the caller.
+pub(super) async fn an_atomic_write_needs_the_rights_for_its_records_and_offsets(cluster: &Cluster) {
+    let (node, request) = (&cluster.http[1], "POST /api/v1/transactions");
+    let commit = json!({"group": "atomic", "offsets": [{"topic": SECRET, "partition": 0, "offset": 1}]});
+    let body = json!({"writes": [{"topic": SECRET, "records": [{"key": "c", "value": 4}]}], "commit": commit});
+    for operation in [Operation::Write, Operation::Read] {
+        cluster.revoke(&[(operation, SECRET)]);
+        let (status, text) = User::Ada.http(node, request, body.clone()).await;
+        assert!(
+            status == 403 && text.contains(&format!("{operation:?} on topic secret")),
+            "{text}"
+        );
+    }
+    cluster.revoke(&[]);
+    let (status, text) = User::Mallory
+        .http(node, request, json!({"writes": [], "commit": commit}))
+        .await;
+    assert!(status == 403 && text.contains("group_authorization_failed"), "{text}");
+    User::Ada.until(node, request, body, "committed").await;
 }
 
 pub(super) async fn each_user_has_their_own_idempotency_keys(cluster: &Cluster) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use client::Isolation;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -130,6 +131,11 @@ impl Properties {
                 _ => None,
             }
         })?;
+        let isolation = self.take(&["isolation.level"], |name| match name.to_ascii_lowercase().as_str() {
+            "read_committed" => Some(Isolation::ReadCommitted),
+            "read_uncommitted" => Some(Isolation::ReadUncommitted),
+            _ => None,
+        })?;
         let auto_commit = self.take(&["auto.commit.enable", "enable.auto.commit"], |it| {
             it.to_ascii_lowercase().parse().ok()
         })?;
@@ -156,6 +162,7 @@ impl Properties {
                 Delivery::AutoCommit
             },
             reset: reset.unwrap_or(Reset::Latest),
+            isolation: isolation.unwrap_or(Isolation::ReadCommitted),
             idle_timeout: idle_timeout(idle).map_err(|reason| invalid("consumer.instance.timeout.ms", &reason))?,
             format: format.unwrap_or(Embedded::Unspecified).format()?,
             wait: Duration::from_millis(wait.unwrap_or(WAIT_MS_DEFAULT)),

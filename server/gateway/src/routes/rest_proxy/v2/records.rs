@@ -20,6 +20,7 @@ use crate::decoded::show_part;
 use crate::format::{Format, Rendered};
 use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
+use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
 use crate::routes::parameters::Parameters;
 use crate::routes::rest_proxy::call::Call;
@@ -34,6 +35,8 @@ pub(super) struct ReadParameters {
     timeout: Option<i64>,
     max_bytes: Option<i64>,
     received: Option<u64>,
+    /// Only for a partition. An instance has the setting `isolation.level`.
+    isolation_level: Option<IsolationLevel>,
     /// The added fields are opt-in, because strict clients fail on unknown fields.
     #[serde(default)]
     include_headers: bool,
@@ -87,6 +90,11 @@ pub(super) async fn of_instance(
                       a script must set `content-type: application/json`";
         return Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail));
     }
+    if wanted.isolation_level.is_some() {
+        return Err(Problem::invalid(
+            "`isolation_level` cannot be used with an instance; create it with `isolation.level`",
+        ));
+    }
     let consumer = gateway.consumers.get(&id)?;
     let (format, accepted) = (consumer.settings.format, accepted(&headers));
     if !accepted.is_empty() && !accepted.contains(&Embedded::Plain(format)) {
@@ -132,6 +140,7 @@ pub(super) async fn of_partition(
     let fetch = FetchLimits {
         bytes_max: limits.bytes_max.min(PARTITION_FETCH_BYTES_MAX),
         wait: limits.wait,
+        isolation: isolation(wanted.isolation_level),
         ..FetchLimits::default()
     };
     let (mut page, mut stop) = (Page::default(), call.gateway.stop.clone());

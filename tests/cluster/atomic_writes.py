@@ -1,0 +1,114 @@
+"""An atomic write with an Idempotency-Key takes effect once, whichever node is killed and wherever it is repeated."""
+
+import concurrent.futures
+import contextlib
+import http.client
+import json
+
+from cluster import until
+from steps.scenario import equal, scenario
+from steps.topic import NO_LEADER, Topic
+from steps.transaction import STATE_TOPIC
+
+SETTINGS = {"transaction.state.log.num.partitions": 3, "offsets.topic.num.partitions": 1}
+KEYS_TOPIC = "__millstream_requests"
+# Covers a failover, and then the timeout of the killed node's transactions.
+RETRY_SECONDS_MAX = 180
+WRITERS, WRITES_EACH = 6, 10
+
+
+def post(node, topics, key, **commit):
+    """Writes the key as a value to each topic. Returns the body of the response, which is empty if there is none."""
+    body = {"writes": [{"topic": topic.name, "records": [{"value": key}]} for topic in topics]}
+    body |= {"commit": commit} if commit else {}
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=120)) as connection:
+        headers = {"content-type": "application/json", "idempotency-key": key}
+        try:
+            connection.request("POST", "/api/v1/transactions?value_format=text", json.dumps(body), headers)
+            return json.load(connection.getresponse())
+        except (OSError, http.client.HTTPException):
+            return {}
+
+
+def written(node, topics, key, **commit):
+    """Repeats the request until it has a final answer, which must be a success."""
+    answer = until(
+        lambda: post(node, topics, key, **commit),
+        f"{node} answers {key}",
+        lambda it: it and not it.get("retryable"),
+        RETRY_SECONDS_MAX,
+    )
+    assert "writes" in answer, answer
+    return answer
+
+
+def wait_replicated(cluster, *names):
+    for name in names:
+        Topic(cluster, name).wait_in_sync()
+
+
+@scenario
+def a_write_that_its_node_left_open_is_repeated_on_another(cluster, admin):
+    first, second, _, absent = cluster.form(combined=3, brokers=1, settings=SETTINGS)
+    topics = [admin.create("orders", [2, 3, 1]), admin.create("audit", [absent.id])]
+    written(first, topics, "before")
+    topics[0].expect_committed(["before"])
+    wait_replicated(cluster, STATE_TOPIC, KEYS_TOPIC)
+    absent.stop()
+    topics[1].expect(leader=NO_LEADER)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(post, first, topics, "interrupted")
+        until(topics[0].has_open_transaction, "the write has reached one of its topics")
+        first.kill()
+    cluster.start(absent)
+    answer = written(second, topics, "interrupted")
+    cluster.start(first)
+    equal(answer, written(first, topics, "interrupted"), "the response of the restarted node")
+    for topic in topics:
+        topic.expect_committed(["before", "interrupted"])
+
+
+@scenario
+def writes_during_a_kill_take_effect_once_and_in_the_order_of_their_responses(cluster, admin):
+    first, *others = cluster.form(combined=3, settings=SETTINGS)
+    topics, offsets = [admin.create("orders", [2, 3, 1]), admin.create("audit", [1, 3, 2])], {}
+
+    def write(key):
+        answer = post(first, topics, key)
+        answers = [written(node, topics, key) for node in others] + [answer] * ("writes" in answer)
+        equal([answers[0]] * len(answers), answers, f"the responses to {key}")
+        offsets[key] = [it["offsets"][0]["offset"] for it in answers[0]["writes"]]
+
+    write("before")
+    wait_replicated(cluster, STATE_TOPIC, KEYS_TOPIC)
+    with concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
+        results = pool.map(write, [f"key-{number}" for number in range(WRITERS * WRITES_EACH)])
+        until(lambda: len(offsets) > WRITERS, "some writes have succeeded")
+        first.kill()
+        list(results)
+    for index, topic in enumerate(topics):
+        expected = sorted((found[index], key) for key, found in offsets.items())
+        topic.expect_committed([key for _, key in expected], RETRY_SECONDS_MAX)
+
+
+@scenario
+def a_write_for_a_consumer_reaches_its_node_and_outlives_it(cluster, admin):
+    owner, second, third = cluster.form(combined=3, settings=SETTINGS)
+    source, target = admin.create("orders", [2, 3, 1]), admin.create("results", [3, 2, 1])
+    source.write("a", "b")
+
+    def poll(node):
+        body = {"topics": ["orders"], "limit": 1, "value_format": "text"}
+        path = "groups/billing/consumers/worker/poll"
+        page = until(lambda: json.loads(node.request("POST", path, body)[1]), "a record", lambda it: it.get("records"), RETRY_SECONDS_MAX)
+        return page["records"][0]["value"], {"group": "billing", "consumer": "worker", "offsets": page["offsets"]}
+
+    value, commit = poll(owner)
+    answer = written(second, [target], value, **commit)
+    equal("already_committed", post(third, [target], "another key", **commit).get("code"), "the error for a second result")
+    wait_replicated(cluster, STATE_TOPIC, KEYS_TOPIC, "__consumer_offsets")
+    owner.kill()
+    equal(answer, written(third, [target], value, **commit), "the response without the consumer")
+    value, commit = poll(third)
+    written(second, [target], value, **commit)
+    target.expect_committed(["a", "b"])
