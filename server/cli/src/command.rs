@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{cluster, config, group, health, topic, wasm};
+use crate::{cluster, config, group, health, topic, transaction, wasm};
 
 /// A parsed command.
 #[derive(Debug)]
@@ -13,6 +13,7 @@ pub enum Command {
     Group(group::Verb),
     Health(health::HealthArgs),
     Topic(topic::Verb),
+    Transaction(transaction::Verb),
     Wasm(wasm::WasmArgs),
 }
 
@@ -25,6 +26,7 @@ impl Command {
             Command::Group(verb) => Box::pin(group::run(options, verb)),
             Command::Health(args) => Box::pin(health::run(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
+            Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),
             Command::Wasm(args) => Box::pin(wasm::run(options, args)),
         }
     }

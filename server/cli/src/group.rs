@@ -5,9 +5,10 @@ mod lag;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
-use client::admin::{CommittedOffset, GroupDescription, GroupListing};
+use client::admin::{CommittedOffset, GroupDescription, GroupListing, StableEnds};
 use client::{Isolation, Start};
 use model::{GroupId, Offset, TopicName, TopicPartition};
+use monitor::transaction_documents::OpenTransaction;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -16,6 +17,7 @@ use crate::config::{group_id, topic_name};
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
 use crate::output::{Table, cell, counted, ignore_closed_pipe, joined, print_json, print_line, tell};
+use crate::transaction::held_back;
 
 const SEEK_EXAMPLES: &str = "\
 Examples:
@@ -63,7 +65,8 @@ pub struct SeekArgs {
     /// New position: earliest, latest, an offset, -N (N records before the end), or a time.
     ///
     /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS. An offset outside
-    /// a partition is replaced by the start or end of that partition, with a warning.
+    /// a partition is replaced by the start or end of that partition, with a warning. Positions other than an offset never
+    /// pass the start of an open transaction.
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: OffsetArgument,
     /// Topic to reset, even if the group has not read it yet (repeatable). Default: all topics with committed offsets.
@@ -154,8 +157,13 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
             row.partition
         ));
     }
+    let ends: BTreeMap<_, _> = progress
+        .iter()
+        .filter_map(|row| Some((row.partition.clone(), row.end?)))
+        .collect();
+    let stable = session.client.stable_ends(&session.context, &ends).await;
     if output.is_json() {
-        return print_json(&total.add_to(group_json(&group, &progress)));
+        return print_json(&total.add_to(group_json(&group, &progress, &stable)));
     }
     let coordinator = cell(group.coordinator);
     print_line(&format!(
@@ -176,10 +184,14 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         TotalLag::Range { .. } => ", because some partitions have records but no committed offset",
         _ => "",
     };
-    print_line(&format!("\ntotal lag {total}{reason}"))
+    print_line(&format!("\ntotal lag {total}{reason}"))?;
+    for (partition, open) in &stable.held_back_by {
+        print_line(&held_back(partition, &OpenTransaction::from(open)))?;
+    }
+    Ok(())
 }
 
-fn group_json(group: &GroupDescription, progress: &[Progress]) -> Value {
+fn group_json(group: &GroupDescription, progress: &[Progress], stable: &StableEnds) -> Value {
     let members: Vec<Value> = group
         .members
         .iter()
@@ -201,6 +213,8 @@ fn group_json(group: &GroupDescription, progress: &[Progress]) -> Value {
                 "partition": row.partition.partition.get(),
                 "offset": row.committed.map(Offset::get),
                 "end_offset": row.end.map(Offset::get),
+                "last_stable_offset": stable.last_stable_offsets.get(&row.partition).map(|offset| offset.get()),
+                "held_back_by": stable.held_back_by.get(&row.partition).map(OpenTransaction::from),
                 "lag": row.lag(),
                 "member": row.member,
             })
@@ -229,7 +243,7 @@ async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
     let mut targets = BTreeMap::new();
     for partition in partitions {
         let offset = client
-            .position(context, &partition, args.to.start(), Isolation::ReadUncommitted)
+            .position(context, &partition, args.to.start(), Isolation::ReadCommitted)
             .await?;
         targets.insert(partition, offset);
     }

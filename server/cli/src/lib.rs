@@ -21,6 +21,7 @@ mod size;
 pub mod stop;
 pub mod time;
 pub mod topic;
+pub mod transaction;
 pub mod wasm;
 
 pub use command::Command;

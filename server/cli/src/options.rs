@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
-use client::{CallContext, Client, Options};
+use client::{CallContext, Client, Isolation, Options};
 
 use crate::duration::duration_ms;
 
@@ -90,6 +90,31 @@ pub enum OutputFormat {
     #[value(alias = "text")]
     Table,
     Json,
+}
+
+/// Which records of transactions a command reads.
+#[derive(Args, Debug, Clone, Copy)]
+pub struct IsolationArgs {
+    /// read_committed skips aborted records, and stops at an open transaction. read_uncommitted reads all records.
+    #[arg(long, value_enum, value_name = "LEVEL", default_value_t = IsolationLevel::ReadCommitted)]
+    isolation_level: IsolationLevel,
+}
+
+impl IsolationArgs {
+    pub fn isolation(self) -> Isolation {
+        match self.isolation_level {
+            IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
+            IsolationLevel::ReadUncommitted => Isolation::ReadUncommitted,
+        }
+    }
+}
+
+/// The values are spelled as in Kafka and in the HTTP API.
+#[derive(ValueEnum, Debug, Clone, Copy)]
+#[value(rename_all = "snake_case")]
+enum IsolationLevel {
+    ReadCommitted,
+    ReadUncommitted,
 }
 
 /// Confirmation of irreversible actions.

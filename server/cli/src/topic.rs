@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use client::admin::{ConfigChange, ConfigResource, NewTopic, OffsetSpec};
-use client::{Error, Isolation, Topic};
-use model::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
+use client::{Error, Isolation, Start, Topic};
+use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde_json::json;
 
 use self::compaction::Compaction;
@@ -263,6 +263,7 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
         offsets(session, &topic, OffsetSpec::Earliest),
         offsets(session, &topic, OffsetSpec::Latest)
     );
+    let stable = stable_offsets(session, name, &ends).await;
     warn_of_leaderless(session, &topic).await;
     let mut configs = client
         .describe_configs(context, &ConfigResource::Topic(name.clone()), None)
@@ -286,6 +287,7 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
                     "offline_replicas": ids(&partition.offline_replicas),
                     "start_offset": starts.get(&partition.index),
                     "end_offset": ends.get(&partition.index),
+                    "last_stable_offset": stable.get(&partition.index),
                 });
                 if let Some(compaction) = &compaction {
                     row["compaction"] = compaction.of(partition.index.get());
@@ -302,7 +304,7 @@ async fn describe(cluster: &ClusterArgs, args: DescribeArgs) -> anyhow::Result<(
         }));
     }
     print_line(&format!("topic {name}, id {}\n", topic.id))?;
-    print_partitions(&topic, &starts, &ends)?;
+    print_partitions(&topic, &starts, &ends, &stable)?;
     if !configs.is_empty() {
         print_line("")?;
         print_entries(&configs)?;
@@ -349,7 +351,19 @@ async fn offsets(session: &Session, topic: &Topic, spec: OffsetSpec) -> Offsets 
     found.collect()
 }
 
-fn print_partitions(topic: &Topic, starts: &Offsets, ends: &Offsets) -> anyhow::Result<()> {
+async fn stable_offsets(session: &Session, topic: &TopicName, ends: &Offsets) -> Offsets {
+    let ends: BTreeMap<_, _> = ends
+        .iter()
+        .map(|(index, end)| (topic.partition(*index), Offset::new(*end)))
+        .collect();
+    let found = session.client.last_stable_offsets(&session.context, &ends).await;
+    found
+        .into_iter()
+        .map(|(name, offset)| (name.partition, offset.get()))
+        .collect()
+}
+
+fn print_partitions(topic: &Topic, starts: &Offsets, ends: &Offsets, stable: &Offsets) -> anyhow::Result<()> {
     Table::of(&topic.partitions[..])
         .column("PARTITION", |it| it.index)
         .column("LEADER", |it| it.leader.map_or("none".to_owned(), |id| id.to_string()))
@@ -358,6 +372,7 @@ fn print_partitions(topic: &Topic, starts: &Offsets, ends: &Offsets) -> anyhow::
         .column("IN SYNC", |it| joined(ids(&it.in_sync_replicas), ","))
         .column("START", |it| cell(starts.get(&it.index)))
         .column("END", |it| cell(ends.get(&it.index)))
+        .column("LAST STABLE", |it| cell(stable.get(&it.index)))
         .print()
 }
 
@@ -380,9 +395,15 @@ async fn trim(Session { client, context }: &Session, args: TrimArgs) -> anyhow::
     let partitions = chosen_partitions(&topic, &args.partitions)?;
     let mut targets = Vec::new();
     for partition in partitions {
-        let offset = client
-            .position(context, &partition, args.before.start(), Isolation::ReadUncommitted)
-            .await?;
+        // Only an explicit offset deletes the first records of an open transaction, which would then commit without them.
+        let position = |start, isolation| client.position(context, &partition, start, isolation);
+        let high_watermark = position(Start::Latest, Isolation::ReadUncommitted).await?;
+        let offset = position(args.before.start(), Isolation::ReadCommitted).await?;
+        if offset < high_watermark && offset == position(Start::Latest, Isolation::ReadCommitted).await? {
+            tell(&format!(
+                "warning: {partition} keeps its records from offset {offset} on, where an open transaction starts"
+            ));
+        }
         targets.push((partition, offset));
     }
     let shown = targets

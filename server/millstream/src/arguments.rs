@@ -51,6 +51,9 @@ pub(crate) enum Verb {
     /// Manage consumer groups and their offsets.
     #[command(subcommand)]
     Group(cli::group::Verb),
+    /// List, describe and abort transactions.
+    #[command(subcommand)]
+    Transaction(cli::transaction::Verb),
     /// Inspect the cluster, move partitions, and manage brokers and voters.
     #[command(subcommand)]
     Cluster(ClusterVerb),

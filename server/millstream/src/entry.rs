@@ -52,6 +52,7 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Topic(TopicVerb::Manage(verb)) => Command::Topic(verb),
             Verb::Cluster(ClusterVerb::Manage(verb)) => Command::Cluster(verb),
             Verb::Group(verb) => Command::Group(verb),
+            Verb::Transaction(verb) => Command::Transaction(verb),
             Verb::Config(verb) => Command::Config(verb),
             Verb::Wasm(args) => Command::Wasm(args),
             Verb::Health(args) => Command::Health(args),

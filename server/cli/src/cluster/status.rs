@@ -7,7 +7,7 @@ use monitor::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, Clus
 use serde_json::json;
 
 use crate::options::{OutputArgs, Session};
-use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, printable, tell};
 
 /// The most partitions shown for one fault.
 const PARTITIONS_SHOWN_MAX: usize = 8;
@@ -80,7 +80,12 @@ fn tell_notes(state: &ClusterState) {
 }
 
 fn print_fault(fault: &ClusterFault) -> anyhow::Result<()> {
-    print_line(&format!("{}: {} [{}]", fault.severity, fault.detail, fault.code))?;
+    print_line(&format!(
+        "{}: {} [{}]",
+        fault.severity,
+        printable(&fault.detail),
+        fault.code
+    ))?;
     if let Some(shown) = fault.partitions.chunks(PARTITIONS_SHOWN_MAX).next() {
         let more = match fault.partition_count - shown.len() {
             0 => String::new(),

@@ -2,10 +2,11 @@
 //!
 //! Keys and values stay JSON text, so they are printed with the digits and the field order that they were stored with.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use client::Isolation;
 use hyper::Method;
 use model::{TopicName, rfc3339};
 use serde_json::Value;
@@ -13,7 +14,7 @@ use serde_json::value::RawValue;
 
 use crate::config::topic_name;
 use crate::http::{HttpArgs, HttpClient, Payload, items};
-use crate::options::{ClusterArgs, OutputArgs};
+use crate::options::{ClusterArgs, IsolationArgs, OutputArgs};
 use crate::output::{counted, print_line, tell};
 use crate::time::time_argument;
 
@@ -58,6 +59,8 @@ pub struct SearchArgs {
     #[arg(short = 'n', long, value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
     api: HttpArgs,
     #[command(flatten)]
     output: OutputArgs,
@@ -74,6 +77,8 @@ struct Summary {
     first_filter_error: Option<String>,
     /// As of the last page. A partition that has returned is searched by the later pages.
     offline: Vec<String>,
+    /// The partitions in which an open transaction has hidden records from a page.
+    held_back: BTreeSet<i64>,
 }
 
 pub(super) async fn run(cluster: &ClusterArgs, args: SearchArgs) -> anyhow::Result<()> {
@@ -88,6 +93,12 @@ pub(super) async fn run(cluster: &ClusterArgs, args: SearchArgs) -> anyhow::Resu
         ));
     }
     ended?;
+    for index in &summary.held_back {
+        tell(&format!(
+            "warning: the newest records of {}-{index} were not searched, because a transaction is open",
+            args.topic
+        ));
+    }
     tell(&format!(
         "{} in {}",
         counted(summary.matches, "match"),
@@ -124,6 +135,10 @@ async fn print_pages(api: &HttpClient, args: &SearchArgs, summary: &mut Summary)
         let progress = parsed(&page, "progress");
         summary.matches += records.len() as u64;
         summary.add(&progress, &args.topic, &parsed(&page, "offline_partitions"));
+        let held_back = parsed(&page, "held_back_partitions");
+        summary
+            .held_back
+            .extend(held_back.as_array().into_iter().flatten().filter_map(Value::as_i64));
         cursor = parsed(&page, "next").as_str().map(str::to_owned);
         // If only offline partitions are left, there is a cursor but nothing to read.
         if cursor.is_none() || progress["offsets_remaining"] == 0 {
@@ -134,6 +149,8 @@ async fn print_pages(api: &HttpClient, args: &SearchArgs, summary: &mut Summary)
 
 impl SearchArgs {
     fn path(&self, limit: u64, cursor: Option<String>) -> String {
+        // Nodes of earlier releases refuse this parameter, so the default is not sent.
+        let is_uncommitted = self.isolation.isolation() == Isolation::ReadUncommitted;
         let parameters = [
             ("text", self.text.clone()),
             ("filter", self.filter.clone()),
@@ -141,6 +158,7 @@ impl SearchArgs {
             ("since", self.since.map(rfc3339::utc)),
             ("until", self.until.map(rfc3339::utc)),
             ("order", self.oldest_first.then(|| "oldest".to_owned())),
+            ("isolation_level", is_uncommitted.then(|| "read_uncommitted".to_owned())),
             ("cursor", cursor),
         ];
         let mut path = format!("/api/v1/topics/{}/search?limit={limit}&wait={PAGE_WAIT_MS}", self.topic);

@@ -8,7 +8,7 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use cli::config::{group_id, topic_name};
 use cli::offset_argument::OffsetArgument;
-use cli::options::{OutputFormat, Session};
+use cli::options::{IsolationArgs, OutputFormat, Session};
 use cli::output::{is_closed_pipe, joined, tell};
 use cli::stop::Stop;
 use cli::topic::chosen_partitions;
@@ -16,7 +16,7 @@ use client::admin::OffsetSpec;
 use client::group_member::Reset;
 use client::{Chunk, GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
 use model::record_batch::Record;
-use model::{ErrorCode, GroupId, TopicName, TopicPartition};
+use model::{ErrorCode, GroupId, Offset, TopicName, TopicPartition};
 
 use super::record_format::{RecordFormat, envelope, write_readable};
 
@@ -54,7 +54,7 @@ pub(crate) struct ConsumeArgs {
     /// Exit after this many records.
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Exit at the end of the partitions instead of waiting for new records.
+    /// Exit at the end of the partitions, or at an open transaction, instead of waiting for new records.
     #[arg(short, long)]
     exit: bool,
     /// Template for each record. Default: `%v\n`.
@@ -70,8 +70,10 @@ pub(crate) struct ConsumeArgs {
     /// Join this consumer group and commit the offsets of printed records.
     #[arg(short, long, value_name = "ID", value_parser = group_id, conflicts_with = "partitions")]
     group: Option<GroupId>,
-    /// Skip records of open or aborted transactions. Has no effect on a Millstream node.
-    #[arg(long)]
+    #[command(flatten)]
+    isolation: IsolationArgs,
+    /// Same as --isolation-level read_committed, which is the default.
+    #[arg(long, conflicts_with = "isolation_level")]
     read_committed: bool,
 }
 
@@ -168,12 +170,21 @@ impl ConsumeArgs {
         self.offset.unwrap_or(OffsetArgument::Start)
     }
 
+    /// `--exit` must not look as if it had printed everything.
+    fn warn_if_held_back(&self, partition: &TopicPartition, end: Offset, high_watermark: Offset) {
+        if self.exit && end < high_watermark {
+            tell(&format!(
+                "warning: an open transaction holds back the records of {partition} from offset {end} on"
+            ));
+        }
+    }
+
     fn tail_options(&self) -> TailOptions {
         TailOptions {
             isolation: if self.read_committed {
                 Isolation::ReadCommitted
             } else {
-                Isolation::ReadUncommitted
+                self.isolation.isolation()
             },
             ..TailOptions::default()
         }
@@ -231,8 +242,8 @@ async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Print
         };
         let chunk = chunk.inspect_err(|error| args.position().explain(error))?;
         printer.print(&chunk.partition, &chunk.records).await?;
-        if chunk.next >= chunk.end {
-            unfinished.remove(&chunk.partition);
+        if chunk.next >= chunk.end && unfinished.remove(&chunk.partition) && !printer.is_done() {
+            args.warn_if_held_back(&chunk.partition, chunk.end, chunk.high_watermark);
         }
         if printer.is_done() || (args.exit && unfinished.is_empty()) {
             return Ok(());
@@ -311,14 +322,15 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
                 records,
                 next,
                 end,
+                high_watermark,
             } => {
                 let printed = printer.print(&partition, &records).await;
                 if let Some(first_left) = records.get(*printed.as_ref().unwrap_or(&0)) {
                     member.take_back(&partition, first_left.offset);
                 }
                 printed?;
-                if next >= end {
-                    unfinished.remove(&partition);
+                if next >= end && unfinished.remove(&partition) && !printer.is_done() {
+                    args.warn_if_held_back(&partition, end, high_watermark);
                 }
             }
         }
