@@ -47,7 +47,7 @@ def committed(group):
 def validated_topic():
     name = topic()
     binding = {"validator": upload("required-fields"), "config": {"fields": "id"}}
-    call("PUT", f"/api/v1/topics/{name}/plugins", binding, ok=200)
+    call("PUT", f"/api/v1/topics/{name}/plugins", binding, ok=201)
     return name
 
 
