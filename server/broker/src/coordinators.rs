@@ -56,7 +56,10 @@ impl Coordinators {
                 let (config, log) = (transaction_config(&self.broker.settings()), partition.clone());
                 // Markers carry the leader epoch, so each epoch gets a new shard.
                 let epoch = partition.assignment().leader_epoch;
-                let empty_shard = move || TransactionShard::new(config.clone(), epoch, log.log_end_offset());
+                let empty_shard = move || {
+                    TransactionShard::new(config.clone(), epoch, log.log_end_offset())
+                        .with_next_connection(network::next_connection())
+                };
                 let writer = self.markers.clone();
                 self.transactions
                     .start(partition, Some(epoch), empty_shard, move |coordinator, markers| {

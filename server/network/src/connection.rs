@@ -98,6 +98,14 @@ enum Decoded {
     Refused(RequestIdentity, Answer),
 }
 
+static ACCEPTED: AtomicU64 = AtomicU64::new(0);
+
+/// The lowest [`RequestContext::connection`] that no connection has had yet.
+#[must_use]
+pub fn next_connection() -> u64 {
+    ACCEPTED.load(Ordering::Relaxed) + 1
+}
+
 /// A client's socket and the node that handles its requests.
 pub(crate) struct Connection<N> {
     node: Arc<N>,
@@ -124,7 +132,6 @@ impl<N: Dispatch> Connection<N> {
         limits: ConnectionLimits,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
-        static ACCEPTED: AtomicU64 = AtomicU64::new(0);
         let (reader, writer) = stream.into_split();
         let frames = FrameReader::new(reader, limits.frame_bytes_max);
         let idle_timer = IdleTimer::new(limits.first_request_wait_max);

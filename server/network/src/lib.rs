@@ -18,7 +18,7 @@ mod pool;
 mod process_watch;
 
 pub use admission::{Admission, ConnectionQuotas};
-pub use connection::ConnectionLimits;
+pub use connection::{ConnectionLimits, next_connection};
 pub use connector::{Connector, Stream};
 pub use dispatch::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 pub use listener::{BindError, Listener, ListenerLimits, SocketOptions};

@@ -11,7 +11,7 @@ use protocol::{Request, Response, Text};
 
 use super::config::PARTITIONS_BYTES_MAX;
 use super::shard::{Caller, Decision, TransactionShard};
-use super::state::{Local, Partitions, Status};
+use super::state::{Local, Partitions, Status, Transaction};
 use crate::shard::{Call, Now};
 
 /// The fields that are the same in all versions.
@@ -76,7 +76,6 @@ impl TransactionShard {
                 transaction.partitions.clear();
                 transaction.local = Local {
                     deadline: now.monotonic.plus(transaction.timeout),
-                    connection: if addition.is_from_leader { 0 } else { caller.connection },
                     ..Local::default()
                 };
             }
@@ -86,6 +85,10 @@ impl TransactionShard {
                 return Err(ErrorCode::PolicyViolation);
             }
             self.store(id, Some(transaction), now);
+        }
+        // The request that began the transaction may itself have been a late one.
+        if let Some(Transaction { local, .. }) = self.transactions.get_mut(id).filter(|_| !addition.is_from_leader) {
+            local.connection = local.connection.max(caller.connection);
         }
         Ok(Some(caller.response(ErrorCode::None)))
     }

@@ -20,7 +20,7 @@ const FIRST_THAT_RAISES_EPOCH: i16 = 5;
 ///
 /// Before version 5, all transactions of a producer have the same epoch. A request that it has given up and sent again on
 /// a new connection could therefore arrive late, and end its next transaction halfway. Such a request comes on an older
-/// connection than the one on which that transaction began. A producer that does use both connects again and retries.
+/// connection than the last one on which partitions were added. A producer that does use both connects again and retries.
 pub const STALE_CONNECTION: ErrorCode = ErrorCode::NetworkException;
 
 impl TransactionShard {

@@ -54,6 +54,7 @@ pub struct TransactionShard {
     pub(super) config: TransactionConfig,
     pub(super) coordinator_epoch: LeaderEpoch,
     loaded_end: Offset,
+    next_connection: u64,
     pub(super) transactions: BTreeMap<Text, Transaction>,
     pub(super) timers: Timers<TimerKey>,
     waiting: BTreeMap<Text, VecDeque<Caller>>,
@@ -72,6 +73,7 @@ impl TransactionShard {
             config,
             coordinator_epoch,
             loaded_end: log_end,
+            next_connection: 0,
             transactions: BTreeMap::new(),
             timers: Timers::new(),
             waiting: BTreeMap::new(),
@@ -79,6 +81,16 @@ impl TransactionShard {
             uncommitted: VecDeque::new(),
             issued: 0,
             held_responses: 0,
+        }
+    }
+
+    /// Sets the number of the next connection that the node accepts. The log does not say on which connection a transaction
+    /// began, so all earlier ones count as [stale](super::STALE_CONNECTION) for those that are ongoing.
+    #[must_use]
+    pub fn with_next_connection(self, next_connection: u64) -> Self {
+        TransactionShard {
+            next_connection,
+            ..self
         }
     }
 
@@ -215,6 +227,7 @@ impl Shard for TransactionShard {
             // If the previous coordinator's clock was ahead, the transaction gets its whole timeout once more.
             let age = elapsed(transaction.started_at.unwrap_or(now.wall), now.wall);
             transaction.local.deadline = now.monotonic.plus(transaction.timeout.saturating_sub(age));
+            transaction.local.connection = self.next_connection;
             transaction.local.decision = transaction.status.is_prepared().then_some(self.loaded_end);
             if matches!(transaction.status, Status::Ongoing | Status::Prepared { .. }) {
                 self.timers.set(TimerKey::Transaction(id.clone()), now.monotonic);

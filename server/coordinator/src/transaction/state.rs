@@ -67,7 +67,7 @@ pub(super) struct Local {
     pub(super) earlier: Option<Producer>,
     /// When the ongoing transaction times out.
     pub(super) deadline: Monotonic,
-    /// The connection on which the producer began the ongoing transaction, or 0.
+    /// The oldest connection on which the producer may end the ongoing transaction.
     pub(super) connection: u64,
     /// The log offset by which the decision of a prepared transaction is known to be committed.
     pub(super) decision: Option<Offset>,

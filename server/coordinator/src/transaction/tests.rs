@@ -162,7 +162,9 @@ impl World {
 
     fn fail_over(&mut self) {
         let epoch = self.shard.coordinator_epoch.next().unwrap();
-        self.shard = TransactionShard::new(TransactionConfig::default(), epoch, self.end());
+        self.connection += 1;
+        let shard = TransactionShard::new(TransactionConfig::default(), epoch, self.end());
+        self.shard = shard.with_next_connection(self.connection);
         for record in &self.log {
             self.shard.replay(record).unwrap();
         }
@@ -322,6 +324,31 @@ fn a_late_end_does_not_reach_the_next_transaction() {
     assert_eq!(world.call(3, end(producer, true)), Err(STALE_CONNECTION));
     assert_eq!(world.status(), Some("Ongoing"));
     world.connection = 3;
+    assert_eq!(world.call(3, end(producer, true)), Ok(producer));
+}
+
+#[test]
+fn a_late_end_cannot_end_a_transaction_that_a_late_addition_began() {
+    let (mut world, producer) = World::ongoing();
+    world.connection = 2;
+    world.call(3, end(producer, true)).unwrap();
+    world.write_markers();
+    for connection in [1, 2, 1] {
+        world.connection = connection;
+        world.call(3, add(producer, &[0])).unwrap();
+    }
+    assert_eq!(world.call(3, end(producer, true)), Err(STALE_CONNECTION));
+    world.connection = 2;
+    assert_eq!(world.call(3, end(producer, true)), Ok(producer));
+}
+
+#[test]
+fn a_late_end_cannot_end_a_transaction_that_began_at_another_coordinator() {
+    let (mut world, producer) = World::ongoing();
+    world.fail_over();
+    world.connection = 1;
+    assert_eq!(world.call(3, end(producer, true)), Err(STALE_CONNECTION));
+    world.connection = 2;
     assert_eq!(world.call(3, end(producer, true)), Ok(producer));
 }
 
