@@ -1,10 +1,97 @@
 //! Reads the batches of a partition's log.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use model::Offset;
-use model::record_batch::{Batch, Batches};
+use model::record_batch::{Batch, BatchHeader, Batches, ControlType, DecompressionLimit, RecordReader};
+use replication::Replica;
 use storage::{LogReader, PartitionLog, Read, ReadError, ReadRequest, SimDisk, Wait};
+
+/// The header of a batch's first record that has the checkers' number of its transaction.
+pub(crate) const TRANSACTION_HEADER: &str = "t";
+
+#[derive(Clone, Debug)]
+pub(crate) struct Record {
+    pub(crate) offset: Offset,
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
+}
+
+/// A decoded batch.
+pub(crate) struct Content {
+    pub(crate) header: BatchHeader,
+    pub(crate) records: Vec<Record>,
+    pub(crate) transaction: Option<usize>,
+    /// The outcome, if this is a marker.
+    pub(crate) commits: Option<bool>,
+}
+
+impl Content {
+    pub(crate) fn of(batch: Batch<'_>) -> anyhow::Result<Self> {
+        let (header, mut records, mut transaction, mut commits) = (batch.header, Vec::new(), None, None);
+        let mut reader = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
+        while let Some(mut record) = reader.next_record()? {
+            if header.attributes.is_control() {
+                commits = Some(record.key.and_then(ControlType::from_key) == Some(ControlType::Commit));
+                continue;
+            }
+            let number = record.headers.next().and_then(|it| it.value?.try_into().ok());
+            transaction = transaction.or(number.map(usize::from_be_bytes));
+            records.push(Record {
+                offset: record.offset,
+                key: record.key.map(<[u8]>::to_vec),
+                value: record.value.map(<[u8]>::to_vec),
+            });
+        }
+        Ok(Content {
+            header,
+            records,
+            transaction,
+            commits,
+        })
+    }
+}
+
+/// Reads up to the last stable offset, and drops aborted records as Kafka's consumer does.
+pub(crate) fn visible_records(
+    replica: &Replica<SimDisk>,
+    from: Offset,
+    max_bytes: usize,
+) -> anyhow::Result<Vec<Record>> {
+    let (reader, up_to) = (replica.log().reader(), replica.last_stable_offset());
+    let (mut next, mut visible) = (from, Vec::new());
+    while next < up_to {
+        let (read, mut aborted) = reader.read_committed(ReadRequest {
+            from: next,
+            max_bytes,
+            up_to,
+            min_one: true,
+            wait: Wait::Allowed,
+        })?;
+        if read.bytes.is_empty() {
+            break;
+        }
+        let mut aborting = BTreeSet::new();
+        for batch in Batches::new(&read.bytes) {
+            let Content {
+                header,
+                records,
+                commits,
+                ..
+            } = Content::of(batch?)?;
+            let begun = aborted.extract_if(.., |it| it.first_offset <= header.last_offset());
+            aborting.extend(begun.map(|it| it.producer_id.get()));
+            if commits == Some(false) {
+                aborting.remove(&header.producer_id);
+            } else if !(header.attributes.is_transactional() && aborting.contains(&header.producer_id)) {
+                visible.extend(records.into_iter().filter(|it| it.offset >= from));
+            }
+        }
+        next = read.next_offset;
+    }
+    Ok(visible)
+}
 
 pub(crate) fn read(reader: &LogReader<SimDisk>, range: Range<Offset>) -> Result<Read, ReadError> {
     reader.read(ReadRequest {

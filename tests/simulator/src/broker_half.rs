@@ -1,9 +1,11 @@
-//! Drives real replicas, fetch sessions and a group coordinator as the broker's tasks do in the server.
+//! Drives real replicas, fetch sessions and coordinators as the broker's tasks do in the server.
 
 mod clients;
 mod coordinating;
 mod fetching;
 mod lifecycle;
+mod transacting;
+mod transaction_coordinator;
 mod upkeep;
 
 use std::collections::BTreeMap;
@@ -22,6 +24,7 @@ use storage::{LogDirectory, PartitionLog, SimDisk, SyncHandle};
 use crate::event::{BrokerCall, BrokerInput, Event, Input, Part, ProcessId, Sender};
 use crate::scenario::{LAG_MAX, LOG_DIRECTORY, Scenario, TOPIC};
 use crate::surroundings::Surroundings;
+use crate::transactions::messages::{Reply, Ticket};
 use crate::workload::Write;
 use crate::world::World;
 
@@ -38,6 +41,8 @@ struct Hosted {
     sync: Option<SyncHandle<SimDisk>>,
     /// The writes that wait for their commit, with their first offsets.
     waiting: BTreeMap<WaiterId, (Write, Offset)>,
+    /// The same for the requests of transactions.
+    replies: BTreeMap<WaiterId, (Ticket, Reply)>,
     /// The offset up to which the checkers have read this log.
     checked: Offset,
 }
@@ -59,6 +64,9 @@ pub(crate) struct BrokerHalf {
     /// The proposals in flight.
     proposals: Proposals,
     coordinator: Option<coordinating::Coordinator>,
+    transactions: Option<transaction_coordinator::TransactionCoordinator>,
+    /// By the number of the request to the transaction coordinator.
+    verifications: BTreeMap<u64, transacting::Verification>,
     /// The broker asks to stay fenced until this time, as if it were opening its logs.
     pub(crate) ready_at: Monotonic,
     /// No repair starts before this time.
@@ -87,6 +95,8 @@ impl BrokerHalf {
             sessions: BTreeMap::new(),
             proposals: Proposals::new(),
             coordinator: None,
+            transactions: None,
+            verifications: BTreeMap::new(),
             ready_at: Monotonic::default(),
             repairs_from: Monotonic::default(),
             has_cleaner: true,
@@ -112,6 +122,7 @@ impl BrokerHalf {
                 self.keep_logs(around)?;
             }
             BrokerInput::Client => self.act_as_client(around)?,
+            BrokerInput::Wake => {}
             BrokerInput::ApplyImage => self.apply_image(around)?,
             BrokerInput::Synced(key) => {
                 if let Some(hosted) = self.hosted.get_mut(&key)
@@ -205,6 +216,7 @@ impl BrokerHalf {
                 effects: Vec::new(),
                 sync: None,
                 waiting: BTreeMap::new(),
+                replies: BTreeMap::new(),
                 checked: Offset::ZERO,
             };
             self.hosted.insert(key, hosted);
@@ -248,7 +260,11 @@ impl BrokerHalf {
             anyhow::ensure!(!self.directory.disk().has_crashed(), "the power has failed");
             if effects.is_empty() {
                 self.send_proposals(around);
-                return self.coordinate(around);
+                self.coordinate(around)?;
+                self.coordinate_transactions(around)?;
+                if self.hosted.values().all(|it| it.effects.is_empty()) {
+                    return Ok(());
+                }
             }
             for (key, effect) in effects {
                 self.execute(key, effect, around);
@@ -270,8 +286,16 @@ impl BrokerHalf {
                 if let Some((write, offset)) = hosted.waiting.remove(&waiter) {
                     around.acknowledge(write, offset);
                 }
+                if let Some((ticket, reply)) = hosted.replies.remove(&waiter) {
+                    around.answer(self.process.node, ticket, Ok(reply));
+                }
             }
-            Effect::Failed(waiter, _) => drop(hosted.waiting.remove(&waiter)),
+            Effect::Failed(waiter, code) => {
+                hosted.waiting.remove(&waiter);
+                if let Some((ticket, _)) = hosted.replies.remove(&waiter) {
+                    around.answer(self.process.node, ticket, Err(code));
+                }
+            }
             Effect::WakeFollowers => self.wake_followers(key, around),
             // Proposals are collected after every step.
             Effect::Propose => {}

@@ -1,13 +1,18 @@
 //! The rules that every run must keep, one in each file.
 
+mod aborted_records;
+mod acknowledged_commits;
 mod acknowledged_metadata;
 mod committed_prefix;
 mod committed_records;
 pub(crate) mod complete_leader;
 mod electable_replicas;
+pub(crate) mod ended_transactions;
+mod exact_results;
 pub(crate) mod fresh_reports;
 mod group_offset;
 mod high_watermark;
+mod history;
 mod kept_tombstones;
 pub(crate) mod latest_values;
 pub(crate) mod liveness;
@@ -15,8 +20,11 @@ mod metadata_high_watermark;
 mod one_leader;
 mod one_vote;
 mod one_voter_change;
+mod stable_offset;
 pub(crate) mod stopped_broker;
 mod synced_majority;
+mod transactional_offsets;
+mod whole_transactions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,8 +34,10 @@ use model::{BrokerId, Offset, PartitionIndex};
 use replication::Replica;
 use storage::{Durability, SimDisk};
 
+use crate::batches::Record;
 use crate::event::ProcessId;
-use crate::scenario::{GROUPS_PARTITION, PARTITIONS};
+use crate::scenario::{GROUPS_PARTITION, TRANSACTIONS_PARTITION};
+use crate::transactions::processor::INPUT;
 use committed_records::CommittedRecords;
 
 #[derive(Default)]
@@ -38,9 +48,13 @@ pub(crate) struct Checkers {
     pub(crate) fresh_reports: fresh_reports::FreshReports,
     pub(crate) one_vote: one_vote::OneVote,
     pub(crate) group_offset: group_offset::GroupOffset,
+    pub(crate) acknowledged_commits: acknowledged_commits::AcknowledgedCommits,
+    pub(crate) transactions: whole_transactions::WholeTransactions,
+    pub(crate) results: exact_results::ExactResults,
     /// The newest image that any node has seen committed.
     pub(crate) image: Arc<Image>,
     records: BTreeMap<PartitionIndex, CommittedRecords>,
+    stable_offsets: BTreeMap<PartitionIndex, Offset>,
     electable: electable_replicas::ElectableReplicas,
     high_watermark: metadata_high_watermark::MetadataHighWatermark,
     one_leader: one_leader::OneLeader,
@@ -78,10 +92,13 @@ impl Checkers {
 
     /// Returns, for each partition, a number that changes with every acknowledgement.
     pub(crate) fn acknowledgements(&mut self) -> Vec<u64> {
-        let counts = (0..PARTITIONS).map(PartitionIndex::new).map(|index| match index {
-            GROUPS_PARTITION => self.group_offset.acknowledged.1 as u64,
-            _ => self.records(index).acknowledgements,
-        });
+        let counts = (0..=TRANSACTIONS_PARTITION.get())
+            .map(PartitionIndex::new)
+            .map(|index| match index {
+                GROUPS_PARTITION => self.group_offset.acknowledged.1 as u64,
+                TRANSACTIONS_PARTITION => self.records.get(&index).map_or(0, |it| it.end.get() as u64),
+                _ => self.records(index).acknowledgements,
+            });
         counts.collect()
     }
 
@@ -101,10 +118,55 @@ impl Checkers {
         }
         let records = self.records.entry(index).or_default();
         let before = std::mem::replace(checked, replica.high_watermark());
-        let read = records.check(replica, before);
+        let mut news = history::News::default();
+        let read = records.check(replica, before, &mut news);
+        for (transaction, commits) in news.ended {
+            self.transactions.on_outcome(transaction, commits, "a marker");
+        }
+        for record in &news.visible {
+            records.values.apply(record);
+            self.results.on_visible(index, record);
+        }
+        stable_offset::check(replica, records, self.stable_offsets.entry(index).or_default());
         high_watermark::check(replica, before, records);
         self.electable.check(index, replica, records.end, &self.image);
         read
+    }
+
+    /// Checks what a committed read has returned between `from` and the replica's last stable offset.
+    pub(crate) fn on_committed_read(
+        &self,
+        index: PartitionIndex,
+        replica: &Replica<SimDisk>,
+        from: Offset,
+        read: &[Record],
+    ) {
+        if !self.complete_leader.has_lost_records {
+            let history = &self.records[&index].history;
+            aborted_records::check(index, replica.broker(), read, history);
+            acknowledged_commits::check_read(replica, from, read, history);
+        }
+    }
+
+    pub(crate) fn on_end_acknowledged(&mut self, id: &'static str, transaction: usize, commits: bool) {
+        self.transactions.on_outcome(transaction, commits, "the coordinator");
+        if commits {
+            self.acknowledged_commits.on_commit(id, transaction, &self.records);
+        }
+    }
+
+    /// Returns the offset below which neither the processor nor a transactional producer needs a record.
+    pub(crate) fn deletable(&self, index: PartitionIndex) -> Offset {
+        let history = &self.records[&index].history;
+        let processed = match index {
+            INPUT => self.results.last.position,
+            _ => self.results.state_offset,
+        };
+        history
+            .last_batches
+            .values()
+            .copied()
+            .fold(processed.min(history.stable()), Offset::min)
     }
 
     /// Checks a replica after a round of compaction in which it removed tombstones.

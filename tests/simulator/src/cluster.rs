@@ -9,6 +9,7 @@ use model::BrokerId;
 use raft::SendError;
 
 use crate::admin::{self, Admin};
+use crate::checkers::ended_transactions::EndedTransactions;
 use crate::checkers::{Checkers, liveness};
 use crate::event::{Event, Input, Sender};
 use crate::faults::Faults;
@@ -16,6 +17,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::scenario::Scenario;
 use crate::surroundings::Surroundings;
+use crate::transactions::Producers;
 use crate::workload::Workload;
 use crate::world::{Trace, World};
 
@@ -30,16 +32,39 @@ struct Cluster {
     around: Surroundings,
     faults: Faults,
     admin: Admin,
+    producers: Producers,
 }
 
-/// Runs one seed and returns the hash of its trace.
-pub(crate) fn run(seed: u64, trace: Trace) -> u64 {
+/// How much the transactional workload has done.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub(crate) struct Totals {
+    pub(crate) committed: u64,
+    pub(crate) aborted: u64,
+    pub(crate) results: i64,
+}
+
+impl Totals {
+    pub(crate) fn add(&mut self, other: Totals) {
+        self.committed += other.committed;
+        self.aborted += other.aborted;
+        self.results += other.results;
+    }
+}
+
+/// Runs one seed and returns the hash of its trace, and its totals.
+pub(crate) fn run(seed: u64, trace: Trace) -> (u64, Totals) {
     let mut cluster = Cluster::new(World::new(seed, trace));
     cluster.run_for(FAULT_PERIOD);
     cluster.heal();
     cluster.recover();
     cluster.end();
-    cluster.around.world.trace_hash()
+    let checkers = &cluster.around.checkers;
+    let totals = Totals {
+        committed: checkers.transactions.count(true),
+        aborted: checkers.transactions.count(false),
+        results: checkers.results.last.records,
+    };
+    (cluster.around.world.trace_hash(), totals)
 }
 
 impl Cluster {
@@ -57,6 +82,7 @@ impl Cluster {
             .into_iter()
             .map(Event::Start)
             .chain([Event::Fault, Event::Admin])
+            .chain(scenario.transacts.then_some(Event::Supervise))
         {
             let delay = world
                 .random
@@ -83,6 +109,7 @@ impl Cluster {
             around,
             faults: Faults::default(),
             admin: Admin::default(),
+            producers: Producers::default(),
         }
     }
 
@@ -132,6 +159,14 @@ impl Cluster {
                 }
             }
             Event::Input(id, input) => node(nodes, id.node).handle(id, input, around),
+            Event::Ask(to, ticket, ask) => {
+                let node = node(nodes, to);
+                if let Some(process) = &node.process {
+                    node.handle(process.id, Input::Ask(ticket, ask), around);
+                }
+            }
+            Event::Producer(instance, answer) => self.producers.handle(instance, answer, nodes, around),
+            Event::Supervise => self.producers.supervise(nodes, around),
             Event::Start(id) => node(nodes, id).start(scenario, around),
             Event::Exit(id) => node(nodes, id.node).exit(id, around),
             Event::Reconnect => around.network.cuts.clear(),
@@ -156,6 +191,7 @@ impl Cluster {
         let committed = self.around.checkers.committed_prefix.end();
         let acknowledged = self.around.checkers.acknowledged_metadata.clone();
         let before = self.around.checkers.acknowledgements();
+        let transactions = EndedTransactions::since(&self.around.checkers);
         loop {
             self.run_for(RECOVERY_CHECK_INTERVAL);
             if self.has_lost_records() {
@@ -166,6 +202,7 @@ impl Cluster {
             let has_new_write = self.around.checkers.acknowledged_metadata != acknowledged;
             let now = self.around.checkers.acknowledgements();
             let partitions = liveness::check_partitions(&self.around.checkers.image, scenario, dead, &before, &now);
+            let partitions = partitions.and_then(|()| transactions.check(&self.around.checkers, scenario, dead));
             match liveness::check(&nodes, scenario, dead, committed, has_new_write).and(partitions) {
                 Ok(()) => return nodes.iter().for_each(|node| acknowledged.check(node)),
                 Err(problem) => assert!(self.around.world.now < deadline, "no recovery: {problem}"),

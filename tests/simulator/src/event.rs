@@ -5,6 +5,8 @@ use protocol::{Request, Response};
 use raft::{CallId, RequestId, SendError};
 use replication::PartitionKey;
 
+use crate::transactions::messages::{Answer, Ask, Ticket};
+
 pub(crate) type Outcome = Result<Box<Response>, SendError>;
 
 #[derive(Debug)]
@@ -22,6 +24,11 @@ pub(crate) enum Event {
     },
     /// An input for one process. It is dropped if that process has ended.
     Input(ProcessId, Input),
+    /// A request of a transaction reaches a machine.
+    Ask(BrokerId, Ticket, Box<Ask>),
+    /// A transactional producer gets the answer to the request with that number, or wakes up.
+    Producer(u64, Option<(u64, Answer)>),
+    Supervise,
     Start(BrokerId),
     /// The end of a clean shutdown.
     Exit(ProcessId),
@@ -34,6 +41,8 @@ pub(crate) enum Event {
 pub(crate) enum Input {
     Request(CallId, Box<Request>),
     Response(Part, Outcome),
+    Ask(Ticket, Box<Ask>),
+    Answer(u64, Answer),
     Quorum(QuorumInput),
     Broker(BrokerInput),
 }
@@ -42,6 +51,8 @@ pub(crate) enum Input {
 pub(crate) enum BrokerInput {
     Tick,
     Client,
+    /// The transaction coordinator may have reached a deadline.
+    Wake,
     ApplyImage,
     Synced(PartitionKey),
     /// The fetcher for this leader may send its next request.

@@ -18,14 +18,17 @@ mod scenario;
 mod snapshot;
 mod surroundings;
 mod topic_admin;
+mod transactions;
 mod workload;
 mod world;
 
 use std::process::ExitCode;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::Parser;
 
+use cluster::Totals;
 use world::Trace;
 
 /// Deterministic simulation of Millstream clusters.
@@ -47,28 +50,35 @@ fn main() -> ExitCode {
     let (from, count, trace) = args
         .seed
         .map_or((args.from, args.seeds, Trace::Off), |seed| (seed, 1, Trace::Print));
-    match first_failure(from, from.saturating_add(count), trace) {
-        Some(seed) => {
+    match run_seeds(from, from.saturating_add(count), trace) {
+        Err(seed) => {
             eprintln!("seed {seed} failed; replay: cargo run -p simulator -- --seed {seed}");
             ExitCode::FAILURE
         }
-        None => {
+        Ok(Totals {
+            committed,
+            aborted,
+            results,
+        }) => {
             eprintln!("{count} seeds from {from} passed");
+            eprintln!("{committed} transactions committed, {aborted} aborted, {results} results of processors");
             ExitCode::SUCCESS
         }
     }
 }
 
-/// Returns the lowest seed in `from..end` that fails.
-fn first_failure(from: u64, end: u64, trace: Trace) -> Option<u64> {
+/// Fails with the lowest seed in `from..end` that fails.
+fn run_seeds(from: u64, end: u64, trace: Trace) -> Result<Totals, u64> {
+    let totals = Mutex::new(Totals::default());
     let (next, limit) = (AtomicU64::new(from), AtomicU64::new(end));
     let work = || loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= limit.load(Ordering::Relaxed) {
             return;
         }
-        if std::panic::catch_unwind(|| cluster::run(seed, trace)).is_err() {
-            limit.fetch_min(seed, Ordering::Relaxed);
+        match std::panic::catch_unwind(|| cluster::run(seed, trace)) {
+            Ok((_, run)) => totals.lock().expect("adding does not panic").add(run),
+            Err(_) => drop(limit.fetch_min(seed, Ordering::Relaxed)),
         }
     };
     std::thread::scope(|scope| {
@@ -76,7 +86,10 @@ fn first_failure(from: u64, end: u64, trace: Trace) -> Option<u64> {
             scope.spawn(work);
         }
     });
-    Some(limit.into_inner()).filter(|seed| *seed < end)
+    match limit.into_inner() {
+        seed if seed < end => Err(seed),
+        _ => Ok(totals.into_inner().expect("adding does not panic")),
+    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,8 @@ pub(crate) struct Network {
     pub(crate) cuts: BTreeSet<(BrokerId, BrokerId)>,
     /// The chance in percent of each of a loss, a long delay and a duplicate.
     trouble: usize,
+    /// The same for the messages of transactions, which are few.
+    transaction_trouble: usize,
     /// The sender and the receiver of each request that has no outcome yet.
     open: BTreeMap<CallId, (Sender, BrokerId)>,
     sent: u64,
@@ -26,6 +28,7 @@ impl Network {
         Network {
             cuts: BTreeSet::new(),
             trouble: random.pick(&[0, 0, 1, 3]),
+            transaction_trouble: random.pick(&[0, 2, 5, 10]),
             open: BTreeMap::new(),
             sent: 0,
         }
@@ -39,8 +42,7 @@ impl Network {
         request: Box<Request>,
         timeout: Duration,
     ) {
-        self.sent += 1;
-        let call = CallId(self.sent);
+        let call = CallId(self.next_number());
         world.note(format_args!(
             "{call:?} {} from {sender:?} to node {to}",
             request.api_key()
@@ -72,6 +74,32 @@ impl Network {
             let delay = self.delay(world);
             world.schedule(delay, Event::Outcome { call, outcome });
         }
+    }
+
+    /// Returns a number above all earlier ones.
+    pub(crate) fn next_number(&mut self) -> u64 {
+        self.sent += 1;
+        self.sent
+    }
+
+    /// Returns the delay of each copy of a transaction's message that arrives. No partition cuts off a client outside the nodes.
+    pub(crate) fn arrivals(
+        &self,
+        world: &mut World,
+        from: Option<BrokerId>,
+        to: Option<BrokerId>,
+    ) -> impl Iterator<Item = Duration> + use<> {
+        let (chance, random) = (
+            if world.is_healed { 0 } else { self.transaction_trouble },
+            &mut world.random,
+        );
+        let is_lost = random.percent(chance / 2) || from.zip(to).is_some_and(|way| self.cuts.contains(&way));
+        let range = if random.percent(chance) { 20..2500 } else { 0..6 };
+        let copies = [
+            Some(random.millis(range)),
+            random.percent(chance).then(|| random.millis(0..3000)),
+        ];
+        copies.into_iter().flatten().filter(move |_| !is_lost)
     }
 
     /// Closes the connections to a process that has ended on a running machine.

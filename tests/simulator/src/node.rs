@@ -40,6 +40,8 @@ impl Process {
     fn handle(&mut self, input: Input, around: &mut Surroundings) -> Step {
         match input {
             Input::Broker(input) => return self.broker.on_input(input, around),
+            Input::Ask(ticket, ask) => return self.broker.on_ask(ticket, *ask, around),
+            Input::Answer(number, answer) => return self.broker.on_answer(number, answer, around),
             Input::Response(Part::Broker(call), outcome) => {
                 return self.broker.on_response(call, outcome.ok().map(|it| *it), around);
             }

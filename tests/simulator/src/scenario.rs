@@ -17,9 +17,10 @@ pub(crate) const CLUSTER_ID: &str = "BdapmVWEy080AAdoE0wltw";
 pub(crate) const LISTENER: &str = "CONTROLLER";
 pub(crate) const LOG_DIRECTORY: &str = "/data";
 pub(crate) const TOPIC: &str = "events";
-pub(crate) const PARTITIONS: i32 = 3;
-/// This partition holds a group coordinator's records. Producers write to the others.
+/// This partition holds a group coordinator's records. Producers write to the two before it.
 pub(crate) const GROUPS_PARTITION: PartitionIndex = PartitionIndex::new(2);
+/// Only runs with transactions have this partition, which holds their coordinator's records.
+pub(crate) const TRANSACTIONS_PARTITION: PartitionIndex = PartitionIndex::new(3);
 /// Some runs compact this partition.
 pub(crate) const COMPACTED_PARTITION: PartitionIndex = PartitionIndex::new(1);
 /// These two are shorter than the defaults, so that many faults outlast them.
@@ -46,6 +47,9 @@ pub(crate) struct Scenario {
     pub(crate) durability: Durability,
     pub(crate) deletes_records: bool,
     pub(crate) compacts: bool,
+    pub(crate) transacts: bool,
+    /// Whether the partitions of the coordinators are compacted, in a run with transactions.
+    compacts_coordinators: bool,
     /// Leaders do not say which tombstones they have removed, as if Apache Kafka's cleaner had done it.
     pub(crate) hides_removed_tombstones: bool,
     snapshot_after_bytes: u64,
@@ -68,6 +72,8 @@ impl Scenario {
             },
             deletes_records: random.percent(40),
             compacts: random.percent(50),
+            transacts: random.percent(50),
+            compacts_coordinators: random.percent(30),
             hides_removed_tombstones: random.percent(30),
             snapshot_after_bytes: random.pick(&[1500, 6000, 1 << 20]),
             fetch_bytes_max: random.pick(&[300, 1 << 20]),
@@ -78,8 +84,16 @@ impl Scenario {
         (1..=self.nodes).map(BrokerId::new).collect()
     }
 
+    pub(crate) fn partitions(&self) -> i32 {
+        TRANSACTIONS_PARTITION.get() + i32::from(self.transacts)
+    }
+
     pub(crate) fn log_options(&self, partition: PartitionIndex) -> LogOptions {
-        let compact = self.compacts && partition == COMPACTED_PARTITION;
+        let compact = match partition {
+            COMPACTED_PARTITION => self.compacts,
+            GROUPS_PARTITION | TRANSACTIONS_PARTITION => self.transacts && self.compacts_coordinators,
+            _ => false,
+        };
         LogOptions {
             durability: self.durability,
             compact,
@@ -88,7 +102,11 @@ impl Scenario {
                 delete_retention_ms: 200,
                 ..CompactionOptions::default()
             },
-            segment_size_bytes: if compact { 400 } else { 2048 },
+            segment_size_bytes: if compact && partition == COMPACTED_PARTITION {
+                400
+            } else {
+                2048
+            },
             index_interval_bytes: 256,
             is_replicated: true,
             keeps_arrival_times: true,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{BrokerId, Offset};
+use model::{BrokerId, Offset, PartitionIndex};
 
 use crate::checkers::Checkers;
 use crate::checkers::complete_leader::Logs;
@@ -17,8 +17,8 @@ pub(crate) struct Surroundings {
     pub(crate) workload: Workload,
     /// The logs of running brokers. A repair blocks on its peers, so it reads them directly.
     pub(crate) readers: Logs,
-    /// How far each node has cleaned the compacted partition.
-    pub(crate) cleaned_to: BTreeMap<BrokerId, Option<Offset>>,
+    /// How far each node has cleaned each compacted partition.
+    pub(crate) cleaned_to: BTreeMap<(PartitionIndex, BrokerId), Option<Offset>>,
     /// Whether the clients have stopped writing.
     pub(crate) is_quiet: bool,
     /// Whether all records of the compacted partition have the same key and no producer id. Compaction leaves one gap then.

@@ -11,7 +11,7 @@ use protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartit
 use storage::Durability;
 
 use crate::checkers::Checkers;
-use crate::scenario::{PARTITIONS, Scenario, TOPIC};
+use crate::scenario::{Scenario, TOPIC};
 use crate::world::World;
 
 /// Forces leaders for the partitions that may need an operator, once all nodes are back that ever will be.
@@ -53,7 +53,7 @@ pub(crate) fn next_request(image: &Image, scenario: &Scenario, world: &mut World
     if image.topics.by_name(TOPIC).is_none() {
         let topic = CreatableTopic {
             name: TOPIC.into(),
-            num_partitions: PARTITIONS,
+            num_partitions: scenario.partitions(),
             replication_factor: 3,
             ..Default::default()
         };
@@ -83,7 +83,7 @@ pub(crate) fn next_request(image: &Image, scenario: &Scenario, world: &mut World
     let partition = ReassignablePartition {
         // Without replicas, the request cancels a reassignment.
         replicas: Some(replicas.collect()).filter(|_| random.percent(80)),
-        partition_index: random.below(PARTITIONS as usize) as i32,
+        partition_index: random.below(scenario.partitions() as usize) as i32,
         ..Default::default()
     };
     let topics = vec![ReassignableTopic {

@@ -9,7 +9,7 @@ use model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timesta
 
 use crate::random::Random;
 
-const PRODUCERS: usize = 3;
+pub(crate) const PRODUCERS: usize = 3;
 /// The keys of a compacted partition. With this many, a deleted key stays deleted for some seconds.
 pub(crate) const KEYS: usize = 24;
 pub(crate) const RECORDS_PER_BATCH: i32 = 2;

@@ -5,6 +5,7 @@ use std::fmt;
 use std::hash::{DefaultHasher, Hasher};
 use std::time::Duration;
 
+use coordinator::Now;
 use model::{Monotonic, Timestamp};
 use quorum::Moment;
 
@@ -52,6 +53,11 @@ impl World {
             wall: Timestamp::from_millis(START_MILLIS + self.now.since_start().as_millis() as i64),
             monotonic: self.now,
         }
+    }
+
+    pub(crate) fn clocks(&self) -> Now {
+        let Moment { wall, monotonic } = self.moment();
+        Now { wall, monotonic }
     }
 
     pub(crate) fn schedule(&mut self, delay: Duration, event: Event) {

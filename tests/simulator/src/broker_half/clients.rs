@@ -18,7 +18,7 @@ impl BrokerHalf {
         let delay = random.millis(range);
         self.later(delay, BrokerInput::Client, &mut around.world);
         for ((_, index), hosted) in &mut self.hosted {
-            if !hosted.replica.is_leader() || *index == GROUPS_PARTITION || around.is_quiet {
+            if !hosted.replica.is_leader() || *index >= GROUPS_PARTITION || around.is_quiet {
                 continue;
             }
             let Hosted {
@@ -31,8 +31,11 @@ impl BrokerHalf {
             let (now, random) = (around.world.moment().wall, &mut around.world.random);
             let is_compacted = replica.log().options().compact;
             if random.percent(2) && self.scenario.deletes_records && !is_compacted {
-                let offset =
-                    random.below(around.workload.deletable(*index).min(replica.high_watermark()).get() as usize + 1);
+                let mut end = around.workload.deletable(*index).min(replica.high_watermark());
+                if self.scenario.transacts {
+                    end = end.min(around.checkers.deletable(*index));
+                }
+                let offset = random.below(end.get() as usize + 1);
                 replica
                     .delete_records_before(Offset::new(offset as i64), effects)
                     .map_err(anyhow::Error::msg)?;

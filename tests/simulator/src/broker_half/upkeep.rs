@@ -10,7 +10,7 @@ use storage::{Disk, LogDirectory, LogReader, SimDisk};
 use super::{BrokerHalf, Hosted, Step, name_of};
 use crate::batches::read;
 use crate::checkers::latest_values::LatestValues;
-use crate::scenario::COMPACTED_PARTITION;
+use crate::scenario::{COMPACTED_PARTITION, GROUPS_PARTITION};
 use crate::surroundings::Surroundings;
 use crate::world::World;
 
@@ -22,6 +22,12 @@ const RECENT_SEGMENTS: usize = 3;
 impl BrokerHalf {
     pub(super) fn keep_logs(&mut self, around: &mut Surroundings) -> Step {
         let (now, is_due) = (around.world.moment(), around.world.random.percent(5));
+        for ((_, index), hosted) in &self.hosted {
+            let has_transactions = self.scenario.transacts && *index <= GROUPS_PARTITION;
+            if has_transactions && around.world.random.percent(10) && hosted.replica.log().damage().is_empty() {
+                Self::probe(*index, hosted, around)?;
+            }
+        }
         for (
             (_, index),
             Hosted {
@@ -40,7 +46,8 @@ impl BrokerHalf {
                 replica.log_mut().enforce_retention(now.wall, high_watermark)?;
             }
             let is_compacted = replica.log().options().compact;
-            if is_compacted && around.world.random.percent(40) && replica.log().damage().is_empty() {
+            let chance = if *index == COMPACTED_PARTITION { 40 } else { 10 };
+            if is_compacted && around.world.random.percent(chance) && replica.log().damage().is_empty() {
                 // The checkers must see each committed record before compaction removes it.
                 around.checkers.after_replica_step(*index, replica, checked)?;
                 let has_lost_records = around.checkers.complete_leader.has_lost_records;
@@ -57,7 +64,7 @@ impl BrokerHalf {
             }
             if is_compacted {
                 let cleaned_to = self.directory.cleaned_to(&name_of(*index));
-                around.cleaned_to.insert(self.process.node, cleaned_to);
+                around.cleaned_to.insert((*index, self.process.node), cleaned_to);
             }
             if replica.log().damage().is_empty() || now.monotonic < self.repairs_from {
                 continue;
@@ -67,7 +74,7 @@ impl BrokerHalf {
             if let Some(repair) = replica.log_mut().begin_repair(Offset::ZERO, now.wall)? {
                 let own = replica.log().reader();
                 let compacted = |id: &BrokerId, log: &LogReader<SimDisk>| {
-                    let mut compacted = log.compacted(around.cleaned_to.get(id).copied().flatten());
+                    let mut compacted = log.compacted(around.cleaned_to.get(&(*index, *id)).copied().flatten());
                     if self.scenario.hides_removed_tombstones {
                         let removed_to = std::mem::take(&mut compacted.tombstones_removed_to);
                         compacted.foreign_gaps_to = compacted.foreign_gaps_to.max(removed_to);
@@ -89,7 +96,7 @@ impl BrokerHalf {
                     repaired => {
                         self.directory.set_cleaned_to(&name_of(*index), Offset::ZERO);
                         self.directory.write_cleaned_to()?;
-                        around.cleaned_to.remove(&self.process.node);
+                        around.cleaned_to.remove(&(*index, self.process.node));
                         replica.log_mut().complete_repair(repaired?)?;
                     }
                 }

@@ -8,19 +8,21 @@ use model::{LeaderEpoch, Offset};
 use replication::Replica;
 use storage::{LogReader, SimDisk};
 
+use super::history::{History, News};
 use super::latest_values::LatestValues;
-use crate::batches::for_each_batch;
-use crate::workload::{RECORDS_PER_BATCH, Write};
+use crate::batches::{Content, for_each_batch};
+use crate::workload::Write;
 
 /// The committed log of one partition.
 #[derive(Default)]
 pub(crate) struct CommittedRecords {
     /// A header includes the checksum of the records.
     batches: BTreeMap<Offset, BatchHeader>,
-    values: LatestValues,
-    next_sequences: BTreeMap<i64, i32>,
+    pub(super) values: LatestValues,
+    pub(super) history: History,
+    next_sequences: BTreeMap<(i64, i16), i32>,
     /// Below `end` if the power failed while the batches were read.
-    read_to: Offset,
+    pub(super) read_to: Offset,
     pub(crate) end: Offset,
     /// The epoch of the leader that committed last.
     pub(crate) epoch: LeaderEpoch,
@@ -29,7 +31,7 @@ pub(crate) struct CommittedRecords {
 
 impl CommittedRecords {
     /// Reads what a replica has committed since `from`.
-    pub(crate) fn check(&mut self, replica: &Replica<SimDisk>, from: Offset) -> anyhow::Result<()> {
+    pub(crate) fn check(&mut self, replica: &Replica<SimDisk>, from: Offset, news: &mut News) -> anyhow::Result<()> {
         let broker = replica.broker();
         if replica.high_watermark() > self.end {
             assert!(replica.is_leader(), "broker {broker} commits records without leading");
@@ -51,14 +53,18 @@ impl CommittedRecords {
                 return Ok(());
             }
             assert_eq!(offset, self.read_to, "broker {broker} skips offsets");
-            if header.producer_id >= 0 {
-                let next = self.next_sequences.entry(header.producer_id).or_default();
+            let content = Content::of(batch)?;
+            // Markers and the group coordinator's batches have no sequence.
+            if content.transaction.is_some() || (header.producer_id >= 0 && !header.attributes.is_transactional()) {
+                let producer = (header.producer_id, header.producer_epoch);
+                let next = self.next_sequences.entry(producer).or_default();
                 assert_eq!(header.base_sequence, *next, "a batch is duplicated or out of order");
-                *next += RECORDS_PER_BATCH;
+                *next += header.record_count;
             }
             self.batches.insert(offset, header);
             self.read_to = header.next_offset();
-            self.values.apply(batch)
+            self.history.apply(content, news);
+            Ok(())
         })
     }
 

@@ -1,37 +1,32 @@
 //! A replica of a compacted partition that has reached the last commit has the latest value of each key, and no value of
-//! a deleted key.
+//! a deleted key. Only stable records count, and no aborted ones.
 
 use std::collections::BTreeMap;
 
 use model::Offset;
-use model::record_batch::{Batch, DecompressionLimit, RecordReader};
 use replication::Replica;
 use storage::SimDisk;
 
-use crate::batches::for_each_batch;
+use crate::batches::{Record, visible_records};
 
 /// The offset of the value of each key.
 #[derive(Default, PartialEq, Debug)]
 pub(crate) struct LatestValues(BTreeMap<Vec<u8>, Offset>);
 
 impl LatestValues {
-    pub(crate) fn apply(&mut self, batch: Batch<'_>) -> anyhow::Result<()> {
-        let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
-        while let Some(record) = records.next_record()? {
-            match (record.key, record.value) {
-                (Some(key), Some(_)) => drop(self.0.insert(key.to_vec(), record.offset)),
-                (Some(key), None) => drop(self.0.remove(key)),
-                (None, _) => {}
-            }
+    pub(crate) fn apply(&mut self, record: &Record) {
+        match (&record.key, &record.value) {
+            (Some(key), Some(_)) => drop(self.0.insert(key.clone(), record.offset)),
+            (Some(key), None) => drop(self.0.remove(key)),
+            (None, _) => {}
         }
-        Ok(())
     }
 
     pub(crate) fn of(replica: &Replica<SimDisk>) -> anyhow::Result<Self> {
         let mut found = LatestValues::default();
-        for_each_batch(replica.log(), Offset::ZERO..replica.high_watermark(), |batch| {
-            found.apply(batch)
-        })?;
+        for record in visible_records(replica, replica.log().log_start_offset(), 1 << 16)? {
+            found.apply(&record);
+        }
         Ok(found)
     }
 
