@@ -349,7 +349,11 @@ fn apply_name(names: &mut BTreeMap<PathBuf, Entry>, change: &NameChange) {
             names.insert(path.clone(), *entry);
         }
         NameChange::Remove(path) => {
-            names.retain(|name, _| !name.starts_with(path));
+            // Paths are ordered by their components, so those below a directory follow it.
+            let from = names.range(path.clone()..).map(|(name, _)| name);
+            for name in Vec::from_iter(from.take_while(|name| name.starts_with(path)).cloned()) {
+                names.remove(&name);
+            }
         }
         NameChange::Rename(from, to) => {
             let moved: Vec<PathBuf> = names.keys().filter(|name| name.starts_with(from)).cloned().collect();
