@@ -343,21 +343,24 @@ fn apply(bytes: &mut Vec<u8>, change: &Change) {
     }
 }
 
+/// A name and all below it. Paths are ordered by their components, so these are adjacent.
+fn subtree(names: &BTreeMap<PathBuf, Entry>, root: &Path) -> Vec<PathBuf> {
+    let from = names.range(root.to_owned()..).map(|(name, _)| name);
+    from.take_while(|name| name.starts_with(root)).cloned().collect()
+}
+
 fn apply_name(names: &mut BTreeMap<PathBuf, Entry>, change: &NameChange) {
     match change {
         NameChange::Add(path, entry) => {
             names.insert(path.clone(), *entry);
         }
         NameChange::Remove(path) => {
-            // Paths are ordered by their components, so those below a directory follow it.
-            let from = names.range(path.clone()..).map(|(name, _)| name);
-            for name in Vec::from_iter(from.take_while(|name| name.starts_with(path)).cloned()) {
+            for name in subtree(names, path) {
                 names.remove(&name);
             }
         }
         NameChange::Rename(from, to) => {
-            let moved: Vec<PathBuf> = names.keys().filter(|name| name.starts_with(from)).cloned().collect();
-            for name in moved {
+            for name in subtree(names, from) {
                 if let (Some(entry), Ok(below)) = (names.remove(&name), name.strip_prefix(from)) {
                     let target = if below.as_os_str().is_empty() {
                         to.clone()
