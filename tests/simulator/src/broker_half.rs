@@ -118,6 +118,10 @@ impl BrokerHalf {
                 for hosted in self.hosted.values_mut() {
                     hosted.replica.on_tick(LAG_MAX, around.world.now, &mut hosted.effects);
                 }
+                // The server loads a coordinator again if it does not learn the outcome of a write.
+                if around.network.transaction_trouble > 0 && around.world.random.percent(5) {
+                    self.transactions = None;
+                }
                 self.keep_session(around);
                 self.keep_logs(around)?;
             }

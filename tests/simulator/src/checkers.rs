@@ -6,6 +6,7 @@ mod acknowledged_metadata;
 mod committed_prefix;
 mod committed_records;
 pub(crate) mod complete_leader;
+mod due_markers;
 mod electable_replicas;
 pub(crate) mod ended_transactions;
 mod exact_results;

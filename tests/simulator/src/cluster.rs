@@ -180,6 +180,7 @@ impl Cluster {
         self.around.world.note(format_args!("healing"));
         (self.around.world.is_healed, self.around.doomed_leaders) = (true, 0);
         self.around.network.cuts.clear();
+        self.around.network.transaction_trouble = 0;
         for node in self.nodes.values_mut() {
             node.disk.crash_at_call(u64::MAX);
             node.start(&self.scenario, &mut self.around);

@@ -16,8 +16,8 @@ pub(crate) struct Network {
     pub(crate) cuts: BTreeSet<(BrokerId, BrokerId)>,
     /// The chance in percent of each of a loss, a long delay and a duplicate.
     trouble: usize,
-    /// The same for the messages of transactions, which are few.
-    transaction_trouble: usize,
+    /// The same for the messages of transactions, which are few. Healing sets it to 0.
+    pub(crate) transaction_trouble: usize,
     /// The sender and the receiver of each request that has no outcome yet.
     open: BTreeMap<CallId, (Sender, BrokerId)>,
     sent: u64,
@@ -28,7 +28,7 @@ impl Network {
         Network {
             cuts: BTreeSet::new(),
             trouble: random.pick(&[0, 0, 1, 3]),
-            transaction_trouble: random.pick(&[0, 2, 5, 10]),
+            transaction_trouble: random.pick(&[0, 5, 12, 25]),
             open: BTreeMap::new(),
             sent: 0,
         }
@@ -89,11 +89,8 @@ impl Network {
         from: Option<BrokerId>,
         to: Option<BrokerId>,
     ) -> impl Iterator<Item = Duration> + use<> {
-        let (chance, random) = (
-            if world.is_healed { 0 } else { self.transaction_trouble },
-            &mut world.random,
-        );
-        let is_lost = random.percent(chance / 2) || from.zip(to).is_some_and(|way| self.cuts.contains(&way));
+        let (chance, random) = (self.transaction_trouble, &mut world.random);
+        let is_lost = random.percent(chance / 4) || from.zip(to).is_some_and(|way| self.cuts.contains(&way));
         let range = if random.percent(chance) { 20..2500 } else { 0..6 };
         let copies = [
             Some(random.millis(range)),

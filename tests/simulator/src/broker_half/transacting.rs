@@ -138,6 +138,7 @@ impl BrokerHalf {
         }
         let (hosted, now) = (self.led(index)?, around.world.moment().wall);
         hosted.check_in_sync()?;
+        around.checkers.on_marker_arrived(index, &hosted.replica, marker);
         let (appended, waiter) = hosted.replica.append_marker(marker, now, &mut hosted.effects)?;
         let reply = hosted.reply_after(waiter, ticket, Reply::Done);
         if let Some(appended) = appended.filter(|_| index == GROUPS_PARTITION) {
@@ -160,8 +161,11 @@ impl BrokerHalf {
     }
 
     /// Makes a committed read on a replica, which need not lead, from any offset.
-    pub(super) fn probe(index: PartitionIndex, hosted: &Hosted, around: &mut Surroundings) -> Step {
-        let (replica, random) = (&hosted.replica, &mut around.world.random);
+    pub(super) fn probe(index: PartitionIndex, hosted: &mut Hosted, around: &mut Surroundings) -> Step {
+        // The tick may have moved the high watermark.
+        let Hosted { replica, checked, .. } = hosted;
+        around.checkers.after_replica_step(index, replica, checked)?;
+        let random = &mut around.world.random;
         let (start, stable) = (replica.log().log_start_offset(), replica.last_stable_offset());
         let length_max = stable.since(start).clamp(0, random.pick(&[20, 20, 20, i64::MAX]));
         let from = stable.plus(-(random.below(length_max as usize + 1) as i64));

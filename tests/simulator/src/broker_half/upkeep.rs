@@ -22,7 +22,7 @@ const RECENT_SEGMENTS: usize = 3;
 impl BrokerHalf {
     pub(super) fn keep_logs(&mut self, around: &mut Surroundings) -> Step {
         let (now, is_due) = (around.world.moment(), around.world.random.percent(5));
-        for ((_, index), hosted) in &self.hosted {
+        for ((_, index), hosted) in &mut self.hosted {
             let has_transactions = self.scenario.transacts && *index <= GROUPS_PARTITION;
             if has_transactions && around.world.random.percent(10) && hosted.replica.log().damage().is_empty() {
                 Self::probe(*index, hosted, around)?;

@@ -13,9 +13,14 @@ const STEP: Duration = Duration::from_millis(10);
 const REPAIR_PERIOD: Duration = Duration::from_secs(3);
 /// This is long enough to elect a controller and fence a broker.
 const ABSENCE: Duration = Duration::from_secs(8);
+const LATE_PERIOD: Duration = Duration::from_secs(15);
+const LATE_PERCENT: usize = 20;
 
 impl Cluster {
     pub(super) fn end(&mut self) {
+        if self.scenario.transacts && !self.has_lost_records() && self.around.world.random.percent(35) {
+            self.survive_late_requests();
+        }
         if self.has_lost_records() {
             return;
         }
@@ -37,6 +42,15 @@ impl Cluster {
             }
             self.survive_bit_rot();
         }
+    }
+
+    /// Only the messages of transactions have trouble. Among the other faults, too few transactions follow each other closely.
+    fn survive_late_requests(&mut self) {
+        self.note("the messages of transactions are late");
+        self.around.network.transaction_trouble = LATE_PERCENT;
+        self.run_for(LATE_PERIOD);
+        self.heal();
+        self.recover();
     }
 
     /// A healthy cluster loses power, and one node is gone for good. No operator helps. If records are committed to two disks,

@@ -14,6 +14,8 @@ use crate::surroundings::Surroundings;
 
 /// Shorter than many delays, so that requests arrive after their senders have given up.
 const TIMEOUT: Duration = Duration::from_millis(600);
+/// A leader waits for a verification for longer than its producer does.
+const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
 pub(crate) enum Ask {
@@ -100,7 +102,11 @@ impl Surroundings {
         let number = self.network.next_number();
         let (ticket, world) = (Ticket { asker, number }, &mut self.world);
         world.note(format_args!("{ticket:?} asks {to:?}: {ask:?}"));
-        world.schedule(TIMEOUT, ticket.event(Err(ErrorCode::RequestTimedOut)));
+        let timeout = match (asker, &ask) {
+            (Asker::Broker(_), Ask::Coordinator { .. }) => VERIFICATION_TIMEOUT,
+            _ => TIMEOUT,
+        };
+        world.schedule(timeout, ticket.event(Err(ErrorCode::RequestTimedOut)));
         let Some(to) = to else { return number };
         let copies_max = match ask {
             Ask::Coordinator {

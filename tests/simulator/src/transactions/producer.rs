@@ -118,9 +118,12 @@ impl Producer {
         let (is_healed, random) = (around.world.is_healed, &mut around.world.random);
         let pause = match self.steps.front() {
             _ if has_failed => 10..300,
-            None if self.home.is_some() || random.percent(60) => 100..1500,
+            None if self.home.is_some() => 100..1000,
+            // Late requests do harm only if they meet an open transaction.
+            None if random.percent(20) => 100..1500,
+            Some(Step::Init) if random.percent(50) => 100..1500,
             Some(Step::End { .. }) if !is_healed && random.percent(4) => SILENCE,
-            Some(Step::End { .. } | Step::Produce(..)) if random.percent(20) => 20..400,
+            Some(Step::End { .. } | Step::Produce(..)) if random.percent(40) => 20..500,
             _ => 0..4,
         };
         wake(instance, pause, around);
@@ -298,7 +301,7 @@ impl Producer {
             self.connections.remove(&leader);
         }
         let gives_up = match step {
-            Step::Produce(..) => around.world.random.percent(15),
+            Step::Produce(..) => around.world.random.percent(if is_unanswered { 40 } else { 10 }),
             // In the older protocol, nothing keeps a late TxnOffsetCommit out of the epoch's next transaction.
             Step::CommitOffset(_) => is_unanswered && self.protocol == Protocol::Old,
             _ => false,
