@@ -16,6 +16,7 @@ import server
 from api import call, case, own_node, read, values, wait_ready, write
 from manual import Page, Shell
 from plugin_files import upload
+from raw_transactions import raw_producer
 
 
 @contextlib.contextmanager
@@ -185,6 +186,28 @@ def follow(shell, command, until=None):
         server.wait_for(has_read, command)
     assert not until or until in output, output
     return output
+
+
+@case
+def the_examples_of_transactions_work():
+    with reader() as shell, Page("docs/transactions.md", shell) as page:
+        page.skip("kafka-features")
+        for name in ("orders", "audit", "invoices"):
+            page.run(f"topic create {name}")
+        order = page.take("idempotency-key")
+        equal(shell.run(order), shell.run(order))
+        shell.until(page.take("/poll"), lambda _: json.loads((shell.directory / "poll.json").read_text())["records"])
+        invoice = page.take("jq")
+        shell.run(invoice)
+        equal("already_committed", json.loads(shell.run(invoice, code=22))["code"])
+        equal(['7 {"due":30}'], consume(shell, "invoices", 1))
+        with raw_producer("billing-1", leaves_open=True) as producer:
+            producer.write("orders", 8)
+            for text in ("transaction list", "transaction describe"):
+                shell.until(page.take(text), lambda output: "billing-1" in output)
+            page.run("transaction abort")
+        write("orders", [{"value": 9}])
+        wait_for_records(shell, "curl 127.0.0.1:8080/api/v1/topics/orders/records", [{"amount": 30}, 9])
 
 
 @case
