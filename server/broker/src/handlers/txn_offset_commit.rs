@@ -7,12 +7,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use coordinator::routing::partition_for;
+use coordinator::transaction::STALE_CONNECTION;
 use coordinator::{Producer, TopicLookup, refusal};
 use model::ErrorCode;
 use model::record_batch::BatchHeader;
 use network::{Answer, RequestContext};
-use protocol::Request;
 use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequest;
+use protocol::{Request, Response};
 use replication::VerificationGuard;
 
 use crate::coordinators::{Extras, Joining};
@@ -32,7 +33,7 @@ pub(crate) async fn handle(
     let version = context.api_version;
     let verified = verify(workers, &request, version).await;
     let request = Request::from(request);
-    Answer::now(match verified {
+    let response = match verified {
         Ok(guard) => {
             let extras = Extras {
                 guard,
@@ -41,7 +42,14 @@ pub(crate) async fn handle(
             workers.coordinators.groups.call(context, &request, extras).await
         }
         Err(code) => refusal(&request, version, code),
-    })
+    };
+    if let Response::TxnOffsetCommit(it) = &response {
+        let mut partitions = it.topics.iter().flat_map(|topic| &topic.partitions);
+        if partitions.any(|it| it.error_code == STALE_CONNECTION.code()) {
+            return Answer::Close;
+        }
+    }
+    Answer::now(response)
 }
 
 async fn verify(

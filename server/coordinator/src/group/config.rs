@@ -57,6 +57,9 @@ pub(crate) const GROUPS_MAX: usize = 1_000_000;
 /// The maximum number of partitions for which open transactions hold an offset.
 pub(crate) const TRANSACTIONAL_OFFSETS_MAX: usize = 1_000_000;
 
+/// The maximum number of producers whose latest connection is remembered.
+pub(crate) const PRODUCER_CONNECTIONS_MAX: usize = 10_000;
+
 /// The number of uncommitted writes at which further writing requests are rejected.
 pub(crate) const WRITES_IN_FLIGHT_MAX: usize = 10_000;
 

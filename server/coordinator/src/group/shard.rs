@@ -39,6 +39,8 @@ pub struct GroupShard {
     pub(super) groups: BTreeMap<Text, ClassicGroup>,
     pub(super) offsets: Offsets,
     pub(super) transactional_offsets: TransactionalOffsets,
+    /// The newest connection on which each producer has sent offsets.
+    pub(super) producer_connections: BTreeMap<ProducerId, u64>,
     pub(super) timers: Timers<TimerKey>,
     pub(super) writes: Writes,
 }
@@ -51,6 +53,7 @@ impl GroupShard {
             groups: BTreeMap::new(),
             offsets: Offsets::default(),
             transactional_offsets: TransactionalOffsets::default(),
+            producer_connections: BTreeMap::new(),
             timers: Timers::new(),
             writes: Writes::default(),
         }

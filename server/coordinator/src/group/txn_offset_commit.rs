@@ -2,6 +2,8 @@
 //!
 //! The broker has checked that the transaction includes this partition. From version 3, the producer can name the group's
 //! member, which fences one that has lost its partitions (KIP-447). Version 6 identifies topics by id.
+//!
+//! Before version 5, a late request could reach the producer's next transaction. See [`STALE_CONNECTION`].
 
 use model::{ErrorCode, Offset, ProducerId};
 use protocol::messages::offset_commit_request::{
@@ -13,12 +15,14 @@ use protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
-use super::config::TRANSACTIONAL_OFFSETS_MAX;
+use super::config::{PRODUCER_CONNECTIONS_MAX, TRANSACTIONAL_OFFSETS_MAX};
 use super::offset_commit::TOPIC_ID_VERSION;
 use super::shard::{Effects, GroupShard, respond};
 use crate::refusal;
 use crate::shard::{Call, Now, Producer, Token};
+use crate::transaction::STALE_CONNECTION;
 
+const FIRST_WITH_OWN_EPOCHS: i16 = 5;
 const FIRST_WITH_TOPIC_IDS: i16 = 6;
 
 impl GroupShard {
@@ -45,6 +49,7 @@ impl GroupShard {
             Some(_) if self.transactional_offsets.keys().len() >= TRANSACTIONAL_OFFSETS_MAX => {
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
+            Some(producer) if !self.is_newest_connection(producer.id, call) => Err(STALE_CONNECTION),
             Some(producer) => self.check_commit(&plain, plain_call.version, true).map(|()| producer),
         };
         let producer = match checked {
@@ -59,6 +64,20 @@ impl GroupShard {
                 .writes
                 .append_transactional(producer, records, token, response.into(), effects),
         }
+    }
+
+    /// Remembers the connection, unless the producer has used a newer one.
+    fn is_newest_connection(&mut self, producer: ProducerId, call: &Call<'_>) -> bool {
+        if call.version >= FIRST_WITH_OWN_EPOCHS || call.connection == 0 {
+            return true;
+        }
+        if self.producer_connections.len() >= PRODUCER_CONNECTIONS_MAX {
+            // Ids are given out in rising order, so the lowest belongs to one of the oldest producers.
+            self.producer_connections.pop_first();
+        }
+        let newest = self.producer_connections.entry(producer).or_default();
+        *newest = call.connection.max(*newest);
+        *newest == call.connection
     }
 
     /// Reports that the broker has appended a marker to the shard's partition. `end` is the offset after it. No other input

@@ -47,7 +47,7 @@ impl TransactionShard {
         if known.status != Status::Ongoing && (commits || !raises_epoch) {
             return Err(ErrorCode::InvalidTxnState);
         }
-        if !raises_epoch && caller.connection < known.local.connection {
+        if !raises_epoch && caller.connection != 0 && caller.connection < known.local.connection {
             return Err(STALE_CONNECTION);
         }
         let mut prepared = known.prepared(commits, raises_epoch, now);

@@ -348,8 +348,12 @@ fn a_late_end_cannot_end_a_transaction_that_began_at_another_coordinator() {
     world.fail_over();
     world.connection = 1;
     assert_eq!(world.call(3, end(producer, true)), Err(STALE_CONNECTION));
-    world.connection = 2;
-    assert_eq!(world.call(3, end(producer, true)), Ok(producer));
+    for connection in [2, 0] {
+        let (mut world, producer) = World::ongoing();
+        world.fail_over();
+        world.connection = connection;
+        assert_eq!(world.call(3, end(producer, true)), Ok(producer), "{connection}");
+    }
 }
 
 #[test]

@@ -334,3 +334,36 @@ fn a_deleted_topic_takes_its_offsets_along() {
     world.fail_over();
     assert_eq!((world.offset("g", 0), world.offset("h", 3)), (-1, -1));
 }
+
+#[test]
+fn late_offsets_of_the_older_transaction_protocol_are_refused_on_their_old_connection() {
+    use protocol::messages::txn_offset_commit_request::*;
+    let mut world = World::new();
+    let request = TxnOffsetCommitRequest {
+        group_id: "g".into(),
+        topics: vec![TxnOffsetCommitRequestTopic {
+            name: "orders".into(),
+            partitions: vec![TxnOffsetCommitRequestPartition::default()],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let stale = coordinator::transaction::STALE_CONNECTION;
+    for (version, connection, expected) in [
+        (3, 2, ErrorCode::None),
+        (3, 1, stale),
+        (5, 1, ErrorCode::None),
+        (3, 0, ErrorCode::None),
+        (3, 2, ErrorCode::None),
+    ] {
+        world.connection = connection;
+        let protocol::Response::TxnOffsetCommit(response) = world.call(version, request.clone()) else {
+            panic!("the response is of another API");
+        };
+        assert_eq!(
+            response.topics[0].partitions[0].error_code,
+            expected.code(),
+            "{version} on {connection}"
+        );
+    }
+}

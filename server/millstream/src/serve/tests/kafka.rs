@@ -76,6 +76,22 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
         ApiKey::AlterReplicaLogDirs => Request::AlterReplicaLogDirs(new!(alter_replica_log_dirs_request::AlterReplicaLogDirsRequest {
             dirs: vec![new!(alter_replica_log_dirs_request::AlterReplicaLogDir { topics: vec![new!(alter_replica_log_dirs_request::AlterReplicaLogDirTopic { partitions: one() })] })]
         })),
+        ApiKey::AddPartitionsToTxn => Request::AddPartitionsToTxn(new!(add_partitions_to_txn_request::AddPartitionsToTxnRequest {
+            v3_and_below_topics: Vec::from_iter((version < 4).then(|| new!(add_partitions_to_txn_request::AddPartitionsToTxnTopic { partitions: one() })))
+        })),
+        ApiKey::TxnOffsetCommit => Request::TxnOffsetCommit(new!(txn_offset_commit_request::TxnOffsetCommitRequest {
+            topics: vec![new!(txn_offset_commit_request::TxnOffsetCommitRequestTopic { name: name(), topic_id, partitions: one() })]
+        })),
+        ApiKey::WriteTxnMarkers => Request::WriteTxnMarkers(new!(write_txn_markers_request::WriteTxnMarkersRequest {
+            markers: vec![new!(write_txn_markers_request::WritableTxnMarker { topics: vec![new!(write_txn_markers_request::WritableTxnMarkerTopic { partition_indexes: one() })] })]
+        })),
+        ApiKey::DescribeProducers => Request::DescribeProducers(new!(describe_producers_request::DescribeProducersRequest {
+            topics: vec![new!(describe_producers_request::TopicRequest { name: name(), partition_indexes: one() })]
+        })),
+        ApiKey::DescribeTransactions => Request::DescribeTransactions(new!(describe_transactions_request::DescribeTransactionsRequest { transactional_ids: one() })),
+        ApiKey::ListTransactions => Request::ListTransactions(Default::default()),
+        ApiKey::AddOffsetsToTxn => Request::AddOffsetsToTxn(Default::default()),
+        ApiKey::EndTxn => Request::EndTxn(Default::default()),
         ApiKey::ApiVersions => Request::ApiVersions(Default::default()),
         ApiKey::DescribeCluster => Request::DescribeCluster(Default::default()),
         ApiKey::ListGroups => Request::ListGroups(Default::default()),
@@ -151,7 +167,7 @@ pub(super) async fn every_api_refuses_mallory(cluster: &Cluster) {
                     .await
                     .unwrap_or_else(|it| panic!("{api_key} {version}: {it:?}"));
                 match api_key {
-                    ApiKey::ApiVersions | ApiKey::DescribeCluster | ApiKey::ListGroups => {
+                    ApiKey::ApiVersions | ApiKey::DescribeCluster | ApiKey::ListGroups | ApiKey::ListTransactions => {
                         assert!(!format!("{response:?}").contains(SECRET))
                     }
                     // These versions have no field for an error.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::conditional::Append;
-use client::{CallContext, FetchLimits, Isolation, ProduceRecord, ProducerOptions, Start, TransactionalProducer};
+use client::{CallContext, Isolation, ProduceRecord, ProducerOptions, TransactionalProducer};
 use model::{Offset, Timestamp};
 use plugin::deployment::{Guarantee, decode_value};
 use plugin::running::{TaskPhase, TaskStatus};
@@ -58,13 +58,7 @@ async fn send(producer: &TransactionalProducer, topic: &str, value: &'static str
 
 /// The number of records in a topic, including aborted ones.
 async fn written(node: &TestNode, topic: &str) -> usize {
-    let (context, partition) = (CallContext::anonymous(), partition_of(topic, 0));
-    let limits = FetchLimits {
-        isolation: Isolation::ReadUncommitted,
-        ..FetchLimits::default()
-    };
-    let fetched = node.client.fetch(&context, &partition, Start::Earliest, &limits).await;
-    fetched.unwrap().records.len()
+    node.read(topic, Isolation::ReadUncommitted).await.len()
 }
 
 /// Crashes the task after its first write, then after its second, and so on. The rows are numbered from 1, so `topic` must end

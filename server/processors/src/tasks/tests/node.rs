@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker::testing::TestBroker;
 use bytes::Bytes;
-use client::{CallContext, Client, FetchLimits, ProduceRecord, Producer, ProducerOptions, Start};
+use client::{CallContext, Client, FetchLimits, Isolation, ProduceRecord, Producer, ProducerOptions, Start};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use plugin::builtin::{Aggregate, JsonAggregate};
@@ -242,11 +242,25 @@ impl TestNode {
     }
 
     pub(super) async fn records(&self, topic: &str) -> Vec<Record> {
-        let partition = partition_of(topic, 0);
-        let context = CallContext::anonymous();
-        let limits = FetchLimits::default();
-        let fetched = self.client.fetch(&context, &partition, Start::Earliest, &limits).await;
-        fetched.unwrap().records
+        self.read(topic, Isolation::ReadCommitted).await
+    }
+
+    /// Reads to the end. One fetch returns no more than one segment.
+    pub(super) async fn read(&self, topic: &str, isolation: Isolation) -> Vec<Record> {
+        let (context, partition) = (CallContext::anonymous(), partition_of(topic, 0));
+        let limits = FetchLimits {
+            isolation,
+            ..FetchLimits::default()
+        };
+        let (mut records, mut start) = (Vec::new(), Start::Earliest);
+        loop {
+            let fetched = self.client.fetch(&context, &partition, start, &limits).await.unwrap();
+            records.extend(fetched.records);
+            if fetched.next >= fetched.end {
+                return records;
+            }
+            start = Start::Offset(fetched.next);
+        }
     }
 
     /// Waits until the topic has the expected values.
