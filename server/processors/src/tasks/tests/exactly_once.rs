@@ -21,11 +21,16 @@ use crate::Omitted;
 /// Returns a node with the topics of `p`, and a count that is not deployed yet.
 async fn start(folder: &Path) -> (TestNode, Deployment) {
     let node = TestNode::start(folder);
+    let count = prepare(&node).await;
+    (node, count)
+}
+
+async fn prepare(node: &TestNode) -> Deployment {
     node.broker.enable_transactions();
     node.topics_of("p");
     let mut count = deployment("p", node.upload("count").await);
     count.guarantee = Guarantee::ExactlyOnce;
-    (node, count)
+    count
 }
 
 fn name() -> ProcessorName {
@@ -116,9 +121,11 @@ fn a_change_of_guarantee_ends_the_open_transaction_and_keeps_the_state() {
     for writes in [2, 3] {
         run(async {
             let folder = tempfile::tempdir().unwrap();
-            let (node, mut count) = start(folder.path()).await;
+            let node = TestNode::start(folder.path());
             let (client, is_dead) = node.broker.mortal_client(writes);
+            // The module comes later. Unlike a process, a killed runtime would go on to write its file.
             let node = node.crash(folder.path(), client).await;
+            let mut count = prepare(&node).await;
             row(&node, "p", "1").await;
             deploy(&node, "p", &count).await;
             until(|| is_dead.load(Ordering::Acquire)).await;
