@@ -893,7 +893,8 @@ export interface paths {
         /**
          * Export records
          * @description Streams the matching records that exist when the request starts. An NDJSON file can be written to a topic again. If
-         *     reading fails partway, the connection is closed before the end of the body.
+         *     reading fails partway, the connection is closed before the end of the body. The header `x-held-back-partitions` lists
+         *     the partitions whose newest records are left out, because they are behind an open transaction.
          */
         get: operations["export_records"];
         put?: never;
@@ -924,6 +925,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/topics/{topic}/partitions/{partition}/producers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List a partition's producers and their open transactions */
+        get: operations["list_producers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}": {
         parameters: {
             query?: never;
@@ -935,6 +953,26 @@ export interface paths {
         get: operations["read_record"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/topics/{topic}/partitions/{partition}/transactions/{offset}/abort": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Abort a hanging transaction in one partition
+         * @description Fails unless the transaction is certain to have no coordinator, because the abort could tear it.
+         */
+        post: operations["abort_hanging_transaction"];
         delete?: never;
         options?: never;
         head?: never;
@@ -977,7 +1015,8 @@ export interface paths {
          *     send the last event id as `Last-Event-ID`. A `ping` event means there are no new records. An `error` event contains
          *     a problem document and ends the stream.
          *
-         *     With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header.
+         *     With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header. The header
+         *     `x-held-back-partitions` replaces the field `held_back_partitions`.
          */
         get: operations["consume"];
         put?: never;
@@ -1049,6 +1088,68 @@ export interface paths {
         get: operations["describe_topic_usage"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/transactions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List transactional ids */
+        get: operations["list_transactions"];
+        put?: never;
+        /**
+         * Write records and commit offsets atomically
+         * @description Either all records and offsets take effect, or none. Responds when the commit is durable. Readers see the records a moment
+         *     later.
+         *
+         *     With an `Idempotency-Key`, repeat the request on any node while it gets no response or a `retryable` error. It takes effect
+         *     exactly once. Without a key, every error except `outcome_unknown` means that nothing was written.
+         */
+        post: operations["write_atomically"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/transactions/{transactional_id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Describe the latest transaction of a transactional id */
+        get: operations["describe_transaction"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/transactions/{transactional_id}/abort": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Abort the transaction of a transactional id
+         * @description This fences the producer, which must then start again. Responds when readers can pass the transaction.
+         */
+        post: operations["abort_transaction"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1240,6 +1341,44 @@ export interface components {
             partitions: number[];
             topic: string;
         };
+        /** @description The offsets that an atomic write commits. */
+        AtomicCommit: {
+            /** @description The name of the consumer that has polled the records. Without it, the group must have no members. */
+            consumer?: string | null;
+            group: string;
+            /** @description For example the `offsets` of a poll. With a consumer, each must be beyond the committed one. */
+            offsets: components["schemas"]["ConsumerOffset"][];
+        };
+        /**
+         * @description Records and offsets that take effect together.
+         * @example {
+         *       "writes": [
+         *         {
+         *           "records": [
+         *             {
+         *               "key": "a",
+         *               "value": {
+         *                 "n": 1
+         *               }
+         *             }
+         *           ],
+         *           "topic": "hello"
+         *         }
+         *       ]
+         *     }
+         */
+        AtomicWrite: {
+            commit?: components["schemas"]["AtomicCommit"] | null;
+            /** @description One entry for each topic, with up to 20,000 records in all. */
+            writes: components["schemas"]["TopicWrite"][];
+        };
+        /** @description What an atomic write has committed. */
+        AtomicWritten: {
+            /** @description The group's new offsets. */
+            committed: components["schemas"]["ConsumerOffset"][];
+            /** @description In request order. */
+            writes: components["schemas"]["TopicWritten"][];
+        };
         /** @description How many groups, processors and brokers have a fault that does not end by itself. */
         Attention: {
             brokers: number;
@@ -1373,8 +1512,8 @@ export interface components {
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
-             *     `hanging_transaction`, `long_transaction`,
-             *     `uncleanable_partitions`, `stray_partitions`, `unenforced_validator` or `processor_fault`.
+             *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`
+             *     or `processor_fault`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -1386,7 +1525,7 @@ export interface components {
             partitions: string[];
             /** @description What to do. */
             remedy: string;
-            /** @description `critical` if requests fail now, otherwise `warning`. */
+            /** @description `critical` if requests fail or readers are stuck now, otherwise `warning`. */
             severity: string;
         };
         /** @description The faults of the cluster, worst first. */
@@ -1581,6 +1720,7 @@ export interface components {
              *     that creates the consumer sets this.
              */
             idle_timeout_ms?: number | null;
+            isolation_level?: components["schemas"]["IsolationLevel"] | null;
             key_format?: components["schemas"]["ReadFormat"] | null;
             /** @description Maximum number of records to return (default 100). */
             limit?: number | null;
@@ -1799,11 +1939,18 @@ export interface components {
              * @description The partition's end offset, or null if unavailable.
              */
             end: number | null;
+            held_back_by: components["schemas"]["OpenTransaction"] | null;
             /**
              * Format: int64
-             * @description The end offset minus the committed offset. Null if either is unknown, or the committed offset is beyond the end.
+             * @description The end offset minus the committed offset, or 0 if only transaction markers and aborted records lie between them. Null
+             *     if either is unknown, or the committed offset is beyond the end.
              */
             lag: number | null;
+            /**
+             * Format: int64
+             * @description Where readers of committed records stop. It is below `end` while a transaction is open.
+             */
+            last_stable_offset: number | null;
             /** @description The id of the member that the partition is assigned to. */
             member: string | null;
             metadata: string;
@@ -1844,7 +1991,7 @@ export interface components {
             rate_read: number | null;
             /**
              * Format: double
-             * @description Records written to its partitions a second.
+             * @description Records written to its partitions a second. Both rates include transaction markers and aborted records.
              */
             rate_written: number | null;
             /** @description The history of `lag`. */
@@ -1908,6 +2055,12 @@ export interface components {
          * @enum {string}
          */
         HistoryRange: "auto" | "10m" | "1h" | "3h" | "1d" | "7d";
+        /**
+         * @description `read_committed` hides the records of aborted transactions, and ends where the oldest open transaction starts.
+         *     `read_uncommitted` returns all records.
+         * @enum {string}
+         */
+        IsolationLevel: "read_committed" | "read_uncommitted";
         /**
          * @description `inner` gives only pairs. `left` also gives left records without a partner, and `outer` those of both sides.
          * @enum {string}
@@ -2090,6 +2243,11 @@ export interface components {
             clamped: boolean;
             /** Format: int64 */
             end: number;
+            /**
+             * Format: int64
+             * @description Where `latest` leads. It is below `end` while a transaction is open.
+             */
+            last_stable_offset: number;
             /** Format: int64 */
             new: number;
             /** Format: int64 */
@@ -2133,6 +2291,27 @@ export interface components {
             repeated: number;
             /** Format: int64 */
             skipped: number;
+        };
+        /** @description An open transaction in one partition. Readers of committed records wait at its start. */
+        OpenTransaction: {
+            /**
+             * Format: int64
+             * @description How long it has been open. Null unless it is `coordinated`.
+             */
+            age_ms: number | null;
+            /** Format: int64 */
+            producer_id: number;
+            /** Format: int64 */
+            start_offset: number;
+            /**
+             * @description `coordinated`: its coordinator ends it, at the latest after its timeout. `hanging`: no coordinator knows it.
+             *     `unknown`: its coordinator may be one that did not answer.
+             */
+            status: string;
+            /** Format: int64 */
+            timeout_ms: number | null;
+            /** @description Null unless it is `coordinated` and the caller may describe the id. */
+            transactional_id: string | null;
         };
         /** @description The cluster at a glance. */
         Overview: {
@@ -2188,6 +2367,11 @@ export interface components {
             /** @description The in-sync replicas. */
             isr: number[];
             /**
+             * Format: int64
+             * @description Where readers of committed records stop. It is below `end` while a transaction is open.
+             */
+            last_stable_offset: number | null;
+            /**
              * Format: int32
              * @description The leader's broker id, or null if there is no leader.
              */
@@ -2209,10 +2393,16 @@ export interface components {
             committed: number | null;
             /** Format: int64 */
             end: number | null;
+            held_back_by: components["schemas"]["OpenTransaction"] | null;
             /** Format: int64 */
             lag: number | null;
             /** Format: int64 */
             lag_ms: number | null;
+            /**
+             * Format: int64
+             * @description Where readers of committed records stop. It is below `end` while a transaction is open.
+             */
+            last_stable_offset: number | null;
             /** @description The id of the member that the partition is assigned to. */
             member: string | null;
             /** Format: int32 */
@@ -2240,6 +2430,25 @@ export interface components {
         PartitionMoves: {
             moves: components["schemas"]["PartitionMove"][];
         };
+        /** @description An idempotent or transactional producer of a partition. */
+        PartitionProducer: {
+            /** Format: int32 */
+            last_sequence: number | null;
+            /**
+             * Format: int64
+             * @description The timestamp of its last batch. The producer may have chosen it.
+             */
+            last_timestamp: number | null;
+            open_transaction: components["schemas"]["OpenTransaction"] | null;
+            /** Format: int32 */
+            producer_epoch: number;
+            /** Format: int64 */
+            producer_id: number;
+        };
+        /** @description The producers that a partition remembers, sorted by id. */
+        PartitionProducers: {
+            producers: components["schemas"]["PartitionProducer"][];
+        };
         /** @description The replicas of a partition. */
         PartitionReplicas: {
             /** @description The brokers that a move adds. */
@@ -2255,7 +2464,7 @@ export interface components {
         };
         /** @description The error of one record in a request. */
         PlacedError: components["schemas"]["RecordProblem"] & {
-            /** @description The zero-based index of the record in the request. */
+            /** @description The zero-based index of the record in the request, or among the records for `topic`. */
             index: number;
         };
         /** @description One partition of a plan. Other fields are ignored. */
@@ -2279,9 +2488,12 @@ export interface components {
         };
         /** @description Records that the group has not committed. */
         PolledRecords: {
-            /** @description Records that were deleted before the group committed them. Absent if there are none. */
+            /**
+             * @description Offsets that were deleted before the group committed them. Absent if there are none. With transactions, they can be
+             *     those of markers and aborted records.
+             */
             deleted_unread?: components["schemas"]["DeletedOffsets"][];
-            /** @description The offsets that commit these records. */
+            /** @description The offsets that commit these records. They also pass transaction markers, so they can move without records. */
             offsets: components["schemas"]["ConsumerOffset"][];
             records: components["schemas"]["PolledRecord"][];
         };
@@ -2327,6 +2539,8 @@ export interface components {
             status: number;
             /** @description The reason phrase of the HTTP status. */
             title: string;
+            /** @description The topic that has failed an atomic write. */
+            topic?: string | null;
             /**
              * Format: int64
              * @description The offset from which the partition has lost records that the reader had passed. New records start there.
@@ -2379,6 +2593,7 @@ export interface components {
              * @description Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
              */
             future_rows: number;
+            guarantee: components["schemas"]["ProcessorGuarantee"];
             /**
              * Format: int64
              * @description After this long without a record, a task's stream time advances with the clock.
@@ -2435,6 +2650,12 @@ export interface components {
             /** @description What is wrong. */
             title: string;
         };
+        /**
+         * @description `at_least_once`: after a crash, the results since the last commit are written again. `exactly_once`: results commit in a
+         *     transaction, and a consumer with `isolation.level=read_committed` sees each of them once.
+         * @enum {string}
+         */
+        ProcessorGuarantee: "at_least_once" | "exactly_once";
         /** @description A join of the input, which is the left side, with a second topic. Both need the same number of partitions. */
         ProcessorJoin: {
             /**
@@ -2559,8 +2780,8 @@ export interface components {
             commit_bytes?: number | null;
             /**
              * Format: int64
-             * @description The longest time until a task commits its state and position. After a crash, results since the last commit are
-             *     written again. If omitted, a new processor gets 500 and an existing one keeps its value.
+             * @description The longest time until a task commits its state and position. With `exactly_once`, results commit after about 100 ms.
+             *     If omitted, a new processor gets 500 and an existing one keeps its value.
              */
             commit_interval_ms?: number | null;
             /** @description Values for the module's parameters, by name. */
@@ -2584,6 +2805,8 @@ export interface components {
              *     or an RFC 3339 time.
              */
             from: string;
+            /** @description If omitted, a new processor gets `at_least_once` and an existing one keeps its value. A change keeps the state. */
+            guarantee?: components["schemas"]["ProcessorGuarantee"];
             /**
              * Format: int64
              * @description After this long without a record, a task's stream time advances with the clock, so that its last windows close.
@@ -2717,7 +2940,7 @@ export interface components {
             broker: number;
             /**
              * Format: int64
-             * @description The last known end offset of the input partition.
+             * @description The last known end offset of the input partition, with the records of open transactions.
              */
             end_offset: number | null;
             /**
@@ -2959,6 +3182,8 @@ export interface components {
         };
         /** @description A page of records. */
         Records: {
+            /** @description The partitions that have more records behind an open transaction. Those can be read once it has ended. */
+            held_back_partitions?: number[];
             /** @description The cursor for the next request. Present even if the page is empty. */
             next: string;
             /** @description The partitions that were left out because they have no leader. Once the others are read, the request fails. */
@@ -3013,7 +3238,8 @@ export interface components {
             null_keys: components["schemas"]["SkippedRows"];
             /**
              * Format: int64
-             * @description The number of dead letters that have not been redriven.
+             * @description The number of dead letters that have not been redriven. Beyond 100,000 or 16 MiB, it also counts the offsets that
+             *     transactions take.
              */
             pending: number;
             /** @description The 50 most frequent reasons, most frequent first. */
@@ -3116,6 +3342,11 @@ export interface components {
         SearchOrder: "newest" | "oldest";
         /** @description A page of matching records. */
         SearchPage: {
+            /**
+             * @description The partitions whose newest records are left out, because they are behind an open transaction. With `newest`, only
+             *     the first page tells.
+             */
+            held_back_partitions?: number[];
             /** @description The cursor for the next request, or null if the search is complete. A page can be empty before that. */
             next: string | null;
             /** @description The partitions that were left out because they have no leader. Once the others are searched, the request fails. */
@@ -3140,7 +3371,7 @@ export interface components {
             first_filter_error?: string | null;
             /**
              * Format: int64
-             * @description The offsets that are left. A compacted topic has fewer records than offsets.
+             * @description The offsets that are left. Compaction and transactions leave fewer records than offsets.
              */
             offsets_remaining: number;
             /**
@@ -3256,7 +3487,8 @@ export interface components {
         TimelineBucket: {
             /**
              * Format: int64
-             * @description The number of offsets. It is the number of records if timestamps ascend and the topic is not compacted.
+             * @description The number of offsets. It is the number of records if timestamps ascend, and the topic has neither compaction nor
+             *     transactions.
              */
             offsets: number;
             /** Format: int64 */
@@ -3348,7 +3580,7 @@ export interface components {
             last_write: number | null;
             /**
              * Format: int64
-             * @description End offsets minus log start offsets. A compacted topic may hold fewer records.
+             * @description End offsets minus log start offsets. Compaction and transactions leave fewer records than offsets.
              */
             messages: number | null;
             name: string;
@@ -3358,7 +3590,7 @@ export interface components {
             processors: number;
             /**
              * Format: double
-             * @description Records written a second.
+             * @description Records written a second, including transaction markers and aborted records.
              */
             rate_in: number | null;
             /**
@@ -3431,11 +3663,82 @@ export interface components {
             plugins: components["schemas"]["TopicPluginUse"][];
             processors: components["schemas"]["TopicProcessor"][];
         };
+        /** @description The records of an atomic write for one topic. */
+        TopicWrite: {
+            records: components["schemas"]["NewRecord"][];
+            topic: string;
+        };
+        /** @description Where the records for one topic were written. */
+        TopicWritten: {
+            /** @description One entry for each record, in request order. */
+            offsets: components["schemas"]["ProducedRecord"][];
+            topic: string;
+        };
         /** @description A page of topics, sorted by name. */
         Topics: {
             /** @description The cursor for the next page. Null on the last page. */
             next: string | null;
             topics: components["schemas"]["TopicSummary"][];
+        };
+        /** @description The result of an abort. The producer is fenced in either case. */
+        TransactionAborted: {
+            /** @description Whether it had an open transaction. That is now aborted, unless the producer committed it at the last moment. */
+            was_open: boolean;
+        };
+        /** @description The latest transaction of a transactional id. */
+        TransactionDetail: {
+            /**
+             * Format: int64
+             * @description How long it has been open. Null if it is not open.
+             */
+            age_ms: number | null;
+            /** Format: int32 */
+            coordinator: number | null;
+            /** @description The partitions of an open transaction. One of `__consumer_offsets` means that it commits offsets. */
+            partitions: components["schemas"]["TransactionPartition"][];
+            /** Format: int32 */
+            producer_epoch: number;
+            /** Format: int64 */
+            producer_id: number;
+            /** Format: int64 */
+            started_at: number | null;
+            /** @description `Ongoing`, `PrepareCommit` or `PrepareAbort` if it is open. Otherwise `Empty`, `CompleteCommit` or `CompleteAbort`. */
+            state: string;
+            /**
+             * Format: int64
+             * @description The coordinator aborts a transaction that is open for longer.
+             */
+            timeout_ms: number;
+            transactional_id: string;
+        };
+        /** @description A partition that a transaction writes to. */
+        TransactionPartition: {
+            /** Format: int32 */
+            partition: number;
+            topic: string;
+        };
+        /** @description A transactional id and the state of its latest transaction. */
+        TransactionSummary: {
+            /**
+             * Format: int64
+             * @description How long it has been open. Null if it is not open, or if its coordinator did not tell.
+             */
+            age_ms: number | null;
+            /** Format: int32 */
+            coordinator: number;
+            /** Format: int64 */
+            producer_id: number;
+            /** @description `Ongoing`, `PrepareCommit` or `PrepareAbort` if it is open. Otherwise `Empty`, `CompleteCommit` or `CompleteAbort`. */
+            state: string;
+            transactional_id: string;
+        };
+        /** @description A page of transactional ids, sorted. */
+        Transactions: {
+            /** @description False if ids may be missing, because a coordinator is down, loading or moving. */
+            complete: boolean;
+            /** @description The cursor for the next page. Null on the last page. */
+            next: string | null;
+            transactions: components["schemas"]["TransactionSummary"][];
         };
         /** @description The records to delete. */
         Truncate: {
@@ -3445,7 +3748,7 @@ export interface components {
         TruncatePartition: {
             /**
              * Format: int64
-             * @description Delete records before this offset. If omitted, all records are deleted.
+             * @description Delete records before this offset. If omitted, all records up to the oldest open transaction are deleted.
              */
             before?: number | null;
             /** Format: int32 */
@@ -3457,6 +3760,8 @@ export interface components {
         };
         /** @description The new log start offset of a partition. */
         TruncatedPartition: {
+            /** @description True if the deletion has stopped at an open transaction. Absent otherwise. */
+            held_back?: boolean | null;
             /** Format: int32 */
             partition: number;
             /** Format: int64 */
@@ -5585,6 +5890,8 @@ export interface operations {
                 key_format?: components["schemas"]["ReadFormat"];
                 /** @description The format of returned values (default `auto`). */
                 value_format?: components["schemas"]["ReadFormat"];
+                /** @description Whether the records of open and aborted transactions are returned (default `read_committed`). */
+                isolation_level?: components["schemas"]["IsolationLevel"];
                 /** @description The file format (default `ndjson`). */
                 format?: components["schemas"]["ExportFormat"];
                 /** @description Fields of JSON values that become additional CSV columns, such as `id,customer.name`. */
@@ -5664,6 +5971,40 @@ export interface operations {
             };
         };
     };
+    list_producers: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+                /** @description The partition */
+                partition: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The producers */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PartitionProducers"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     read_record: {
         parameters: {
             query?: {
@@ -5673,6 +6014,8 @@ export interface operations {
                 value_format?: components["schemas"]["ReadFormat"];
                 /** @description Return only the stored bytes of this part. */
                 raw?: components["schemas"]["RecordPart"];
+                /** @description Whether the records of open and aborted transactions are returned (default `read_committed`). */
+                isolation_level?: components["schemas"]["IsolationLevel"];
             };
             header?: never;
             path: {
@@ -5703,6 +6046,63 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    abort_hanging_transaction: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+                /** @description The partition */
+                partition: number;
+                /** @description The transaction's `start_offset` */
+                offset: number;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The transaction is aborted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description No open transaction starts at the offset */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description It must be aborted by its transactional id */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
             };
             /** @description The request failed */
             default: {
@@ -5866,6 +6266,8 @@ export interface operations {
                  *     format is `json` or `auto`. `auto` returns JSON, text or base64, whichever fits each record.
                  */
                 value_format?: components["schemas"]["ReadFormat"];
+                /** @description Whether the records of open and aborted transactions are returned (default `read_committed`). */
+                isolation_level?: components["schemas"]["IsolationLevel"];
                 /** @description Only for event streams: text that the key, the value or a header must contain. */
                 text?: string;
                 /** @description Only for event streams: a CEL condition, as for a search. */
@@ -6061,6 +6463,8 @@ export interface operations {
                 key_format?: components["schemas"]["ReadFormat"];
                 /** @description The format of returned values (default `auto`). */
                 value_format?: components["schemas"]["ReadFormat"];
+                /** @description Whether the records of open and aborted transactions are returned (default `read_committed`). */
+                isolation_level?: components["schemas"]["IsolationLevel"];
                 /** @description Maximum number of records to return. */
                 limit?: number;
                 /** @description Milliseconds after which the search returns what it has found so far. */
@@ -6155,6 +6559,163 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["TopicUsage"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_transactions: {
+        parameters: {
+            query?: {
+                /** @description List only transactional ids that start with this prefix. */
+                prefix?: string;
+                /** @description List only those with an open transaction. */
+                open?: boolean;
+                /** @description Continue from the `next` value of a previous response. */
+                cursor?: string;
+                /** @description Maximum number of transactional ids to return. */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The transactional ids, sorted */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Transactions"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    write_atomically: {
+        parameters: {
+            query?: {
+                /** @description The format of keys in the request. The default is `text`, or `json` in a topic with a key serde. */
+                key_format?: components["schemas"]["Format"];
+                /** @description The format of values in the request (default `json`). */
+                value_format?: components["schemas"]["Format"];
+            };
+            header?: {
+                /** @description For ten minutes after a success, a request with the same key writes nothing and gets the first response */
+                "idempotency-key"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AtomicWrite"];
+            };
+        };
+        responses: {
+            /** @description Everything is committed */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AtomicWritten"];
+                };
+            };
+            /** @description The request failed; `topic` and `errors` name refused records */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_transaction: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The producer's transactional id */
+                transactional_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The transaction */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransactionDetail"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    abort_transaction: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The producer's transactional id */
+                transactional_id: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The producer is fenced */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransactionAborted"];
+                };
+            };
+            /** @description The transaction is already committing */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description The request failed */
