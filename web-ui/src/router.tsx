@@ -11,7 +11,8 @@ import { processorSearch, processorsSearch, resultsSearch, stateSearch, windowsS
 import { parseSearch, stringifySearch, zoneOf } from "./search";
 import { BrokenPage, MissingPage } from "./shell/ErrorPages";
 import { Shell } from "./shell/Shell";
-import { configsSearch, pageSearch, topicsSearch } from "./topics/search";
+import { configsSearch, pageSearch, partitionsSearch, topicsSearch } from "./topics/search";
+import { transactionsSearch } from "./transactions/search";
 
 const root = createRootRoute({
   component: Shell,
@@ -47,7 +48,7 @@ const messages = createRoute({
 const partitions = createRoute({
   getParentRoute: () => topic,
   path: "/partitions",
-  validateSearch: pageSearch,
+  validateSearch: partitionsSearch,
   component: lazyRouteComponent(() => import("./topics/PartitionsPage"), "PartitionsPage"),
 });
 const usage = createRoute({
@@ -126,6 +127,20 @@ const reset = createRoute({
   validateSearch: resetSearch,
   component: lazyRouteComponent(() => import("./groups/ResetPage"), "ResetPage"),
 });
+const transactions = createRoute({
+  getParentRoute: () => root,
+  path: "/transactions",
+  validateSearch: transactionsSearch,
+  component: lazyRouteComponent(() => import("./transactions/TransactionsPage"), "TransactionsPage"),
+});
+const transaction = createRoute({
+  getParentRoute: () => root,
+  path: "/transactions/$id",
+  validateSearch: pageSearch,
+  // An open dialog must not carry over to another transaction.
+  remountDeps: ({ params }) => params.id,
+  component: lazyRouteComponent(() => import("./transactions/TransactionPage"), "TransactionPage"),
+});
 const brokers = createRoute({
   getParentRoute: () => root,
   path: "/brokers",
@@ -143,6 +158,8 @@ export const router = createRouter({
     groups,
     group,
     reset,
+    transactions,
+    transaction,
     brokers,
   ]),
   basepath: uiRoot.pathname,

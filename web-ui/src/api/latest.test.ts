@@ -3,19 +3,22 @@ import { cursorAt, unreadRanges } from "./cursor";
 import { fetchLatest, type ReadPage } from "./latest";
 import type { RecordRow } from "./records";
 
-/** Searches a topic given as the timestamps of each partition, and compares the result with a full sort. */
-async function search(topic: number[][], count: number, rowsPerResponse = Number.POSITIVE_INFINITY) {
+/** Searches a topic given as the timestamps of each partition, and compares the result with a full sort. Null is a marker. */
+async function search(topic: (number | null)[][], count: number, rowsPerResponse = Number.POSITIVE_INFINITY) {
   const stored = topic.map((times, partition) =>
-    times.map((timestamp, offset) => ({ id: `${partition}:${offset}`, partition, offset, timestamp })),
+    times.flatMap((timestamp, offset) => (timestamp === null ? [] : { id: `${partition}:${offset}`, partition, offset, timestamp })),
   );
   const logs = topic.map((times, partition) => ({ partition, start: 0, end: times.length }));
   const cost = { requests: 0, records: 0 };
   const read: ReadPage = (cursor, limit) => {
     const ranges = unreadRanges(logs, cursor);
     const rows = ranges
-      .flatMap(({ partition, start }) => stored[partition]?.slice(start) ?? [])
+      .flatMap(({ partition, start }) => stored[partition]?.filter(({ offset }) => offset >= start) ?? [])
       .slice(0, Math.min(limit, rowsPerResponse));
-    for (const range of ranges) range.start += rows.filter(({ partition }) => partition === range.partition).length;
+    const sent = new Set(rows);
+    for (const range of ranges) {
+      range.start = stored[range.partition]?.find((row) => row.offset >= range.start && !sent.has(row))?.offset ?? range.end;
+    }
     cost.requests += 1;
     cost.records += rows.length;
     return Promise.resolve({ rows: rows as RecordRow[], next: cursorAt(ranges) });
@@ -25,13 +28,13 @@ async function search(topic: number[][], count: number, rowsPerResponse = Number
   return cost;
 }
 
-const topicOf = (partitions: number, records: number, time: (partition: number, offset: number) => number) =>
+const topicOf = (partitions: number, records: number, time: (partition: number, offset: number) => number | null) =>
   [...Array(partitions).keys()].map((partition) => [...Array(records).keys()].map((offset) => time(partition, offset)));
 
 describe("the latest records", () => {
   it("take few requests with 1,000 partitions", async () => {
     const cost = await search(topicOf(1000, 20, (partition, offset) => offset * 1000 + partition), 50);
-    expect(cost).toEqual({ requests: 5, records: 1200 });
+    expect(cost).toEqual({ requests: 5, records: 1196 });
   });
 
   it("are found when one partition holds all of them", async () => {
@@ -44,6 +47,14 @@ describe("the latest records", () => {
 
   it("are found when responses are cut short", async () => {
     await search(topicOf(3, 100, (_, offset) => offset), 20, 3);
+  });
+
+  it("are found when markers take every second offset", async () => {
+    await search(topicOf(2, 200, (partition, offset) => (offset % 2 === 1 ? null : partition * 1000 + offset)), 50);
+  });
+
+  it("are found before a large aborted transaction", async () => {
+    await search(topicOf(2, 30_000, (partition, offset) => (offset < 60 ? offset * 2 + partition : null)), 50);
   });
 
   it("take no request in an empty topic", async () => {

@@ -11,7 +11,7 @@ import type { RecordRow, RecordsPage } from "./records";
 const PARTITIONS_PER_REQUEST_MAX = 250;
 /** The largest `limit` that the API accepts. */
 const RECORDS_PER_REQUEST_MAX = 10_000;
-/** Each round reads this many times further back, up to `count` offsets. */
+/** Each round reads this many times further back, up to `count` offsets and then beyond. */
 const DEPTH_FACTOR = 4;
 
 export type ReadPage = (cursor: string, limit: number) => Promise<RecordsPage>;
@@ -21,20 +21,26 @@ export async function fetchLatest(read: ReadPage, logs: OffsetRange[], count: nu
   let candidates = logs.filter(({ start, end }) => start < end);
   let depth = Math.min(count, Math.ceil((DEPTH_FACTOR * count) / candidates.length));
   let latest: RecordRow[] = [];
+  // Beyond `count` offsets, a round leaves out this many that earlier rounds have read.
+  let covered = 0;
   while (candidates.length > 0) {
     const firstIds = new Map<number, string>();
-    for await (const rows of readTails(read, candidates, depth)) {
+    const unread = candidates.map(({ partition, start, end }) => ({ partition, start, end: end - covered }));
+    for await (const rows of readTails(read, unread, depth - covered)) {
       for (const { partition, id } of rows) if (!firstIds.has(partition)) firstIds.set(partition, id);
       const unique = new Map(latest.concat(rows).map((row) => [row.id, row]));
       latest = [...unique.values()].sort(byTime).slice(-count);
     }
-    if (depth === count) break;
     const kept = new Set(latest.map(({ id }) => id));
     candidates = candidates.filter(({ partition, start, end }) => {
       const first = firstIds.get(partition);
-      return end - depth > start && (first === undefined || kept.has(first));
+      // Records before the oldest one of a full result cannot be among the latest.
+      const isOldest = latest.length === count && latest[0]?.partition === partition;
+      return end - depth > start && !isOldest && (first === undefined || kept.has(first));
     });
-    depth = Math.min(count, depth * DEPTH_FACTOR);
+    // Transaction markers, aborted records and compaction leave fewer records than offsets.
+    if (depth >= count) covered = depth;
+    depth = Math.min(depth * DEPTH_FACTOR, covered === 0 ? count : covered + RECORDS_PER_REQUEST_MAX);
   }
   return latest;
 }
@@ -44,13 +50,18 @@ async function* readTails(read: ReadPage, logs: OffsetRange[], depth: number): A
   const pending = trimRanges(logs, ({ end }) => end - depth);
   while (pending.length > 0) {
     const ranges = pending.splice(0, PARTITIONS_PER_REQUEST_MAX);
-    const offsets = ranges.reduce((sum, { start, end }) => sum + end - start, 0);
+    const offsets = offsetCount(ranges);
     const { rows, next } = await read(cursorAt(ranges), Math.min(offsets, RECORDS_PER_REQUEST_MAX));
     // Records appended during the search are left for the next refresh.
     const ends = new Map(ranges.map(({ partition, end }) => [partition, end]));
     yield rows.filter(({ partition, offset }) => offset < (ends.get(partition) ?? 0));
-    if (rows.length > 0) pending.unshift(...unreadRanges(ranges, next));
+    const unread = unreadRanges(ranges, next);
+    if (rows.length > 0 || offsetCount(unread) < offsets) pending.unshift(...unread);
   }
+}
+
+function offsetCount(ranges: OffsetRange[]): number {
+  return ranges.reduce((sum, { start, end }) => sum + end - start, 0);
 }
 
 function byTime(a: RecordRow, b: RecordRow): number {

@@ -8,6 +8,9 @@ import { problemOfResponse } from "./problem";
 /** The requested format. `auto` uses the topic's serde, else JSON, else text, else base64. */
 export type PayloadFormat = "auto" | "text" | "base64";
 
+/** The server reads only committed records unless it gets this. */
+export type Isolation = "read_uncommitted" | undefined;
+
 /** A key or a value. */
 export interface Payload {
   /** A value of kind `null` is a tombstone. */
@@ -124,6 +127,7 @@ export interface RecordsQuery {
   cursor?: string;
   limit?: number;
   format: PayloadFormat;
+  isolation_level?: Isolation;
   /** Text to find. Only for searches and event streams. */
   text?: string;
   /** A CEL condition. Only for searches and event streams. */
@@ -139,7 +143,7 @@ export async function fetchRecords(query: RecordsQuery, signal?: AbortSignal): P
 }
 
 /** The URL of the record with the id `partition:offset`. */
-export function recordUrl(topic: string, id: string, query?: Record<string, string>): string {
+export function recordUrl(topic: string, id: string, query?: Record<string, string | undefined>): string {
   const [partition, offset] = id.split(":");
   return topicUrl(topic, `partitions/${partition}/records/${offset}`, query);
 }

@@ -26,6 +26,8 @@ export interface Progress {
   offsetsRemaining: number;
   /** The timestamp that the search has come to. */
   reached: Millis | null;
+  /** The partitions whose newest records are left out, because they are behind an open transaction. */
+  heldBack: number[];
 }
 
 export interface SearchStep {
@@ -51,6 +53,7 @@ export async function fetchSearchStep({ topic, format, ...query }: SearchQuery, 
       firstFilterError: stringOf(progress.get("first_filter_error")),
       offsetsRemaining: count("offsets_remaining"),
       reached: parseMillis(progress.get("reached_timestamp")),
+      heldBack: elements(found.get("held_back_partitions") ?? "[]").map(Number),
     },
   };
 }

@@ -41,3 +41,9 @@ test("failed elections are reported beside successful ones", () => {
   expect(electionText(elections)).toBe(`Elected 1 preferred leader. 2 elections failed: ${error}.`);
   expect(electionText([])).toBe("No election was needed.");
 });
+
+test("a hanging transaction is not described as failing requests", () => {
+  const blocked = status([node(1)], "critical");
+  for (const fault of blocked.faults) fault.code = "hanging_transaction";
+  expect(headline(blocked)).toBe("1 broker is running. A hanging transaction blocks readers.");
+});

@@ -43,7 +43,9 @@ export function headline({ nodes, quorum, faults }: ClusterStatus): string {
   const share = running === brokers.length ? "" : `${formatCount(running)} of `;
   const count = `${share}${formatQuantity(brokers.length, "broker")} ${running === 1 ? "is" : "are"} running.`;
   if (quorum === null) return `${count} No active controller answers.`;
-  if (faults.some(({ severity }) => severity === "critical")) return `${count} Some requests fail.`;
+  const critical = faults.filter(({ severity }) => severity === "critical");
+  if (critical.some(({ code }) => code !== "hanging_transaction")) return `${count} Some requests fail.`;
+  if (critical.length > 0) return `${count} A hanging transaction blocks readers.`;
   if (faults.length > 0) return `${count} ${formatQuantity(faults.length, "warning needs", "warnings need")} attention.`;
   return brokers.length === 1 ? `${count} It holds the only copy of the data.` : `${count} The cluster is healthy.`;
 }

@@ -1,14 +1,17 @@
 // The partitions of a group, listed under the member that each is assigned to.
+import { Link } from "@tanstack/react-router";
 import { Fragment } from "react";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity, formatRate, formatSpan } from "../format";
 import { largest } from "../parts/geometry";
 import { Section } from "../parts/Head";
-import { MessageLink, TopicLink } from "../parts/Links";
+import { TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Empty } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { Rail } from "../parts/Quantities";
+import { Holder } from "../transactions/Holder";
+import { isBrief } from "../transactions/status";
 import { type GroupDetail, type PartitionLag, ROWS_PER_PAGE } from "./queries";
 import { formatDelay } from "./trend";
 
@@ -73,6 +76,7 @@ export function Assignments({ detail, page: wanted, onPage }: AssignmentsProps) 
             <Fragment key={partition === null ? assignment.member?.id : `${partition.topic}:${partition.partition}`}>
               {assignment !== page.rows[index - 1]?.assignment && <MemberRow {...assignment} />}
               {partition !== null && <PartitionRow row={partition} axisMs={axisMs} />}
+              {partition !== null && <HeldBackRow {...partition} />}
             </Fragment>
           ))}
         </tbody>
@@ -117,7 +121,13 @@ function MemberRow({ member, partitions }: Assignment) {
 function PartitionRow({ row, axisMs }: { row: PartitionLag; axisMs: number }) {
   const { topic, partition, committed, end, lag, lag_ms: lagMs } = row;
   return (
-    <tr data-topic={topic} data-partition={partition} data-committed={committed ?? undefined} data-lag={lag ?? undefined}>
+    <tr
+      className={holderOf(row) === null ? undefined : "joined"}
+      data-topic={topic}
+      data-partition={partition}
+      data-committed={committed ?? undefined}
+      data-lag={lag ?? undefined}
+    >
       <td>
         <TopicLink topic={topic} />
       </td>
@@ -138,12 +148,40 @@ function PartitionRow({ row, axisMs }: { row: PartitionLag; axisMs: number }) {
   );
 }
 
+function holderOf({ held_back_by: transaction }: PartitionLag) {
+  return transaction === null || isBrief(transaction) ? null : transaction;
+}
+
+function HeldBackRow(row: PartitionLag) {
+  const transaction = holderOf(row);
+  if (transaction === null) return null;
+  return (
+    <tr className="why">
+      <td colSpan={3 + Object.keys(NUMBER_HEADERS).length}>
+        <Holder transaction={transaction} />{" "}
+        {transaction.status === "hanging" && (
+          <Link to="/topics/$topic/partitions" params={{ topic: row.topic }} search={{ transactions: row.partition }}>
+            Show transaction
+          </Link>
+        )}
+      </td>
+    </tr>
+  );
+}
+
 /** Links to the next message of the group, which is the one to look at when a consumer is stuck. */
-function CommittedOffset({ topic, partition, committed, start, end }: PartitionLag) {
+function CommittedOffset({ topic, partition, committed, start, end, lag }: PartitionLag) {
   // A client can commit any 64-bit number, which JSON.parse may have rounded.
   if (committed !== null && !Number.isSafeInteger(committed)) return <Marked tone="warn">out of range</Marked>;
   const text = formatCount(committed);
   if (committed === null || start === null || end === null || committed === end) return text;
+  // Only transaction markers and aborted messages are left.
+  if (lag === 0 && committed < end) return text;
   if (committed < start || committed > end) return <Marked tone="warn">{text}, out of range</Marked>;
-  return <MessageLink at={{ topic, partition, offset: committed }}>{text}</MessageLink>;
+  // The offset itself can be that of a marker.
+  return (
+    <Link to="/topics/$topic/messages" params={{ topic }} search={{ partition, from: `offset:${committed}`, show: "first" }}>
+      {text}
+    </Link>
+  );
 }

@@ -7,7 +7,7 @@ import { formatCount, formatQuantity, formatSpan } from "../format";
 import { Choice, Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
-import { NameList, TopicLink } from "../parts/Links";
+import { NameList, NAMES_WITHOUT_URL, TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Empty, Note, QueryState } from "../parts/Notice";
 import { Pager } from "../parts/Pager";
@@ -21,8 +21,6 @@ import { formatDelay, formatLag, trendOf } from "./trend";
 const route = getRouteApi("/groups");
 
 const TOPIC_LINKS_MAX = 2;
-/** Browsers remove these segments from a path, even if they are escaped. */
-const NAMES_WITHOUT_URL = new Set(["", ".", ".."]);
 
 export function GroupsPage() {
   const query = useQuery(groupsQuery(route.useSearch()));

@@ -2,6 +2,7 @@
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
 import { largest } from "../parts/geometry";
+import { OffsetCounts } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { Rail } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
@@ -34,6 +35,7 @@ export function ResetTable({ changes, page: wanted, onPage }: ResetTableProps) {
           "data-new": change.new,
         })}
       />
+      <OffsetCounts />
       <Pager page={page} onPage={onPage} />
     </>
   );
@@ -60,9 +62,10 @@ function columnsOf(lagMax: number): Column<Change>[] {
   ];
 }
 
-function nextMessageCell({ new: next, new_timestamp: time, end }: Change) {
+function nextMessageCell({ new: next, new_timestamp: time, end, last_stable_offset: stable }: Change) {
   if (time !== null && Number.isSafeInteger(time)) return <Time millis={time} />;
-  return <span className="quiet">{next === end ? "end of the partition" : "–"}</span>;
+  if (next === end) return <span className="quiet">end of the partition</span>;
+  return <span className="quiet">{next >= stable ? "waits for an open transaction" : "–"}</span>;
 }
 
 function effectCell({ skipped, repeated, old, new: next }: Change) {

@@ -1,4 +1,5 @@
 // Downloads all selected messages. The server streams the file, so its size does not matter to the page.
+import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { exportUrl, type FileFormat } from "../api/search";
 import { Check, Choice } from "../parts/Controls";
@@ -7,6 +8,9 @@ import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { useZone } from "../parts/zone";
 import { type Millis, parseMillis, ZONE_NAMES } from "../time";
+import { topicQuery } from "../topics/queries";
+import { HeldBack } from "./HeldBack";
+import { logsOf } from "./paging";
 import { useMessagesRoute } from "./route";
 import { isFiltered, periodStart, startOf } from "./search";
 import { parseTypedTime, TIME_HINT, typedTime } from "./typedTime";
@@ -19,7 +23,8 @@ const FILE_FORMATS = [
 /** `fields` are the JSON fields that the table shows. */
 export function DownloadDialog({ fields }: { fields: string[] }) {
   const { topic, search, closeDialog } = useMessagesRoute();
-  const { text, filter, partition, format = "auto" } = search;
+  const { text, filter, partition, isolation_level, format = "auto" } = search;
+  const { data: detail } = useQuery(topicQuery(topic));
   const [zone] = useZone();
   const [file, setFile] = useState<FileFormat>("ndjson");
   const [isRaw, setRaw] = useState(format === "base64");
@@ -35,7 +40,7 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
   const untilError = until !== "" && period.until === undefined ? TIME_HINT : orderError(period);
   const decoded = format === "text" ? "text" : "auto";
   const url = exportUrl(
-    { topic, text, filter, partition, ...period, order: "oldest", format: isRaw ? "base64" : decoded },
+    { topic, text, filter, partition, isolation_level, ...period, order: "oldest", format: isRaw ? "base64" : decoded },
     file,
     fields,
     skipsErrors,
@@ -44,8 +49,10 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
     <Dialog title="Download messages" onClose={closeDialog}>
       <p>
         The file has all {isFiltered(search) && "matching "}messages of{" "}
-        {partition === undefined ? "the topic" : `partition ${partition}`} in the time range below, oldest first.
+        {partition === undefined ? "the topic" : `partition ${partition}`} in the time range below, oldest first. Those of open and
+        aborted transactions are {isolation_level === undefined ? "left out" : "included"}.
       </p>
+      {detail !== undefined && <HeldBack partitions={logsOf(detail, search).heldBack} />}
       <div className="form">
         <div className="whole file-format">
           <Choice label="File format" value={file} options={FILE_FORMATS} onChange={setFile} />

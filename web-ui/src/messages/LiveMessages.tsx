@@ -9,6 +9,7 @@ import { formatCount, formatQuantity, formatRate } from "../format";
 import { Empty, Fault, Note } from "../parts/Notice";
 import { StreamBadge } from "../parts/StreamBadge";
 import { Ring } from "../ring";
+import { HeldBack } from "./HeldBack";
 import { ListActions } from "./ListActions";
 import { MessageList } from "./MessageList";
 import { PageButtons } from "./PageButtons";
@@ -19,14 +20,15 @@ const PAGE_ROWS = 40;
 const RENDER_EVERY_MS = 200;
 const RATE_EVERY_MS = 1000;
 
-export function LiveMessages() {
+export function LiveMessages({ heldBack }: { heldBack: number[] }) {
   const { topic, search, change } = useMessagesRoute();
-  const { partition, text, filter, format = "auto" } = search;
+  const { partition, text, filter, isolation_level, format = "auto" } = search;
   // The first row of the page that the user has paused on, or null. An open message also pauses the list.
   const [pausedAt, setPausedAt] = useState<number | null>(null);
   const isPaused = pausedAt !== null || search.open !== undefined;
   const first = pausedAt ?? 0;
-  const { view, state, rate, ping } = useTail(recordsUrl({ topic, partition, text, filter, format, from: "latest" }), isPaused);
+  const url = recordsUrl({ topic, partition, text, filter, format, isolation_level, from: "latest" });
+  const { view, state, rate, ping } = useTail(url, isPaused);
   const rows = useMemo(
     () => view.rows.slice(first, first + PAGE_ROWS).map((json) => readRecord(json, format)),
     [view.rows, first, format],
@@ -52,6 +54,7 @@ export function LiveMessages() {
           <b>{view.isPaused ? `Paused: ${formatCount(view.waiting)} new` : formatQuantity(view.total, noun)}</b>
           <span className="quiet">, {formatRate(rate)} per second</span>
         </p>
+        <HeldBack partitions={heldBack} />
         <ListActions />
       </div>
       {state.phase === "ended" && <Fault error={state.error} title="The stream ended" />}

@@ -61,10 +61,10 @@ export function MessageDetail({ id, hit, onPrevious, onNext, onClose }: MessageD
 // Memoized, because the list renders again with every step of a search or stream.
 const Contents = memo(function Contents({ id, hit }: MessageProps) {
   const { topic, search, replace } = useMessagesRoute();
-  const { format = "auto" } = search;
+  const { format = "auto", isolation_level } = search;
   const [zone] = useZone();
-  const query = useQuery(recordQuery(topic, id, format));
-  const stored = useQuery(recordQuery(topic, id, "base64")).data?.row;
+  const query = useQuery(recordQuery(topic, id, format, isolation_level));
+  const stored = useQuery(recordQuery(topic, id, "base64", isolation_level)).data?.row;
   if (query.data === undefined) return <QueryState query={query} what="the message" />;
 
   const { json, row } = query.data;
@@ -82,7 +82,7 @@ const Contents = memo(function Contents({ id, hit }: MessageProps) {
       <footer>
         <CopyButton text={link}>Copy link</CopyButton>
         <CopyButton text={json}>Copy as JSON</CopyButton>
-        <CopyButton text={`curl ${shellWord(recordUrl(topic, id, search.format && formatParameters(format)))}`}>
+        <CopyButton text={`curl ${shellWord(recordUrl(topic, id, { ...(search.format && formatParameters(format)), isolation_level }))}`}>
           Copy as curl
         </CopyButton>
         <button type="button" className="button" onClick={() => replace({ dialog: "produce-again" })}>
@@ -91,7 +91,7 @@ const Contents = memo(function Contents({ id, hit }: MessageProps) {
         {row.value.kind !== "null" && (
           <a
             className="button"
-            href={recordUrl(topic, id, { raw: "value" })}
+            href={recordUrl(topic, id, { raw: "value", isolation_level })}
             download={`${topic}-${row.partition}-${row.offset}.bin`}
           >
             Download value

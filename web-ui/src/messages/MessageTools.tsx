@@ -69,6 +69,16 @@ export function MessageTools({ partitionCount, showsOptions, onShowOptions }: Me
             </select>
           </label>
         )}
+        <label className="field optional">
+          Read
+          <select
+            value={search.isolation_level ?? ""}
+            onChange={({ target }) => change({ ...FIRST_PAGE, isolation_level: target.value === "" ? undefined : "read_uncommitted" })}
+          >
+            <option value="">committed</option>
+            <option value="read_uncommitted">uncommitted</option>
+          </select>
+        </label>
         {!showsCondition && (
           <button type="button" className="button optional" onClick={() => setWantsCondition(true)}>
             Add condition

@@ -13,20 +13,21 @@ import { useMessagesRoute } from "./route";
 
 export function MessagesPage() {
   const { topic, search } = useMessagesRoute();
-  const { partition, within, format, text, filter, dialog, open } = search;
+  const { partition, within, format, text, filter, isolation_level, dialog, open } = search;
   const { data: detail } = useQuery(topicQuery(topic));
   // A phone hides the less common controls, but never one that is in effect when a link is opened.
-  const [showsOptions, setShowsOptions] = useState((partition ?? within ?? format) !== undefined);
+  const [showsOptions, setShowsOptions] = useState((partition ?? within ?? format ?? isolation_level) !== undefined);
 
   if (detail === undefined) return <Loading what="the topic" />;
   const partitionCount = detail.partitions.length;
+  const logs = logsOf(detail, search);
   return (
     <div key={topic} className={showsOptions ? undefined : "few-options"}>
       <MessageTools partitionCount={partitionCount} showsOptions={showsOptions} onShowOptions={setShowsOptions} />
       {search.from === "live" ? (
-        <LiveMessages key={JSON.stringify([partition, format, text, filter])} />
+        <LiveMessages key={JSON.stringify([partition, format, text, filter, isolation_level])} heldBack={logs.heldBack} />
       ) : (
-        <PagedMessages logs={logsOf(detail, partition)} />
+        <PagedMessages logs={logs} />
       )}
       {dialog === "produce" && <ProduceDialog partitionCount={partitionCount} />}
       {dialog === "produce-again" && open !== undefined && <ProduceAgainDialog id={open} partitionCount={partitionCount} />}

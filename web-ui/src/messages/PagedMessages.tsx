@@ -2,11 +2,12 @@
 import { useEffect, useEffectEvent, useRef, useState, useSyncExternalStore } from "react";
 import { formatQuantity } from "../format";
 import { Fault, Note } from "../parts/Notice";
+import { HeldBack } from "./HeldBack";
 import { ListActions } from "./ListActions";
 import { MessageList } from "./MessageList";
 import { EmptyTopic, NoMessages } from "./NoMessages";
 import { type PageButton, PageButtons } from "./PageButtons";
-import { isLatest, type Logs, type Neighbor, neighbors, pageSource } from "./paging";
+import { heldBackOn, isLatest, type Logs, type Neighbor, neighbors, pageSource } from "./paging";
 import { useMessagesRoute } from "./route";
 import { Scan, type ScanView } from "./scan";
 import { ScanStatus } from "./ScanStatus";
@@ -14,12 +15,16 @@ import { FIRST_PAGE, isFiltered, PAGE_SIZE_DEFAULT, PAGE_SIZES } from "./search"
 import { TimeStrip } from "./TimeStrip";
 
 export function PagedMessages({ logs }: { logs: Logs }) {
-  const { search } = useMessagesRoute();
+  const { search, replace } = useMessagesRoute();
   const { scan, view, reload } = usePage(logs);
   const { phase, rows, progress } = view;
   const hasMessages = logs.ranges.some(({ start, end }) => start < end);
-  const isEmptyTopic = !hasMessages && !logs.isPartial && search.partition === undefined && rows.length === 0;
+  const isWhole = !logs.isPartial && logs.heldBack.length === 0 && search.partition === undefined;
+  const isEmptyTopic = !hasMessages && isWhole && rows.length === 0;
   const failedAtOnce = phase === "failed" && progress.records === 0;
+  useEffect(() => {
+    if (search.show === "first" && phase === "done") replace({ show: undefined, open: rows[0]?.id });
+  }, [search.show, phase, rows, replace]);
   return (
     <div data-search={phase}>
       {hasMessages && !logs.isPartial && !failedAtOnce && <TimeStrip view={view} />}
@@ -27,6 +32,7 @@ export function PagedMessages({ logs }: { logs: Logs }) {
       {!isEmptyTopic && !failedAtOnce && (
         <div className="controls list-status">
           <ScanStatus view={view} isPartial={logs.isPartial} onStop={scan.stop} onResume={scan.resume} onReload={reload} />
+          <HeldBack partitions={heldBackOn(search, logs, view)} />
           <ListActions />
         </div>
       )}
@@ -54,9 +60,9 @@ function usePage(logs: Logs) {
   const { topic, search } = useMessagesRoute();
   const [scan] = useState(() => new Scan());
   const view = useSyncExternalStore(scan.subscribe, scan.snapshot);
-  const { text, filter, partition, within, from, cursor, back, limit, format } = search;
-  const selection = JSON.stringify([text, filter, partition, within, from, cursor, back, limit, format, logs.isPartial]);
-  const offsets = logs.ranges.map(({ start, end }) => `${start}-${end}`).join();
+  const { text, filter, partition, within, from, cursor, back, limit, format, isolation_level } = search;
+  const selection = JSON.stringify([text, filter, partition, within, from, cursor, back, limit, format, isolation_level, logs.isPartial]);
+  const offsets = [...logs.ranges.map(({ start, end }) => `${start}-${end}`), ...logs.heldBack].join();
   const offsetsRead = useRef(offsets);
 
   const reload = () => {

@@ -31,8 +31,8 @@ export function ProduceDialog({ partitionCount }: { partitionCount: number }) {
 
 export function ProduceAgainDialog({ id, partitionCount }: { id: string; partitionCount: number }) {
   const { topic, search, closeDialog } = useMessagesRoute();
-  const decoded = useQuery(recordQuery(topic, id, search.format ?? "auto"));
-  const stored = useQuery(recordQuery(topic, id, "base64"));
+  const decoded = useQuery(recordQuery(topic, id, search.format ?? "auto", search.isolation_level));
+  const stored = useQuery(recordQuery(topic, id, "base64", search.isolation_level));
   return (
     <Dialog title="Produce again" onClose={closeDialog}>
       <p>A key, value or header that you do not edit keeps its exact bytes.</p>

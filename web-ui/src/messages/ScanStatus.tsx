@@ -59,7 +59,7 @@ function SearchSummary({ view, isPartial }: { view: ScanView; isPartial: boolean
   const hasMore = view.next !== null;
   return (
     <>
-      <b>{formatCount(view.rows.length)} found</b> in {hasMore && `${formatCount(records)} of `}
+      <b>{formatCount(view.rows.length)} found</b> in {hasMore && `${formatCount(records)} of up to `}
       {formatQuantity(hasMore ? records + offsetsRemaining : records, "message")} ({formatBytes(bytes)} read)
       {hasMore &&
         reached !== null &&

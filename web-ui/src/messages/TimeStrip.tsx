@@ -34,7 +34,7 @@ function Plot({ timeline: { since, until, buckets }, view }: { timeline: Schemas
   const [pointed, setPointed] = useState(last);
   const index = Math.min(Math.max(pointed, 0), last);
   const { start = since, offsets = 0 } = buckets[index] ?? {};
-  const label = `${formatTime(start, zone)}: ${formatQuantity(offsets, "message")}`;
+  const label = `${formatTime(start, zone)}: ${offsets > 0 ? "up to " : ""}${formatQuantity(offsets, "message")}`;
   const shareOf = (time: number) => Math.min(1, Math.max(0, (time - since) / (until - since || 1)));
 
   const jump = (to: number) => change({ ...FIRST_PAGE, from: `time:${Math.max(0, buckets[to]?.start ?? since)}` });

@@ -6,23 +6,29 @@ import type { Schemas } from "../api/client";
 import { cursorAt, type OffsetRange } from "../api/cursor";
 import { fetchLatest } from "../api/latest";
 import { fetchRecords } from "../api/records";
-import { fetchSearchStep, type Order, SEARCH_PARTITIONS_MAX } from "../api/search";
+import { fetchSearchStep, type Order, SEARCH_PARTITIONS_MAX, type SearchStep } from "../api/search";
+import { isHeldBack } from "../topics/queries";
 import { NO_PROGRESS, type PageSource } from "./scan";
 import { isFiltered, type MessagesSearch, PAGE_SIZE_DEFAULT, periodStart, startOf } from "./search";
 
 /** The selected partitions that can be read. */
 export interface Logs {
+  /** Each ends where the reader stops. */
   ranges: OffsetRange[];
+  /** The partitions in which that is the start of an open transaction. */
+  heldBack: number[];
   /** Some selected partitions have no leader. */
   isPartial: boolean;
 }
 
-export function logsOf(detail: Schemas["TopicDetail"], selected: number | undefined): Logs {
+export function logsOf(detail: Schemas["TopicDetail"], { partition: selected, isolation_level }: MessagesSearch): Logs {
+  const isCommitted = isolation_level === undefined;
   const partitions = detail.partitions.filter(({ partition }) => selected === undefined || partition === selected);
-  const ranges = partitions.flatMap(({ partition, start, end }) =>
-    typeof start === "number" && typeof end === "number" ? [{ partition, start, end }] : [],
+  const ranges = partitions.flatMap(({ partition, start, end, last_stable_offset: stable }) =>
+    start === null || end === null ? [] : [{ partition, start, end: isCommitted ? (stable ?? end) : end }],
   );
-  return { ranges, isPartial: ranges.length < partitions.length };
+  const heldBack = isCommitted ? partitions.filter(isHeldBack).map(({ partition }) => partition) : [];
+  return { ranges, heldBack, isPartial: ranges.length < partitions.length };
 }
 
 export function readOrder({ from, back }: MessagesSearch): Order {
@@ -50,24 +56,31 @@ function positionOf({ from, cursor, partition }: MessagesSearch, logs: Logs): { 
 }
 
 export function pageSource(topic: string, search: MessagesSearch, logs: Logs): PageSource {
-  const { partition, text, filter, format = "auto" } = search;
+  const { partition, text, filter, isolation_level, format = "auto" } = search;
   const since = periodStart(search.within);
-  const query = { topic, partition, text, filter, format, since, order: readOrder(search) };
+  const query = { topic, partition, text, filter, format, isolation_level, since, order: readOrder(search) };
   const read: PageSource["read"] = async (next, size, signal) => {
     if (logs.isPartial && logs.ranges.length === 0) return { rows: [], next: null, progress: NO_PROGRESS };
     if (logs.ranges.length > SEARCH_PARTITIONS_MAX && isLatest(search)) {
       const latest = await fetchLatest(
-        (cursor, limit) => fetchRecords({ topic, format, cursor, limit }, signal),
+        (cursor, limit) => fetchRecords({ topic, format, isolation_level, cursor, limit }, signal),
         logs.ranges,
         size,
       );
       const rows = latest.filter(({ timestamp }) => since === undefined || timestamp >= since).reverse();
-      return { rows, next: null, progress: NO_PROGRESS };
+      return { rows, next: null, progress: { ...NO_PROGRESS, heldBack: logs.heldBack } };
     }
     const position = next === null ? positionOf(search, logs) : { cursor: next };
     return fetchSearchStep({ ...query, ...position, limit: size }, signal);
   };
   return { size: search.limit ?? PAGE_SIZE_DEFAULT, isReversed: search.back === true, read };
+}
+
+/** The partitions in which this page would have newer messages if no transaction were open. */
+export function heldBackOn(search: MessagesSearch, logs: Logs, { next, progress }: Pick<SearchStep, "next" | "progress">): number[] {
+  if (readOrder(search) === "oldest") return next === null ? progress.heldBack : [];
+  // Such a page starts at a cursor, so the server does not know that it is the newest.
+  return logs.isPartial && (search.from ?? search.cursor) === undefined ? logs.heldBack : progress.heldBack;
 }
 
 export type Neighbor = Pick<MessagesSearch, "cursor" | "back"> | null;

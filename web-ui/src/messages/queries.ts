@@ -1,7 +1,7 @@
 // API queries of the Messages tab.
 import { keepPreviousData, queryOptions } from "@tanstack/react-query";
 import { api, responseBody } from "../api/client";
-import { fetchText, formatParameters, type PayloadFormat, readRecord, recordUrl } from "../api/records";
+import { fetchText, formatParameters, type Isolation, type PayloadFormat, readRecord, recordUrl } from "../api/records";
 import { fetchSearchStep } from "../api/search";
 import { type MessagesSearch, periodStart } from "./search";
 
@@ -10,11 +10,11 @@ const TIMELINE_REFRESH_MS = 30_000;
 const TIMELINE_USED_SHARE_MIN = 0.25;
 const TIMELINE_SPAN_MS_MIN = 1000;
 
-export function recordQuery(topic: string, id: string, format: PayloadFormat) {
+export function recordQuery(topic: string, id: string, format: PayloadFormat, isolation_level: Isolation) {
   return queryOptions({
-    queryKey: ["record", topic, id, format],
+    queryKey: ["record", topic, id, format, isolation_level],
     queryFn: async ({ signal }) => {
-      const json = await fetchText(recordUrl(topic, id, formatParameters(format)), { signal });
+      const json = await fetchText(recordUrl(topic, id, { ...formatParameters(format), isolation_level }), { signal });
       return { json, row: readRecord(json, format) };
     },
     // A record does not change while it is shown. It is not kept, because its topic can be deleted and created again.

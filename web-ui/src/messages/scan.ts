@@ -14,6 +14,7 @@ export const NO_PROGRESS: Progress = {
   firstFilterError: null,
   offsetsRemaining: 0,
   reached: null,
+  heldBack: [],
 };
 
 export interface PageSource {
@@ -106,5 +107,7 @@ function addProgress(before: Progress, step: Progress): Progress {
     firstFilterError: before.firstFilterError ?? step.firstFilterError,
     offsetsRemaining: step.offsetsRemaining,
     reached: step.reached ?? before.reached,
+    // A search from the end reports them only in its first step.
+    heldBack: [...new Set([...before.heldBack, ...step.heldBack])],
   };
 }

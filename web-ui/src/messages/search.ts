@@ -1,5 +1,5 @@
 // The query parameters of the Messages tab.
-import type { PayloadFormat } from "../api/records";
+import type { Isolation, PayloadFormat } from "../api/records";
 import { countOf, oneOf, textOf, type ZoneSearch, zoneOf } from "../search";
 
 export const PAGE_SIZES = [20, 50, 100, 500];
@@ -31,10 +31,14 @@ export interface MessagesSearch extends ZoneSearch {
   back?: true;
   limit?: number;
   format?: PayloadFormat;
+  /** Includes the messages of open and aborted transactions. */
+  isolation_level?: Isolation;
   /** Paths of JSON fields with commas between them, or `-` for the whole value. Automatic if absent. */
   columns?: string;
   /** `partition:offset` of the message that is open. */
   open?: string;
+  /** Opens the first message of the page, for a link that does not know its offset. */
+  show?: "first";
   dialog?: (typeof DIALOGS)[number];
 }
 
@@ -58,8 +62,10 @@ export function messagesSearch(raw: Record<string, unknown>): MessagesSearch {
     back: String(raw.back) === "true" || undefined,
     limit: countOf(raw, "limit", 1000) || undefined,
     format: oneOf(raw, "format", ["text", "base64"] as const),
+    isolation_level: oneOf(raw, "isolation_level", ["read_uncommitted"] as const),
     columns: textOf(raw, "columns"),
     open: open !== undefined && /^\d+:\d+$/.test(open) ? open : undefined,
+    show: oneOf(raw, "show", ["first"] as const),
     dialog: oneOf(raw, "dialog", DIALOGS),
   };
 }

@@ -1,9 +1,10 @@
 // The link from a fault to the page where it can be examined or fixed.
 import { Link, linkOptions } from "@tanstack/react-router";
 import type { Schemas } from "../api/client";
+import { faultDestination } from "../transactions/faults";
 
 export function FaultAction({ fault }: { fault: Schemas["Fault"] }) {
-  const [label, options] = destination(fault);
+  const [label, options] = faultDestination(fault.code, fault.partitions) ?? destination(fault);
   return (
     <Link {...options} className="button">
       {label}

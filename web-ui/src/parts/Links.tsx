@@ -3,6 +3,9 @@ import { Link } from "@tanstack/react-router";
 import { Fragment, type ReactNode } from "react";
 import { formatCount } from "../format";
 
+/** Browsers remove these segments from a path, even if they are escaped. */
+export const NAMES_WITHOUT_URL = new Set(["", ".", ".."]);
+
 export function TopicLink({ topic, className = "wrap" }: { topic: string; className?: string }) {
   return (
     <Link to="/topics/$topic/messages" params={{ topic }} className={className}>

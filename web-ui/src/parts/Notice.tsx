@@ -31,6 +31,15 @@ export function Empty({ onClear, children }: { onClear?: () => void; children: R
   return <Note action={action}>{children}</Note>;
 }
 
+/** Goes below a table whose counts are differences of offsets. */
+export function OffsetCounts() {
+  return (
+    <p className="footnote">
+      Message counts are differences of offsets. They include transaction markers, and aborted and compacted messages.
+    </p>
+  );
+}
+
 export function Loading({ what }: { what: string }) {
   return (
     <p className="quiet" role="status">

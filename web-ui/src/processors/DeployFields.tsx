@@ -131,6 +131,15 @@ function OutputFields({ form }: FormProps) {
       <TopicField form={form} field="output" label="Output topic" hint={CREATED} />
       <TextField form={form} field="extraOutputs" label="Extra outputs" placeholder="none" hint="The module's outputs 1, 2 and so on, separated by commas" />
       <TopicField form={form} field="lateTopic" label="Late topic" placeholder="none" hint="Without it, late records are counted and dropped" />
+      <SelectField
+        form={form}
+        field="guarantee"
+        label="Guarantee"
+        options={{
+          exactly_once: ["exactly once", "Readers of committed records see each result once, even after a crash"],
+          at_least_once: ["at least once", "After a crash, the latest results are written again"],
+        }}
+      />
     </>
   );
 }

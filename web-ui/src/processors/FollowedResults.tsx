@@ -3,7 +3,8 @@ import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useState, useSyncExternalStore } from "react";
 import { cursorAt } from "../api/cursor";
 import { follow, type StreamState } from "../api/events";
-import { readRecord, recordsUrl } from "../api/records";
+import { fetchRecords, readRecord, recordsUrl } from "../api/records";
+import { logsOf } from "../messages/paging";
 import { ProblemNotice, QueryState } from "../parts/Notice";
 import { type TopicDetail, topicQuery, unavailablePartitions } from "../topics/queries";
 import { UnavailableNotice } from "../topics/UnavailableNotice";
@@ -11,6 +12,7 @@ import type { Shape } from "./kinds";
 import { Results, type ResultsView } from "./results";
 
 const LEADER_POLL_MS = 2000;
+const CURSOR_CHECK_MS = 300;
 
 export interface Followed {
   view: ResultsView;
@@ -51,7 +53,7 @@ function Stream({
   children,
 }: FollowedResultsProps & { detail: TopicDetail }) {
   const [{ results, url, isPartial }] = useState(() => {
-    const logs = detail.partitions.map(({ partition, start, end }) => ({ partition, start: start ?? 0, end: end ?? 0 }));
+    const logs = logsOf(detail, {}).ranges;
     const depth = Math.ceil(backlogMax / logs.filter(({ start, end }) => start < end).length);
     const tails = logs.map(({ partition, start, end }) => ({ partition, start: Math.max(start, end - depth), end }));
     const isCut = logs.some(({ start, end }) => end - start > depth);
@@ -67,6 +69,8 @@ function Stream({
   useEffect(() => {
     const stop = new AbortController();
     let pings = 0;
+    let cursor: string | undefined;
+    void passMarkers(topic, results, () => cursor, stop.signal);
     void follow({
       url,
       signal: stop.signal,
@@ -74,7 +78,8 @@ function Stream({
         if (next.phase === "open") pings = 0;
         setState(next);
       },
-      onEvent: ({ event, data }) => {
+      onEvent: ({ event, data, id }) => {
+        cursor = id ?? cursor;
         if (event === "record") results.take(readRecord(data, "auto"));
         // The server sends the first ping immediately. Later pings mean that the stream is idle.
         else if (event === "ping") {
@@ -84,11 +89,31 @@ function Stream({
       },
     });
     return () => stop.abort();
-  }, [url, results]);
+  }, [topic, url, results]);
   return (
     <>
       {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream of results ended" />}
       {children({ view, state, isPartial })}
     </>
   );
+}
+
+/**
+ * Lets `results` catch up where a partition ends with transaction markers. The stream's cursor passes them, but a silent
+ * stream reports it only with its next ping. So this asks what lies beyond a cursor that stands still.
+ */
+async function passMarkers(topic: string, results: Results, cursorOf: () => string | undefined, signal: AbortSignal) {
+  let [before, asked]: (string | undefined)[] = [];
+  while (!signal.aborted && !results.snapshot().isCaughtUp) {
+    const cursor = cursorOf();
+    if (cursor !== undefined) results.reach(cursor);
+    if (cursor !== undefined && cursor === before && cursor !== asked) {
+      asked = cursor;
+      // The stream reports errors itself.
+      const page = await fetchRecords({ topic, format: "base64", cursor, limit: 1 }, signal).catch(() => undefined);
+      if (page?.rows.length === 0) results.reach(page.next);
+    }
+    before = cursor;
+    await new Promise((resolve) => setTimeout(resolve, CURSOR_CHECK_MS));
+  }
 }

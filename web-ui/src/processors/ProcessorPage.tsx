@@ -8,8 +8,8 @@ import { Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
 import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
-import { isStalling } from "./describe";
-import { lagOf, processorQuery, type Status, statusQuery, useModule } from "./queries";
+import { guaranteeText, isStalling } from "./describe";
+import { lagOf, type Processor, processorQuery, type Status, statusQuery, useModule } from "./queries";
 import { Reason } from "./Reason";
 import { StateBadge } from "./StateBadge";
 
@@ -51,7 +51,7 @@ export function ProcessorPage() {
         title={name}
         parent={<Link to="/processors">Processors</Link>}
         documentTitle={[tab, name, "Processors"]}
-        summary={status && <Summary status={status} />}
+        summary={status && <Summary status={status} processor={processor} />}
       >
         {processor !== undefined && (
           <>
@@ -113,12 +113,13 @@ export function ProcessorPage() {
   );
 }
 
-function Summary({ status }: { status: Status }) {
+function Summary({ status, processor }: { status: Status; processor: Processor | undefined }) {
   const lag = lagOf(status);
   return (
     <>
       Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
       <span data-lag={lag ?? undefined}>{formatCount(lag)}</span>.
+      {processor !== undefined && <span data-guarantee={processor.guarantee}> Guarantee: {guaranteeText(processor)}.</span>}
     </>
   );
 }

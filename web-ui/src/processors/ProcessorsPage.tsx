@@ -12,6 +12,7 @@ import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
 import { DeployForm } from "./DeployForm";
+import { guaranteeText } from "./describe";
 import { isDeployable } from "./kinds";
 import { ModuleDialog } from "./ModuleDialog";
 import { Modules } from "./Modules";
@@ -80,7 +81,7 @@ function FirstProcessor() {
     command: [
       `millstream wasm deploy my-processor --http ${shellWord(serverUrl("/").replace(/\/$/, ""))}`,
       "--module window-aggregates --config aggregate=count --input TOPIC --output-topic my-results",
-      "--from earliest --window tumbling --size 1m --emit update",
+      "--from earliest --window tumbling --size 1m --emit update --guarantee exactly_once",
     ].join(" \\\n  "),
   };
   return <Starts starts={[start]} />;
@@ -114,6 +115,7 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<ProcessorStats>[] {
     { header: "Name", cell: nameCell },
     { header: "State", cell: ({ status }) => <StateBadge state={status.state} /> },
     { header: "Kind", className: "wide extra", cell: ({ processor }) => processor.kind },
+    { header: "Guarantee", className: "under", cell: ({ processor }) => guaranteeText(processor) },
     { header: "Input", className: "wide", cell: inputCell },
     { header: "Output", className: "wide extra", cell: ({ processor }) => <TopicLink topic={processor.output} /> },
     {

@@ -1,9 +1,9 @@
 // The section and dialog that make a processor read its input again with an empty state.
 import { useState } from "react";
 import { api, responseBody } from "../api/client";
+import { useAction } from "../parts/ActionDialog";
 import { Section } from "../parts/Head";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
-import { useAction } from "./ActionDialog";
 import { useProcessor } from "./current";
 import { TopicField } from "./DeployControls";
 import { StartFields } from "./DeployFields";

@@ -1,8 +1,8 @@
 // A processor's previous module and parameters, and the button that returns to them.
 import { useState } from "react";
 import { api, responseBody } from "../api/client";
+import { ActionDialog } from "../parts/ActionDialog";
 import { Section } from "../parts/Head";
-import { ActionDialog } from "./ActionDialog";
 import { useProcessor } from "./current";
 import { ModuleFacts } from "./Parameters";
 

@@ -11,7 +11,7 @@ import { Time } from "../parts/Time";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 import { parseMillis } from "../time";
 import { useProcessor } from "./current";
-import { emitText, operationText, timeText } from "./describe";
+import { emitText, guaranteeText, operationText, timeText } from "./describe";
 import { ConfigFacts, ModuleLink } from "./Parameters";
 import { type Processor, processorStatsQuery } from "./queries";
 import { Replay } from "./Replay";
@@ -93,6 +93,7 @@ function OperationFacts({ processor }: { processor: Processor }) {
       <Fact name="Event time">{timeText(processor)}</Fact>
       <Fact name="Idle after">{idle && formatDuration(idle)}</Fact>
       <Fact name="Future event time limit">{maxFuture === null ? "none" : formatDuration(maxFuture)}</Fact>
+      <Fact name="Guarantee">{guaranteeText(processor)}</Fact>
       <Fact name="Commits">
         within {formatDuration(processor.commit_interval_ms)}, or after {formatBytes(processor.commit_bytes)} of changes
       </Fact>

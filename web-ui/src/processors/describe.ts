@@ -36,6 +36,10 @@ function joinText({ type, kind, before_ms: before = 0, after_ms: after = 0 }: Sc
   return `${kind} ${type} join${range}`;
 }
 
+export function guaranteeText({ guarantee }: Processor): string {
+  return guarantee.replaceAll("_", " ");
+}
+
 export function timeText({ time }: Processor): string {
   if (time.startsWith("field:")) return `the field “${time.slice("field:".length)}”`;
   if (time === "append") return "the broker's append time";

@@ -50,6 +50,7 @@ export interface Choices {
   joinType: Schemas["JoinType"];
   joinKind: Schemas["JoinKind"];
   time: "record" | "field" | "append" | "processing";
+  guarantee: Schemas["ProcessorGuarantee"];
 }
 
 export type FieldName = TextName | keyof Choices | "module";
@@ -74,6 +75,7 @@ export function newDraft(module: Module | undefined): Draft {
     joinType: "stream-table",
     joinKind: "inner",
     time: "record",
+    guarantee: "exactly_once",
     config: {},
   };
 }
@@ -114,6 +116,7 @@ export function draftOf(module: Module | undefined, processor: Processor): Draft
     rekeyField: processor.rekey?.field ?? "",
     time,
     timeField,
+    guarantee: processor.guarantee,
     idleAfter: durationText(processor.idle_after_ms),
     maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
     allow: processor.allow?.join(", ") ?? "",

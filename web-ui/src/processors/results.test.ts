@@ -33,6 +33,14 @@ function results(ends: { partition: number; start: number; end: number }[] = [],
 }
 
 describe("results", () => {
+  it("catch up when a cursor has passed the markers at the end of every partition", () => {
+    const { store, view } = results([0, 1].map((partition) => ({ partition, start: 0, end: 4 })));
+    store.reach("*4@1,3@1");
+    expect(view().isCaughtUp).toBe(false);
+    store.reach("*4@1,4@1");
+    expect(view().isCaughtUp).toBe(true);
+  });
+
   it("are the last of each key and window", () => {
     const { store, view } = results();
     store.take(result("a", 0, '{"n":1}'));

@@ -3,7 +3,7 @@
 // The record's key is the result's key, and its headers hold the window. The last record of a key and window wins. A
 // result without a window takes its timestamp as start and end. Each view lists its changes from the one before, so that a
 // live page never sorts all windows again.
-import type { OffsetRange } from "../api/cursor";
+import { type OffsetRange, unreadRanges } from "../api/cursor";
 import type { RecordRow } from "../api/records";
 import { compareMillis, type Millis, parseMillis } from "../time";
 import { hasWindows, type Shape } from "./kinds";
@@ -102,6 +102,15 @@ export class Results {
     }
     if (this.pending.size >= PENDING_MAX) this.show();
     else this.changed();
+  }
+
+  /** Takes a cursor before which all records were received. It passes transaction markers, which `take` never sees. */
+  reach(cursor: string): void {
+    if (this.open.size === 0) return;
+    const ranges = Array.from(this.open, ([partition, end]) => ({ partition, start: 0, end }));
+    this.open.clear();
+    for (const { partition, end } of unreadRanges(ranges, cursor)) this.open.set(partition, end);
+    if (this.open.size === 0) this.caughtUp();
   }
 
   /** Marks an idle stream as caught up. The last offsets of a partition may hold no records. */

@@ -50,7 +50,7 @@ it.each<[Processor["kind"], Partial<Spec>]>([
   ["rekey", { rekey: { field: " id" } }],
   ["rekey", { rekey: { field: "" } }],
 ])("saving an unchanged %s changes nothing: %j", (kind, part) => {
-  const spec = { input: "in", output: "out", from: "offset:5", time: "record", max_future_ms: 5, allow: ["late", "loop"], config: {}, ...part };
+  const spec = { input: "in", output: "out", from: "offset:5", time: "record", max_future_ms: 5, allow: ["late", "loop"], guarantee: "at_least_once", config: {}, ...part };
   const filled = draftOf(spec.module ? module : undefined, { ...spec, name: "p", kind } as Processor);
   expect(specOf(filled)).toEqual({ spec, errors: new Map() });
 });
@@ -59,7 +59,7 @@ it("fields of another kind are not sent", () => {
   const filled = { ...draft, extraOutputs: "a", lateTopic: "late", grace: "nonsense", rekeyField: "id" };
   const { spec, errors } = specOf(changed(filled, { kind: "rekey" }, [module]));
   const common = { input: "in", output: "out", from: "earliest", time: "record", max_future_ms: 60_000, allow: [], config: {} };
-  expect([spec, errors.size]).toEqual([{ ...common, rekey: { field: "id" } }, 0]);
+  expect([spec, errors.size]).toEqual([{ ...common, guarantee: "exactly_once", rekey: { field: "id" } }, 0]);
 });
 
 it("a rekey needs a field, unless it is told to keep each key", () => {

@@ -45,6 +45,7 @@ const FIELD_NAMES: Record<Exclude<FieldName, "grace" | "history">, string> = {
   idleAfter: "idle_after_ms",
   maxFuture: "max_future_ms",
   allow: "allow",
+  guarantee: "guarantee",
 };
 
 /** The server's name for a control of the form. */
@@ -73,6 +74,7 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
     idle_after_ms: read.optionalDuration("idleAfter", 1),
     max_future_ms: hasNoLimit ? null : (read.optionalDuration("maxFuture") ?? (grace ?? 0) + CLOCK_SKEW_MS),
     allow: (draft.allow.match(/[^\s,]+/g) ?? []) as Spec["allow"],
+    guarantee: draft.guarantee,
     config: withoutEmpty(draft.config),
   };
   return { spec, errors: read.errors };

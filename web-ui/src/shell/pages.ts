@@ -5,5 +5,6 @@ export const PAGES = [
   { area: "topics", name: "Topics", to: "/topics", key: "t" },
   { area: "groups", name: "Groups", to: "/groups", key: "g" },
   { area: "processors", name: "Processors", to: "/processors", key: "p" },
+  { area: "transactions", name: "Transactions", to: "/transactions", key: "x" },
   { area: "brokers", name: "Brokers", to: "/brokers", key: "b" },
 ] as const;

@@ -6,11 +6,13 @@ import type { Schemas } from "../api/client";
 import { formatCount } from "../format";
 import { largest } from "../parts/geometry";
 import { Marked } from "../parts/Mark";
+import { OffsetCounts } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { Share } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
+import { PartitionTransactions } from "../transactions/PartitionTransactions";
 import { AddPartitions } from "./AddPartitions";
-import { type TopicDetail, topicQuery } from "./queries";
+import { isHeldBack, type TopicDetail, topicQuery } from "./queries";
 import { TrimMessages } from "./TrimMessages";
 
 type Partition = Schemas["PartitionDetail"];
@@ -47,7 +49,16 @@ export function PartitionsPage() {
         marks={({ partition }) => ({ "data-partition": partition })}
         below={({ compaction }) => compaction?.reason && <Marked tone="warn">Compaction failed: {compaction.reason}</Marked>}
       />
+      <OffsetCounts />
       <Pager page={page} onPage={(number) => void navigate({ search: { ...search, page: number } })} />
+      {search.transactions !== undefined && (
+        <PartitionTransactions
+          key={search.transactions}
+          topic={topic}
+          partition={search.transactions}
+          onClose={() => void navigate({ search: { ...search, transactions: undefined }, replace: true, resetScroll: false })}
+        />
+      )}
       {dialog === "add" && <AddPartitions detail={detail} onClose={() => setDialog(null)} />}
       {dialog === "trim" && <TrimMessages detail={detail} onClose={() => setDialog(null)} />}
     </>
@@ -70,12 +81,28 @@ function columnsOf({ name: topic, partitions }: TopicDetail): Column<Partition>[
     { header: "Messages", className: "num", before: "messages", cell: (row) => formatCount(messages(row)) },
     { header: "Share", headerContent: null, className: "fit wide", cell: (row) => <Share share={(messages(row) ?? 0) / messagesMax} /> },
     { header: "First offset", className: "num under", before: "first", cell: ({ start }) => formatCount(start) },
+    { header: "Last stable", className: "num under", before: "last stable", cell: (row) => lastStable(topic, row) },
     { header: "End offset", className: "num under", before: "end", cell: ({ end }) => formatCount(end) },
     { header: "Leader", className: "num under last", before: "leader", cell: ({ leader }) => leader ?? "none" },
     { header: "Leader epoch", className: "num extra", cell: ({ leader_epoch }) => leader_epoch ?? "–" },
     { header: "Replicas", className: "num wide", cell: ({ replicas }) => replicas.join(", ") },
     { header: "In sync", className: "num under", before: "in sync", cell: (row) => inSync(topic, row) },
   ];
+}
+
+function lastStable(topic: string, row: Partition) {
+  if (!isHeldBack(row)) return null;
+  return (
+    <Link
+      to="/topics/$topic/partitions"
+      params={{ topic }}
+      search={(before) => ({ ...before, transactions: row.partition })}
+      resetScroll={false}
+      data-last-stable={row.last_stable_offset}
+    >
+      {formatCount(row.last_stable_offset)}, open transaction
+    </Link>
+  );
 }
 
 function inSync(topic: string, { leader, isr, replicas }: Partition) {

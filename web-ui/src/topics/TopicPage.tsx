@@ -70,7 +70,7 @@ function Summary({ detail }: { detail: TopicDetail }) {
   return (
     <>
       {detail.internal && "Internal topic. "}
-      {count > 0 && stats?.cleanup_policy?.includes("compact") && "Up to "}
+      {count > 0 && "Up to "}
       {formatQuantity(count, "message")} in {formatQuantity(detail.partitions.length, "partition")}
       {stats !== undefined && (
         <span className="wide">

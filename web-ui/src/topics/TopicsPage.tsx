@@ -4,7 +4,7 @@ import { getRouteApi } from "@tanstack/react-router";
 import { formatBytes, formatCount, formatQuantity } from "../format";
 import { Check, Choice, Find } from "../parts/Controls";
 import { PageHead } from "../parts/Head";
-import { Empty, QueryState } from "../parts/Notice";
+import { Empty, OffsetCounts, QueryState } from "../parts/Notice";
 import { Pager } from "../parts/Pager";
 import { Rows } from "../parts/Rows";
 import { topicColumns } from "./columns";
@@ -90,6 +90,7 @@ function Topics({ search, list, onChange }: ViewProps & { list: TopicList }) {
         order={{ sort, descending: order === "desc" }}
         onOrder={(chosen) => onChange({ sort: chosen.sort, order: chosen.descending ? "desc" : "asc" })}
       />
+      <OffsetCounts />
       <Pager page={{ number: search.page ?? 1, count: Math.ceil(list.matched / TOPICS_PER_PAGE) }} onPage={(page) => onChange({ page })} />
     </>
   );

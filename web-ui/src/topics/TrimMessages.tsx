@@ -42,7 +42,7 @@ export function TrimMessages({ detail, onClose }: { detail: TopicDetail; onClose
     <TypedConfirmation
       title="Trim messages"
       name={topic}
-      action={`Delete ${formatQuantity(plan.messages, "message")}`}
+      action={`Delete ${plan.messages > 0 ? "up to " : ""}${formatQuantity(plan.messages, "message")}`}
       failure="Could not delete the messages"
       error={trimming.error}
       isPending={trimming.isPending}
@@ -51,7 +51,8 @@ export function TrimMessages({ detail, onClose }: { detail: TopicDetail; onClose
       onClose={onClose}
       details={details}
     >
-      This deletes the oldest messages, read or not. It cannot be undone. Messages written from now on are kept.
+      This deletes the oldest messages, read or not. It cannot be undone. Messages written from now on are kept, and so are
+      those from the start of an open transaction on.
     </TypedConfirmation>
   );
 }

@@ -89,9 +89,14 @@ export function forgetTopic(queries: QueryClient, topic: string): void {
   void queries.invalidateQueries({ queryKey: ["topics"] });
 }
 
-/** The number of offsets in all partitions. A compacted topic can have fewer records. */
+/** The number of offsets in all partitions. Compaction and transactions leave fewer records. */
 export function recordCount(detail: TopicDetail): number {
   return detail.partitions.reduce((sum, { start, end }) => sum + Math.max(0, (end ?? 0) - (start ?? 0)), 0);
+}
+
+/** Whether an open transaction keeps readers of committed records from the end of the partition. */
+export function isHeldBack({ last_stable_offset: stable, end }: Schemas["PartitionDetail"]): boolean {
+  return stable !== null && end !== null && stable < end;
 }
 
 /** The partitions whose leader is missing or does not answer. */

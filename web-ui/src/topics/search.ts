@@ -33,6 +33,11 @@ export function topicOrder({ sort = "size", order = sort === "name" ? "asc" : "d
   return { sort, order };
 }
 
+/** `transactions` is the partition whose open transactions are shown. */
+export function partitionsSearch(raw: Record<string, unknown>): { page?: number; transactions?: number } {
+  return { ...pageSearch(raw), transactions: countOf(raw, "transactions", 2_147_483_647) };
+}
+
 export function pageSearch(raw: Record<string, unknown>): { page?: number } {
   return { page: countOf(raw, "page") };
 }

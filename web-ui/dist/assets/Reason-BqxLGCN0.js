@@ -1,1 +1,0 @@
-import{gn as e}from"./shared-C_N2TgUJ.js";import{o as t,t as n}from"./describe-HDMGO2Qw.js";function r({text:r}){let[i]=e();return t(n(r),i)}export{r as t};
