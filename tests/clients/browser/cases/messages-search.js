@@ -28,7 +28,7 @@ journey("messages_are_found_by_text_and_condition_and_shared_as_a_link", async (
   await page.keyboard.type("leeds");
   const inLeeds = range(359, 0).filter(goesToLeeds);
   await expectOrders(page, inLeeds.slice(0, 20));
-  await page.getByText(/20 found in \d+ of 360 messages/).waitFor();
+  await page.getByText(/20 found in \d+ of up to 360 messages/).waitFor();
   await row(page, orderId(359)).locator("mark").getByText("Leeds").click();
   await check(page, "messages-found", payload(page, "value").locator("mark"));
   await press(page, "Older");
@@ -90,7 +90,7 @@ journey("a_message_search_stops_and_continues", async ({ open, browser }) => {
   const hanging = browser.context.waitForEvent("request", (request) => request.url().includes("cursor="));
   const page = await open(`topics/${topic}/messages?text=leeds&from=earliest`);
   await hanging;
-  await checkLayout(page, "messages-searching", page.getByText(/4 found in \d+ of 70 messages \(.*B read\), up to/));
+  await checkLayout(page, "messages-searching", page.getByText(/4 found in \d+ of up to 70 messages \(.*B read\), up to/));
   await Promise.all([page.waitForEvent("requestfailed"), press(page, "Stop")]);
   await page.locator('[data-search="stopped"]').waitFor();
   await expectOrders(page, [2, 9, 16, 23]);

@@ -71,6 +71,7 @@ journey("a_processor_is_deployed_watched_and_deleted", async ({ open }) => {
     advance_ms: HOUR_MS / 4,
     grace_ms: 0,
   });
+  await page.locator('[data-guarantee="exactly_once"]').waitFor();
   await page.locator('[data-task="0"][data-position="2"]').waitFor();
   await check(page, "processor", page.locator('[data-window-key="JFK"] .open'));
 
@@ -109,6 +110,7 @@ journey("late_records_are_a_fault_until_they_are_allowed", async ({ open }) => {
   await save(page, "Save changes");
   await page.locator('[data-fault="late_records"]').waitFor({ state: "detached" });
   assert.deepEqual((await get(`processors/${name}`)).allow, ["late"]);
+  assert.equal((await get(`processors/${name}`)).guarantee, "at_least_once");
   await remove(name);
 });
 

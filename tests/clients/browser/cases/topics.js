@@ -93,14 +93,14 @@ journey("a_topic_is_created_extended_and_trimmed", async ({ open }) => {
   await dialog.getByLabel("Before offset").fill("11");
   await check(page, "trim", dialog.getByText("Partition 1 ends at offset 10."));
   await dialog.getByLabel("Before offset").fill("4");
-  await press(dialog, "Delete 4 messages");
+  await press(dialog, "Delete up to 4 messages");
   await dialog.waitFor({ state: "detached" });
   assert.deepEqual(await starts(), [0, 4, 0]);
 
   await press(page, "Trim messages");
   await dialog.getByLabel("to confirm").fill(topic);
   await api.write(topic, ...messages(1, 0), ...messages(1, 2));
-  await press(dialog, "Delete 16 messages");
+  await press(dialog, "Delete up to 16 messages");
   await dialog.waitFor({ state: "detached" });
   assert.deepEqual(await starts(), [10, 10, 0], "messages written after the preview are kept");
 });
