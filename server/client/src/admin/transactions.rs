@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, Gather, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition};
+use model::{
+    BrokerId, ErrorCode, Gather, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition,
+};
 use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions_response::TransactionState;
 use protocol::messages::list_transactions_request::ListTransactionsRequest;
@@ -256,8 +258,10 @@ impl Client {
 }
 
 fn description_from(row: &TransactionState) -> Result<TransactionDescription, Error> {
-    Error::check(row.error_code, None, || {
-        format!("describing transactional id {}", row.transactional_id)
+    let is_unknown = row.error_code == ErrorCode::TransactionalIdNotFound.code();
+    let reason = is_unknown.then_some("no producer has used this id, or it has expired");
+    Error::check(row.error_code, reason, || {
+        format!("looking up transactional id {}", row.transactional_id)
     })?;
     let lacking = || Error::lacking(ApiKey::DescribeTransactions, "a producer id");
     let partitions = row
