@@ -19,7 +19,8 @@ const START_MS: i64 = 1_700_000_000_000;
 const HOUR_MS: i64 = 3_600_000;
 
 /// Each operation, and by how many seconds its records may be out of order. Live, a join takes its inputs in the order of their
-/// arrival. That gives the same results as the order of event time only within its grace period.
+/// arrival. That gives the same results as the order of event time only within its grace period. A table's history covers all
+/// drawn records: a row that waits for longer is counted as partly late.
 const OPERATIONS: [(&str, i64); 17] = [
     (
         r#""window":{"type":"tumbling","size_ms":5000,"grace_ms":2000},"emit":"final""#,
@@ -56,7 +57,7 @@ const OPERATIONS: [(&str, i64); 17] = [
     (r#""idle_after_ms":null"#, 12),
     (r#""join":{"type":"stream-table","with":"t","kind":"left"}"#, 0),
     (
-        r#""join":{"type":"stream-table","with":"t","kind":"inner","history_ms":60000,"grace_ms":4000}"#,
+        r#""join":{"type":"stream-table","with":"t","kind":"inner","history_ms":120000,"grace_ms":4000}"#,
         3,
     ),
     (
