@@ -368,7 +368,7 @@ def partition_files(log_directory):
     """Every file of every partition with its content: segments, indexes, producers, epochs."""
     found = fingerprint(log_directory)
     # Our node has some files that Kafka does not know.
-    others = (".deleted", ".bases", ".txnsum", "arrival-times", "leader-epoch-checkpoint.copy")
+    others = (".deleted", ".bases", ".txnsum", "segment-checkpoint", "arrival-times", "leader-epoch-checkpoint.copy")
     return {name: content for name, (_, content) in found.items()
             if "/" in name and not name.startswith("__cluster_metadata-0/") and not name.endswith(others)}
 
