@@ -101,7 +101,8 @@ def a_write_for_a_consumer_reaches_its_node_and_outlives_it(cluster, admin):
         body = {"topics": ["orders"], "limit": 1, "value_format": "text"}
         path = "groups/billing/consumers/worker/poll"
         page = until(lambda: json.loads(node.request("POST", path, body)[1]), "a record", lambda it: it.get("records"), RETRY_SECONDS_MAX)
-        return page["records"][0]["value"], {"group": "billing", "consumer": "worker", "offsets": page["offsets"]}
+        commit = {"group": "billing", "consumer": "worker", "starts": page["starts"], "offsets": page["offsets"]}
+        return page["records"][0]["value"], commit
 
     value, commit = poll(owner)
     answer = written(second, [target], value, **commit)

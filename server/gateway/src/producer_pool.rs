@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use client::{CallContext, Client, ProducerOptions, TransactionError, TransactionalProducer};
 use futures_util::future::join_all;
+use model::ErrorCode;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,6 +19,8 @@ use crate::problem::Problem;
 /// Maximum concurrent atomic writes on one node.
 const PRODUCERS_MAX: u32 = 32;
 const PRODUCER_WAIT_MAX: Duration = Duration::from_secs(10);
+/// An id whose coordinator does not answer within this time is passed over.
+const STATE_WAIT_MAX: Duration = Duration::from_millis(300);
 /// The transaction of a node that never returns holds readers back for this long.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time for all writes of a transaction. The rest is left for the commit.
@@ -82,12 +85,40 @@ impl ProducerPool {
         };
         let permit = permit.expect("the semaphore is never closed");
         let (number, idle) = self.free().pop_front().expect("there is a slot for each permit");
-        let slot = self.slot(number, permit);
-        let producer = match idle.filter(|it| it.since.elapsed() < IDLE_MAX) {
+        let mut slot = self.slot(number, permit);
+        slot.idle = idle;
+        let others = self.free().len();
+        for _ in 0..others {
+            if self.can_begin(slot.number).await {
+                break;
+            }
+            let mut free = self.free();
+            free.push_back((slot.number, slot.idle.take()));
+            (slot.number, slot.idle) = free.pop_front().expect("a slot was just added");
+        }
+        let producer = match slot.idle.take().filter(|it| it.since.elapsed() < IDLE_MAX) {
             Some(idle) => idle.producer,
-            None => self.start_producer(number).await?,
+            None => self
+                .start_producer(slot.number)
+                .await
+                .map_err(|error| match error.code() {
+                    ErrorCode::ConcurrentTransactions => {
+                        let detail =
+                            "earlier atomic writes wait for a partition that accepts no writes; nothing was written";
+                        Problem::unavailable("transaction_aborted", detail)
+                    }
+                    _ => Problem::from(error),
+                })?,
         };
         Ok(PooledProducer { slot, producer })
+    }
+
+    /// False while the markers of the id's last transaction are missing. They may wait for an offline partition.
+    async fn can_begin(&self, number: u32) -> bool {
+        let (context, id) = (CallContext::node(), format!("{}{number}", self.prefix));
+        let described = timeout(STATE_WAIT_MAX, self.client.describe_transaction(&context, &id)).await;
+        // Any error but a silent coordinator shows best when the producer starts.
+        described.is_ok_and(|found| !found.is_ok_and(|it| it.is_ending()))
     }
 
     /// Ends the transactions that an earlier process of this node has left open, so that they need not time out.
@@ -210,7 +241,7 @@ impl Slot<'_> {
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
         let (entry, mut free) = ((self.number, self.idle.take()), self.pool.free());
-        // The markers of a failed write may wait for an offline partition, and the id's next transaction with them.
+        // An id whose write has failed may still have an open transaction.
         if self.has_committed {
             free.push_front(entry);
         } else {

@@ -378,7 +378,13 @@ impl<F: File> Segment<F> {
     }
 
     /// The first batch whose greatest timestamp is at or above `timestamp` and which ends at or above `from`.
-    pub(crate) fn find_timestamp(&self, timestamp: i64, from: Offset, wait: Wait) -> io::Result<Option<Found>> {
+    pub(crate) fn find_timestamp(
+        &self,
+        timestamp: i64,
+        from: Offset,
+        skips_markers: bool,
+        wait: Wait,
+    ) -> io::Result<Option<Found>> {
         // All records above the entry's timestamp come after its offset.
         let entry = self.verified_time_floor(timestamp.saturating_sub(1), wait)?;
         let start = entry.map_or(self.base_offset, |entry| {
@@ -386,7 +392,7 @@ impl<F: File> Segment<F> {
         });
         let mut hit = None;
         self.visit_from(start.max(from), wait, |found| {
-            if found.header.max_timestamp >= timestamp {
+            if found.header.max_timestamp >= timestamp && !(skips_markers && found.header.attributes.is_control()) {
                 hit = Some(*found);
             }
             hit.is_some()

@@ -264,7 +264,8 @@ impl Both {
         let found = reader
             .offset_for_timestamp(wanted, DecompressionLimit::DEFAULT, Wait::Allowed)
             .unwrap();
-        let expected = (self.log_start..self.end()).find(|offset| self.rows[*offset as usize].1 >= middle);
+        let is_match = |(value, time, _): &(String, i64, i32)| *time >= middle && value != MARKER_VALUE;
+        let expected = (self.log_start..self.end()).find(|offset| is_match(&self.rows[*offset as usize]));
         assert_eq!(found.map(|found| found.offset.get()), expected);
     }
 }

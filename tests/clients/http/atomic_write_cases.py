@@ -98,7 +98,9 @@ def an_invalid_atomic_write_is_refused_before_it_writes():
         ({"group": group, "offsets": at(name, -1)}, 422, "invalid_field"),
         ({"group": group, "offsets": at(name, 1, partition=7)}, 404, "unknown_partition"),
         ({"group": "", "offsets": at(name, 1)}, 400, "invalid_request"),
-        ({"group": group, "consumer": "nobody", "offsets": at(name, 1)}, 404, "unknown_consumer"),
+        ({"group": group, "consumer": "nobody", "starts": [], "offsets": at(name, 1)}, 404, "unknown_consumer"),
+        ({"group": group, "consumer": "nobody", "offsets": at(name, 1)}, 422, "invalid_field"),
+        ({"group": group, "starts": at(name, 0), "offsets": at(name, 1)}, 422, "invalid_field"),
     ]:
         post({"writes": [good], "commit": commit}).problem(status, code)
     post({"writes": []}).problem(422, "invalid_field")
@@ -124,15 +126,20 @@ def a_consumer_writes_one_result_for_each_record():
     write(source, [{"value": number} for number in range(4)])
     with Consumer(source, limit=3) as consumer:
 
-        def results(rows, offset):
-            return post(body_of({target: rows}, group=consumer.group, consumer="worker", offsets=at(source, offset)))
+        def results(rows, start, end):
+            commit = {"consumer": "worker", "starts": at(source, start), "offsets": at(source, end)}
+            return post(body_of({target: rows}, group=consumer.group, **commit))
 
         first = consumer.poll()
-        results([{}], 3).problem(422, "invalid_record")
+        assert (first["starts"], first["offsets"]) == (at(source, 0), at(source, 3))
+        results([{}], 0, 3).problem(422, "invalid_record")
         assert consumer.poll() == first
-        results([{"id": 9}], 4).problem(409, "not_delivered")
-        assert results([{"id": 0}], 1).status == results([{"id": 1}, {"id": 2}], 3).status == 200
-        results([{"id": 1}, {"id": 2}], 3).problem(409, "already_committed")
+        results([{"id": 9}], 0, 4).problem(409, "not_delivered")
+        assert results([{"id": 0}], 0, 1).status == 200
+        # The write of an earlier, shorter poll has arrived late.
+        results([{"id": 0}, {"id": 1}, {"id": 2}], 0, 3).problem(409, "already_committed")
+        assert results([{"id": 1}, {"id": 2}], 1, 3).status == 200
+        results([{"id": 1}, {"id": 2}], 1, 3).problem(409, "already_committed")
         assert consumer.commit(offsets=at(source, 2)).json == {"offsets": []}
         assert values(consumer.poll()) == [3]
     with Consumer(source, consumer.group) as successor:

@@ -248,7 +248,16 @@ impl Client {
             return Ok(TransactionAbort::AlreadyCommitting);
         }
         let options = ProducerOptions::default();
-        TransactionalProducer::init(self.clone(), context.clone(), options, transactional_id, found.timeout).await?;
+        let fenced =
+            TransactionalProducer::init(self.clone(), context.clone(), options, transactional_id, found.timeout);
+        if let Err(error) = fenced.await {
+            // The end may be decided, and wait for a partition that accepts no writes.
+            return match self.describe_transaction(context, transactional_id).await {
+                Ok(now) if now.state == PREPARE_COMMIT => Ok(TransactionAbort::AlreadyCommitting),
+                Ok(now) if now.is_ending() => Ok(TransactionAbort::Aborted),
+                _ => Err(error),
+            };
+        }
         Ok(if found.is_open() {
             TransactionAbort::Aborted
         } else {

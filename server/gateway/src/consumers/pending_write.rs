@@ -3,9 +3,11 @@
 //! Invariants, which together give each record one result:
 //! - From the arrival of the write until its end, no poll returns records. They could overlap those that the write commits.
 //! - The write commits only offsets that the consumer has sent and not committed. No other commit runs meanwhile.
+//! - None of the records that its results come from is committed. A write can arrive after the next poll.
 //! - After an unknown outcome, the consumer does nothing until it has read the group's stable offsets again.
 
 use client::group_member::{Commit, MemberGeneration};
+use model::{Offset, TopicPartition};
 use tokio::sync::MutexGuard;
 use tokio::time::{Instant, timeout_at};
 
@@ -32,7 +34,11 @@ impl PendingWrite {
     }
 
     /// Waits for a rebalance and for other commits, and checks the offsets.
-    pub(crate) async fn take_turn(&self, offsets: &Offsets) -> Result<CommitTurn<'_>, Error> {
+    pub(crate) async fn take_turn(
+        &self,
+        starts: &[(TopicPartition, Offset)],
+        offsets: &Offsets,
+    ) -> Result<CommitTurn<'_>, Error> {
         let consumer: &Consumer = &self.0;
         let deadline = Instant::now() + REBALANCE_WAIT_MAX;
         while Instant::now() < deadline && consumer.reaches(deadline, State::can_commit).await? {
@@ -41,7 +47,7 @@ impl PendingWrite {
             let Ok(turn) = timeout_at(deadline, consumer.offsets_turn.lock()).await else {
                 break;
             };
-            if let Some((member, commit)) = consumer.view(|state| prepare(consumer, state, offsets))? {
+            if let Some((member, commit)) = consumer.view(|state| prepare(consumer, state, starts, offsets))? {
                 return Ok(CommitTurn {
                     consumer,
                     member,
@@ -83,7 +89,12 @@ impl CommitTurn<'_> {
 }
 
 /// `None` if a rebalance has begun.
-fn prepare(consumer: &Consumer, state: &State, offsets: &Offsets) -> Result<Option<(MemberGeneration, Commit)>, Error> {
+fn prepare(
+    consumer: &Consumer,
+    state: &State,
+    starts: &[(TopicPartition, Offset)],
+    offsets: &Offsets,
+) -> Result<Option<(MemberGeneration, Commit)>, Error> {
     if !state.can_commit() {
         return Ok(None);
     }
@@ -95,6 +106,11 @@ fn prepare(consumer: &Consumer, state: &State, offsets: &Offsets) -> Result<Opti
         return Err(Error::AlreadyCommitted(format!(
             "the records before offset {offset} of {partition} are already committed, so their results are not written again; \
              poll again"
+        )));
+    }
+    if let Some((partition, start)) = starts.iter().find(|(it, start)| state.progress.has_passed(it, *start)) {
+        return Err(Error::AlreadyCommitted(format!(
+            "the record at offset {start} of {partition} is already committed, so these results would repeat others; poll again"
         )));
     }
     let membership = state.membership.as_ref().ok_or_else(|| consumer.rebalancing())?;

@@ -139,6 +139,12 @@ impl Progress {
         marks.is_some_and(|marks| Some(offset) >= marks.confirmed && Some(offset) != marks.committed)
     }
 
+    /// Whether no poll returns the record at this offset any more.
+    pub(super) fn has_passed(&self, partition: &TopicPartition, offset: Offset) -> bool {
+        let marks = self.partitions.get(partition);
+        marks.is_some_and(|marks| Some(offset) < marks.confirmed)
+    }
+
     /// The epochs that belong to these offsets. A client can commit an offset that this consumer has not reached.
     pub(super) fn epochs(&self, offsets: &Offsets) -> Epochs {
         let reached = offsets

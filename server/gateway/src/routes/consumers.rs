@@ -85,6 +85,9 @@ pub(crate) struct PolledRecords {
     records: Vec<PolledRecord>,
     /// The offsets that commit these records. They also pass transaction markers, so they can move without records.
     offsets: Vec<ConsumerOffset>,
+    /// The offset of the first record of each partition, for an atomic write. Absent if there are no records.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    starts: Vec<ConsumerOffset>,
     /// Offsets that were deleted before the group committed them. Absent if there are none. With transactions, they can be
     /// those of markers and aborted records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -201,8 +204,12 @@ pub(crate) async fn poll(
         start: offsets.start.get(),
         end: offsets.end.get(),
     });
+    // A partition can have several runs of records, and the last entry of a key counts.
+    let runs = page.records.iter().rev();
+    let starts = runs.filter_map(|(partition, records)| Some((partition.clone(), records.first()?.offset)));
     Ok(Json(PolledRecords {
         records,
+        starts: shown(starts.collect()),
         deleted_unread: deleted.collect(),
         offsets: shown(page.next),
     }))

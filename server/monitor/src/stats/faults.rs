@@ -295,7 +295,7 @@ fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
         ),
         (LagTrend::Stalled, _) => (
             "Its members commit no progress.".to_owned(),
-            "Check the logs of its consumers for a record that they cannot process.",
+            "Check the logs of its consumers for a record that they cannot process, and the group for an open transaction that holds it back.",
         ),
         (_, Some(shrinkage)) => (
             format!(

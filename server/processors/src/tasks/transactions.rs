@@ -18,6 +18,7 @@ use client::conditional::{Append, ConditionalBatch};
 use client::{BatchOutcome, EncodedBatch, Producer, TransactionalProducer};
 use model::causes::describe;
 use plugin::logs::Level;
+use plugin::running::TaskPhase;
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
@@ -28,6 +29,8 @@ use super::supervisor::producer_options;
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// After this, the abort is left to the next run or to the timeout.
 const ABORT_WAIT_MAX: Duration = Duration::from_secs(10);
+/// After this, the status says what the task waits for.
+const SILENT_WAIT_MAX: Duration = Duration::from_secs(5);
 const MARKERS_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pauses between two questions about the markers.
 const MARKERS_PAUSE_FIRST: Duration = Duration::from_millis(1);
@@ -60,7 +63,19 @@ impl Job {
     pub(super) async fn take_over_transactions(&mut self) -> Result<(), Halt> {
         let (client, context) = (self.parts.client.clone(), self.parts.context.clone());
         let id = self.name.transactional_id(self.partition());
-        let started = TransactionalProducer::init(client, context, producer_options(), &id, TRANSACTION_TIMEOUT).await;
+        let mut starting = TransactionalProducer::init(client, context, producer_options(), &id, TRANSACTION_TIMEOUT);
+        let started = match timeout(SILENT_WAIT_MAX, &mut starting).await {
+            Ok(started) => started,
+            Err(_) => {
+                let reason = format!(
+                    "it waits for the coordinator of {id}, or for a partition of its last transaction to accept writes"
+                );
+                self.entry.set_phase(TaskPhase::BackingOff { reason });
+                let started = starting.await;
+                self.entry.set_phase(TaskPhase::Restoring);
+                started
+            }
+        };
         match (started, self.deployment.is_exactly_once()) {
             (Ok(producer), true) => {
                 self.transactions = Some(Transactions {

@@ -23,6 +23,9 @@ impl<D: Disk> LogReader<D> {
     /// The first record at or above the log's start whose timestamp is at least `timestamp`, looked for in the first batch
     /// that has such a record. Producers' times need not ascend, so later records may be older.
     ///
+    /// Unlike in Kafka, transaction markers do not count. They have the time of their writing, so among records with older event
+    /// times every search would end at the first marker.
+    ///
     /// # Errors
     /// As [`LogReader::read`].
     pub fn offset_for_timestamp(
@@ -47,7 +50,7 @@ impl<D: Disk> LogReader<D> {
                 continue;
             }
             // The matching records of a batch may be below the log start offset. If so, try the next batch.
-            while let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), from, wait))? {
+            while let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), from, true, wait))? {
                 let hit = self.record_in(segment, found, limit, wait, |record_offset, record_timestamp| {
                     record_timestamp >= timestamp && record_offset >= log_start
                 })?;
@@ -92,7 +95,7 @@ impl<D: Disk> LogReader<D> {
             return Ok(None);
         };
         let base = segment.base_offset;
-        let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), base, wait))? else {
+        let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), base, false, wait))? else {
             // The batch with the largest timestamp is corrupt.
             return self.scan_for_max_timestamp(limit, wait);
         };

@@ -18,6 +18,7 @@ const TIMEOUT: Duration = Duration::from_millis(600);
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "few are in flight at a time")]
 pub(crate) enum Ask {
     /// InitProducerId, AddPartitionsToTxn or EndTxn.
     Coordinator {

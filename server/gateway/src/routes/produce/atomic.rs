@@ -11,7 +11,7 @@ use axum::response::Response;
 use client::CallContext;
 use model::{TopicName, TopicPartition};
 use security::{Operation, Resource};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
@@ -75,6 +75,17 @@ pub(crate) struct AtomicCommit {
     #[serde(deserialize_with = "at_most::<_, _, OFFSETS_MAX>")]
     #[schema(min_items = 1, max_items = 10_000)]
     offsets: Vec<ConsumerOffset>,
+    /// The offset of the first record of each partition that the results come from, for example the `starts` of a poll. The write
+    /// is refused if one of these records is committed already. Required if a `consumer` writes records.
+    #[serde(default, deserialize_with = "optional_offsets")]
+    #[schema(max_items = 10_000)]
+    starts: Option<Vec<ConsumerOffset>>,
+}
+
+fn optional_offsets<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<ConsumerOffset>>, D::Error> {
+    #[derive(Deserialize)]
+    struct Bounded(#[serde(deserialize_with = "at_most::<_, _, OFFSETS_MAX>")] Vec<ConsumerOffset>);
+    Ok(Option::<Bounded>::deserialize(deserializer)?.map(|it| it.0))
 }
 
 /// What an atomic write has committed.
@@ -183,6 +194,27 @@ impl AtomicWrite<'_> {
                 format!("must have at most {RECORDS_MAX} records in all"),
             ));
         }
+        match &self.commit {
+            // Two polls can return the same records, and both their writes can arrive. Only their starts show the overlap.
+            Some(AtomicCommit {
+                consumer: Some(_),
+                starts: None,
+                ..
+            }) if count > 0 => {
+                return Err(Problem::field(
+                    "commit.starts",
+                    "is required with `consumer`; send the `starts` of the poll",
+                ));
+            }
+            Some(AtomicCommit {
+                consumer: None,
+                starts: Some(_),
+                ..
+            }) => {
+                return Err(Problem::field("commit.starts", "can be checked only with `consumer`"));
+            }
+            _ => {}
+        }
         if count == 0 && self.commit.is_none() {
             return Err(Problem::field(
                 "writes",
@@ -231,7 +263,9 @@ impl AtomicCommit {
         if offsets.is_empty() {
             return Err(Problem::field("commit.offsets", "must not be empty"));
         }
-        Ok(GroupOffsets { group, offsets })
+        let starts = self.starts.iter().flatten().map(ConsumerOffset::read);
+        let starts = starts.collect::<Result<_, _>>()?;
+        Ok(GroupOffsets { group, offsets, starts })
     }
 }
 

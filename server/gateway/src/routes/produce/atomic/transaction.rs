@@ -39,6 +39,8 @@ pub(super) struct Write {
 pub(super) struct GroupOffsets {
     pub(super) group: GroupId,
     pub(super) offsets: BTreeMap<TopicPartition, Offset>,
+    /// The first records that the results come from.
+    pub(super) starts: Vec<(TopicPartition, Offset)>,
 }
 
 /// What the steps of one transaction share.
@@ -77,7 +79,7 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
         consumer,
     } = write;
     let turn = match (&consumer, &offsets) {
-        (Some(consumer), Some(offsets)) => Some(consumer.take_turn(&offsets.offsets).await?),
+        (Some(consumer), Some(offsets)) => Some(consumer.take_turn(&offsets.starts, &offsets.offsets).await?),
         _ => None,
     };
     let producer = gateway.transactional_producers.take().await?;
@@ -145,7 +147,7 @@ impl Steps<'_> {
     }
 
     async fn send_offsets(&self) -> Result<(), Problem> {
-        let Some(GroupOffsets { group, offsets }) = self.offsets else {
+        let Some(GroupOffsets { group, offsets, .. }) = self.offsets else {
             return Ok(());
         };
         if let Some(turn) = self.turn {
