@@ -1348,6 +1348,11 @@ export interface components {
             group: string;
             /** @description For example the `offsets` of a poll. With a consumer, each must be beyond the committed one. */
             offsets: components["schemas"]["ConsumerOffset"][];
+            /**
+             * @description The offset of the first record of each partition that the results come from, for example the `starts` of a poll. The write
+             *     is refused if one of these records is committed already. Required if a `consumer` writes records.
+             */
+            starts?: components["schemas"]["ConsumerOffset"][] | null;
         };
         /**
          * @description Records and offsets that take effect together.
@@ -2496,6 +2501,8 @@ export interface components {
             /** @description The offsets that commit these records. They also pass transaction markers, so they can move without records. */
             offsets: components["schemas"]["ConsumerOffset"][];
             records: components["schemas"]["PolledRecord"][];
+            /** @description The offset of the first record of each partition, for an atomic write. Absent if there are no records. */
+            starts?: components["schemas"]["ConsumerOffset"][];
         };
         /** @description The module and configuration of a processor before their last change. */
         PreviousProcessor: {
