@@ -8,7 +8,7 @@ import json
 from cluster import until
 from steps.scenario import equal, scenario
 from steps.topic import NO_LEADER, Topic
-from steps.transaction import STATE_TOPIC
+from steps.transaction import STATE_TOPIC, V2, RawProducer
 
 SETTINGS = {"transaction.state.log.num.partitions": 3, "offsets.topic.num.partitions": 1}
 KEYS_TOPIC = "__millstream_requests"
@@ -66,6 +66,23 @@ def a_write_that_its_node_left_open_is_repeated_on_another(cluster, admin):
     equal(answer, written(first, topics, "interrupted"), "the response of the restarted node")
     for topic in topics:
         topic.expect_committed(["before", "interrupted"])
+
+
+@scenario
+def a_transaction_that_waits_for_an_offline_partition_blocks_no_other_write(cluster, admin):
+    first, _, _, absent = cluster.form(combined=3, brokers=1, settings=SETTINGS)
+    healthy, offline = admin.create("orders", [2, 3, 1]), admin.create("audit", [absent.id])
+    written(first, [healthy], "before")
+    wait_replicated(cluster, STATE_TOPIC, KEYS_TOPIC)
+    # The node would use this id for its next write.
+    producer = RawProducer(cluster, f"millstream-http-{first.id}-0", V2)
+    producer.write(offline, "stuck")
+    absent.stop()
+    offline.expect(leader=NO_LEADER)
+    producer.end(True)
+    answer = post(first, [healthy], "after")
+    assert "writes" in answer, answer
+    healthy.expect_committed(["before", "after"])
 
 
 @scenario
