@@ -6,7 +6,7 @@ use model::{BrokerId, Offset};
 use replication::PartitionState;
 use storage::SimDisk;
 
-use crate::scenario::{Membership, Scenario, TOPIC};
+use crate::scenario::{Membership, Scenario, TOPIC, TRANSACTIONS_PARTITION};
 
 /// Returns what is still missing. `committed` is the committed offset at the time of healing.
 pub(crate) fn check(
@@ -52,7 +52,9 @@ pub(crate) fn check_partitions(
             continue;
         }
         let can_commit = live.len() >= PartitionState::of(partition, scenario.in_sync_min).in_sync_min;
-        if (can_commit && before == now) || !live.iter().all(|id| partition.in_sync_replicas.contains(id)) {
+        // Transactions may all wait for another partition. `EndedTransactions` checks that they go on when they can.
+        let must_grow = can_commit && *index != TRANSACTIONS_PARTITION;
+        if (must_grow && before == now) || !live.iter().all(|id| partition.in_sync_replicas.contains(id)) {
             return Err(format!("partition {index} does not recover: {partition:?}"));
         }
     }
