@@ -45,7 +45,7 @@ impl TransactionShard {
             _ => known.check_producer(request.producer_id, request.producer_epoch)?,
         }
         if known.status != Status::Ongoing && (commits || !raises_epoch) {
-            return Err(ErrorCode::InvalidTxnState);
+            return Err(self.refuse_without_transaction(id, raises_epoch));
         }
         if !raises_epoch && caller.connection != 0 && caller.connection < known.local.connection {
             return Err(STALE_CONNECTION);
@@ -57,6 +57,16 @@ impl TransactionShard {
         let decision = ended(&prepared, raises_epoch);
         self.store(id, Some(prepared), now);
         decision
+    }
+
+    /// The Java producer's commit can overtake all batches of its transaction, if its sender thread is delayed at the wrong
+    /// moment. INVALID_TXN_STATE would be fatal to it. After a retriable error, it sends the batches first.
+    fn refuse_without_transaction(&mut self, id: &Text, raises_epoch: bool) -> ErrorCode {
+        let transaction = self.transactions.get_mut(id).filter(|_| raises_epoch);
+        match transaction.is_some_and(|it| !std::mem::replace(&mut it.local.has_early_commit, true)) {
+            true => ErrorCode::ConcurrentTransactions,
+            false => ErrorCode::InvalidTxnState,
+        }
     }
 
     /// Aborts the ongoing transaction without its producer, which cannot continue in its epoch.

@@ -71,6 +71,8 @@ pub(super) struct Local {
     pub(super) connection: u64,
     /// The log offset by which the decision of a prepared transaction is known to be committed.
     pub(super) decision: Option<Offset>,
+    /// Whether the producer has asked for a commit in this epoch before any transaction began.
+    pub(super) has_early_commit: bool,
     /// How often its markers have been sent.
     pub(super) attempts: u32,
 }

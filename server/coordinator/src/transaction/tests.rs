@@ -308,6 +308,20 @@ fn the_next_transaction_waits_for_the_markers_but_not_for_ever() {
 }
 
 #[test]
+fn a_commit_that_overtakes_its_records_can_be_repeated_after_them() {
+    let (mut world, producer) = World::ongoing();
+    let next = world.call(5, end(producer, true)).unwrap();
+    world.write_markers();
+    assert_eq!(world.call(5, end(next, true)), Err(ConcurrentTransactions));
+    world.call(3, add(next, &[0])).unwrap();
+    let last = world.call(5, end(next, true)).unwrap();
+    world.write_markers();
+    for expected in [ConcurrentTransactions, InvalidTxnState] {
+        assert_eq!(world.call(5, end(last, true)), Err(expected));
+    }
+}
+
+#[test]
 fn a_late_end_does_not_reach_the_next_transaction() {
     let (mut world, producer) = World::ongoing();
     let next = world.call(5, end(producer, true)).unwrap();
