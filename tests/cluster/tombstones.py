@@ -28,8 +28,13 @@ def churn(topic, node):
     """Gives the cleaner work. Returns the offset of the node's first record, or None while a file is being replaced."""
     topic.append(wire.batch_of([(b"other", b"value")]))
     try:
-        return next(offset for each in wire.batches(topic.stored_bytes(node)) for offset, _, _ in each.records)
-    except (ValueError, StopIteration):
+        files = sorted((node.log_directory / f"{topic.name}-0").iterdir())
+        # During a swap, the replaced segments are gone before the new one has its name.
+        if any(file.suffix == ".swap" for file in files):
+            return None
+        stored = topic.stored_bytes(node, segments=[file for file in files if file.suffix == ".log"])
+        return next(offset for each in wire.batches(stored) for offset, _, _ in each.records)
+    except (FileNotFoundError, ValueError, StopIteration):
         return None
 
 

@@ -193,10 +193,10 @@ class Topic:
     def segments(self, node, partition=0):
         return sorted((node.log_directory / f"{self.name}-{partition}").glob("*.log"))
 
-    def stored_bytes(self, node, partition=0):
+    def stored_bytes(self, node, partition=0, segments=None):
         """The batches in a replica's segment files, without the zeros of preallocated space."""
         stored = b""
-        for segment in self.segments(node, partition):
+        for segment in segments or self.segments(node, partition):
             data, end = segment.read_bytes(), 0
             while length := int.from_bytes(data[end + 8 : end + 12]):
                 end += 12 + length
