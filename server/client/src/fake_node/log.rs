@@ -93,7 +93,7 @@ impl Log {
         }
     }
 
-    /// A higher epoch starts its sequences anew.
+    /// A higher epoch starts its sequences at 0 again.
     fn note_epoch(&mut self, id: i64, epoch: i16) -> Result<(), ErrorCode> {
         let known = self.epochs.entry(id).or_insert(epoch);
         if epoch < *known {
