@@ -17,6 +17,7 @@ mod board;
 mod changelog;
 mod commit;
 mod dead_letters;
+mod ends;
 mod inputs;
 mod local_store;
 mod queries;

@@ -89,7 +89,7 @@ pub struct Task {
     /// Whether the task has yet to show in the changelog that it has taken over.
     is_inherited: bool,
     idle: idle::Idle,
-    /// See [`Task::note_rejected_results`]. The next step counts them.
+    /// The results of the last step that their topic has refused. See [`Task::note_rejected_results`].
     rejected_results: u64,
     /// The number of consecutive back-offs.
     attempt: u32,
@@ -186,9 +186,19 @@ impl Task {
         self.operator.core_mut().schedule.transaction_cost = Some(elapsed);
     }
 
-    /// Reports results that their topic has refused.
+    /// Reports results that their topic has refused. Call it after each delivery.
     pub fn note_rejected_results(&mut self, count: u64) {
         self.rejected_results += count;
+        self.operator.core_mut().tally.counts.rejected_results += count;
+    }
+
+    /// Returns the records to append for a commit of the last step. They include the results that were refused since that step.
+    #[must_use]
+    pub fn changelog_of(&self, mut commit: Commit) -> Vec<ChangelogRecord> {
+        if self.rejected_results > 0 {
+            commit.count_rejected_results(self.rejected_results);
+        }
+        commit.changelog
     }
 
     /// Emits and commits what is due. Call it after a restore and after each back-off.
@@ -374,10 +384,8 @@ impl Task {
         if matches!(self.state, TaskState::Stopped { .. }) {
             return;
         }
-        if self.rejected_results > 0 {
-            let core = self.operator.core_mut();
-            core.tally.counts.rejected_results += std::mem::take(&mut self.rejected_results);
-            core.uncommitted.is_changed = true;
+        if std::mem::take(&mut self.rejected_results) > 0 {
+            self.operator.core_mut().uncommitted.is_changed = true;
         }
         let (before, first, reopening) = (self.counters(), effects.len(), self.core().reopening.clone());
         let mut step = Step::new(effects, &self.options().limits, self.calls().guest_calls);

@@ -65,6 +65,29 @@ def a_shadow_and_a_replay_keep_the_guarantee():
 
 
 @case
+def the_count_of_rejected_results_is_committed_with_them():
+    with own_node() as node:
+        events, small = source(), source(**{"max.message.bytes": "1000"})
+        with Processor(events, output=small, rekey={"field": ""}, commit_interval_ms=3_600_000, **EXACT) as copy:
+            send(events, ("a", 1, 1), ("a", "x" * 2000, 1), ("a", 3, 1))
+            server.wait_for(lambda: committed(copy.dead_letters), "the dead letter is committed")
+            crash(node)
+            [fault] = copy.wait().settled["faults"]
+            assert fault["code"] == "rejected_results" and fault["detail"].startswith("1 of the last 3 records"), fault
+
+
+@case
+def the_lag_grows_while_the_output_is_missing():
+    events, output = source(), source()
+    with Processor(events, output=output, rekey={"field": ""}) as copy:
+        call("DELETE", f"/api/v1/topics/{output}", ok=204)
+        send(events, ("a", 1, 1))
+        server.wait_for(lambda: copy.status()["state"] == "backing_off", "the task waits for its output")
+        send(events, *[("a", 1, 1)] * 9)
+        server.wait_for(lambda: copy.total("lag") == 10, "the lag includes the later records")
+
+
+@case
 def a_result_that_its_topic_rejects_becomes_a_dead_letter_of_the_same_transaction():
     events, small = source(), source(**{"max.message.bytes": "1000"})
     with Processor(events, output=small, rekey={"field": ""}, **EXACT) as copy:

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use model::{BrokerId, Offset, PartitionIndex};
+use model::{BrokerId, Offset, PartitionIndex, TopicPartition};
 use plugin::ProcessorName;
 use plugin::report::{ReportKey, TaskAssignment, TaskReport};
 use plugin::running::{TaskPhase, TaskStatus};
@@ -16,6 +16,8 @@ use super::queries::Queries;
 /// The status entry of one task.
 pub(super) struct TaskEntry {
     status: Mutex<TaskStatus>,
+    /// The input, then the right side of a join.
+    pub(super) inputs: Vec<TopicPartition>,
     /// `None` for an entry that stands for no task.
     assignment: Mutex<Option<TaskAssignment>>,
     /// Results that became dead letters since the task started.
@@ -52,6 +54,12 @@ impl TaskEntry {
         if self.assignment().replace(assignment) != Some(assignment) {
             self.changes.send_modify(|changes| *changes += 1);
         }
+    }
+
+    /// The last known end offset of each input.
+    pub(super) fn ends(&self) -> [Option<Offset>; 2] {
+        let status = self.lock();
+        [status.end_offset, status.right_end_offset]
     }
 
     pub(super) fn set_end(&self, input: usize, end: Offset) {
@@ -151,6 +159,10 @@ impl TaskBoard {
         tasks.map(|entry| entry.status()).collect()
     }
 
+    pub(super) fn all(&self) -> Vec<Arc<TaskEntry>> {
+        self.lock().values().flat_map(Tasks::values).cloned().collect()
+    }
+
     /// Reads the state of a task.
     pub(crate) fn query(
         &self,
@@ -206,9 +218,16 @@ impl TaskBoard {
     }
 
     /// Creates the status entry for a starting task.
-    pub(super) fn add(&self, name: &ProcessorName, partition: PartitionIndex, phase: TaskPhase) -> Arc<TaskEntry> {
+    pub(super) fn add(
+        &self,
+        name: &ProcessorName,
+        partition: PartitionIndex,
+        inputs: Vec<TopicPartition>,
+        phase: TaskPhase,
+    ) -> Arc<TaskEntry> {
         let entry = Arc::new(TaskEntry {
             status: Mutex::new(TaskStatus::new(partition, self.broker, phase)),
+            inputs,
             assignment: Mutex::default(),
             results: Mutex::default(),
             queries: Queries::default(),

@@ -34,8 +34,8 @@ const INLINE_RECORDS_MAX: usize = 10_000;
 const MISSING_TOPIC_PAUSE: Duration = Duration::from_millis(500);
 
 impl Job {
-    /// Returns when all records are acknowledged. Counts the results that the output topic rejects.
-    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<(), Halt> {
+    /// Waits until all records are acknowledged. Returns the number of results that their topic has rejected.
+    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<u64, Halt> {
         if delivery.has_records() {
             self.begin_transaction();
         }
@@ -65,16 +65,16 @@ impl Job {
         for (output, results) in self.by_output(results) {
             self.deliver_results(output, results, emit, &mut letters).await?;
         }
-        let refused = letters.len() - before;
+        let refused = (letters.len() - before) as u64;
         self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
         if let Some(topic) = &self.deployment.late_topic {
             self.deliver_letters(topic, late.iter().map(|row| sender.late(row)).collect())
                 .await?;
         }
-        self.refused += refused as u64;
+        self.refused += refused;
         self.log_refusals(&refusals);
         self.entry.note_skipped(&refusals);
-        Ok(())
+        Ok(refused)
     }
 
     /// Appends to the changelog as one batch, and commits the open transaction. Returns the changelog's new end offset.

@@ -274,7 +274,7 @@ impl Job {
     fn report_deleted(&self, input: &TopicPartition, position: Offset, log_start: Offset) {
         let lost = log_start.since(position);
         warn!(plugin = %self.name, topic = %input.topic, partition = %input.partition, offset = %position, lost, "records were deleted before they were read");
-        let text = format!("{lost} records starting at offset {position} were deleted before they were read");
+        let text = format!("{lost} offsets starting at {position} were deleted before they were read");
         self.log(Level::Error, text, vec![("topic".to_owned(), input.topic.to_string())]);
     }
 
@@ -290,19 +290,6 @@ impl Job {
                 && let Ok((end, epoch)) = end.await
             {
                 *known = epoch.filter(|_| position <= end);
-            }
-        }
-    }
-
-    /// Updates the end offsets in the status of a task that does not fetch.
-    pub(super) async fn refresh_ends(&self) {
-        let parts = &self.parts;
-        for (input, partition) in self.inputs.iter().enumerate() {
-            let end = parts
-                .client
-                .position(&parts.context, partition, Start::Latest, Isolation::ReadUncommitted);
-            if let Ok(end) = end.await {
-                self.entry.set_end(input, end);
             }
         }
     }

@@ -23,6 +23,7 @@ use tracing::{error, info, warn};
 
 use super::board::TaskEntry;
 use super::changelog::{Epochs, Ids};
+use super::ends::refresh_ends;
 use super::inputs::{Inputs, Read};
 use super::local_store::ChangelogEpoch;
 use super::queries::Query;
@@ -31,9 +32,6 @@ use super::step_size::StepSize;
 use super::supervisor::TaskParts;
 use super::transactions::Transactions;
 use crate::back_off::BackOff;
-
-/// The interval at which a paused task refreshes the end offset of its input.
-const PAUSED_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
 const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -369,10 +367,10 @@ impl Job {
     }
 
     async fn execute(&mut self, mut task: Task, effects: Vec<Effect>) -> Result<(Task, Next), Halt> {
-        let (mut next, emit, refused) = (Next::Proceed, task.options().definition.emit(), self.refused);
+        let (mut next, emit) = (Next::Proceed, task.options().definition.emit());
         for effect in effects {
             match effect {
-                Effect::Deliver(delivery) => self.deliver(delivery, emit).await?,
+                Effect::Deliver(delivery) => task.note_rejected_results(self.deliver(delivery, emit).await?),
                 Effect::Commit(commit) => {
                     // Deleting a processor also deletes its changelog.
                     let layout = self.parts.placement.layout();
@@ -384,7 +382,8 @@ impl Job {
                     }
                     let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
                     let (start, ends_transaction) = (Instant::now(), self.open_transaction().is_some());
-                    let appended = tokio::time::timeout(wait_max, self.append(commit.changelog)).await;
+                    let records = task.changelog_of(commit);
+                    let appended = tokio::time::timeout(wait_max, self.append(records)).await;
                     appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
                     if ends_transaction {
                         task.note_transaction_cost(start.elapsed());
@@ -397,7 +396,6 @@ impl Job {
                 Effect::StoreFailed { reason } => next = Next::Halt(Halt::Store(reason)),
             }
         }
-        task.note_rejected_results(self.refused - refused);
         Ok((task, next))
     }
 
@@ -433,11 +431,10 @@ impl Job {
         info!(plugin = %self.name, partition = %self.partition(), offset = %position, "task paused");
         self.log(Level::Info, format!("paused at offset {position}"), Vec::new());
         self.entry.set_phase(TaskPhase::Paused);
+        refresh_ends(&self.parts, std::slice::from_ref(&self.entry)).await;
         while *self.commands.borrow_and_update() == Command::Pause {
-            self.refresh_ends().await;
-            // The loop condition handles both a timeout and a new command.
             tokio::select! {
-                _ = tokio::time::timeout(PAUSED_LOOK_INTERVAL, self.commands.changed()) => {}
+                _ = self.commands.changed() => {}
                 query = self.entry.queries.next() => task = self.answer(task, query).await?,
             }
             self.check_commands()?;

@@ -19,6 +19,7 @@ use tracing::{error, warn};
 
 use super::board::{TaskBoard, TaskEntry};
 use super::changelog::{Ids, input_id};
+use super::ends::keep_ends_current;
 use super::local_store::{ChangelogEpoch, Stores};
 use super::run::{Command, Job, panic_text};
 use crate::committer::Committer;
@@ -89,7 +90,13 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     pub(crate) fn start(parts: TaskParts) -> Self {
         let (stop, stopped) = watch::channel(false);
-        let supervising = tokio::spawn(Supervision::new(Arc::new(parts)).run(stopped));
+        let parts = Arc::new(parts);
+        let supervising = tokio::spawn(async move {
+            tokio::select! {
+                () = Supervision::new(parts.clone()).run(stopped) => {}
+                never = keep_ends_current(&parts) => match never {},
+            }
+        });
         Supervisor { stop, supervising }
     }
 
@@ -277,7 +284,12 @@ impl Supervision {
 
     fn start(&mut self, key: Key, wanted: Wanted) {
         let (name, partition) = key.clone();
-        let entry = self.parts.board.add(&name, partition, TaskPhase::Restoring);
+        let of = |topic| TopicPartition { topic, partition };
+        let inputs = Vec::from_iter(wanted.deployed().deployment.inputs().cloned().map(of));
+        let entry = self
+            .parts
+            .board
+            .add(&name, partition, inputs.clone(), TaskPhase::Restoring);
         entry.assign(wanted.assignment());
         let (commands, heard) = watch::channel(wanted.command());
         let Processor {
@@ -286,13 +298,12 @@ impl Supervision {
             measurements,
             ..
         } = wanted.processor.clone();
-        let of = |topic| TopicPartition { topic, partition };
         let (input, right) = (wanted.identity.input, wanted.identity.right.map(|(id, _)| id));
         let changelog = wanted.identity.changelog.unwrap_or_default();
         let job = Job {
             parts: self.parts.clone(),
             owner: crate::owner::of(&deployed.deployment),
-            inputs: deployed.deployment.inputs().cloned().map(of).collect(),
+            inputs,
             ids: Ids {
                 changelog,
                 input: input_id(input, right),
@@ -398,7 +409,7 @@ impl Supervision {
         if self.parts.board.of(name).is_empty() {
             let reason = format!("topic {} does not exist", deployment.input);
             let phase = TaskPhase::Stopped { reason };
-            self.parts.board.add(name, PartitionIndex::new(0), phase);
+            self.parts.board.add(name, PartitionIndex::new(0), Vec::new(), phase);
         }
     }
 

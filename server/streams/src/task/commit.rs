@@ -242,6 +242,19 @@ impl Core {
     }
 }
 
+impl Commit {
+    pub(super) fn count_rejected_results(&mut self, count: u64) {
+        // Each commit begins with its progress record.
+        let value = &mut self.changelog[0].value;
+        let decoded = value.take().and_then(|it| Progress::decode(it).ok());
+        let mut progress = decoded.expect("the task has just encoded its progress");
+        if let Some(tally) = &mut progress.tally {
+            tally.counts.rejected_results += count;
+        }
+        *value = Some(progress.encode());
+    }
+}
+
 /// The time from one commit to the next while output waits. A commit writes every changed pane and waits for several syncs, so
 /// the interval grows with both costs.
 fn output_interval(uncommitted_bytes: usize, transaction_cost: Duration) -> Duration {
