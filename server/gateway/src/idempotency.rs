@@ -8,6 +8,7 @@
 //!
 //! The topic is read with its uncommitted records, so that an open transaction does not delay other keys.
 
+mod clock;
 mod table;
 mod transactional;
 
@@ -28,6 +29,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::problem::Problem;
+use clock::{Clock, Now};
 use table::{Entry, Hash, Stage, Table};
 pub(crate) use transactional::TransactionalKey;
 
@@ -48,6 +50,7 @@ pub(crate) struct IdempotencyKeys {
     client: Client,
     producer: Producer,
     known: Mutex<Known>,
+    clock: Mutex<Clock>,
 }
 
 impl IdempotencyKeys {
@@ -56,7 +59,12 @@ impl IdempotencyKeys {
             client,
             producer,
             known: Mutex::default(),
+            clock: Mutex::new(Clock::new(now(), Instant::now())),
         })
+    }
+
+    async fn now(&self) -> Now {
+        self.clock.lock().await.read(now(), Instant::now())
     }
 
     /// Runs `write` if this is the first request with its key. Otherwise returns the first one's response.
@@ -185,7 +193,8 @@ impl KeyedRequest {
                 .locate(&self.context, &partition, Start::Latest, Isolation::ReadUncommitted)
                 .await?;
             let mut known = self.keys.known.lock().await;
-            known.table.expire(now());
+            let now = self.keys.now().await;
+            known.table.expire(now);
             if let Some(seen) = known.epoch.filter(|seen| Some(*seen) < epoch) {
                 match client.check_position(&self.context, &partition, known.next, seen).await {
                     Ok(()) => known.epoch = epoch,
@@ -197,7 +206,7 @@ impl KeyedRequest {
             if known.topic_id != Some(topic_id) || known.table.is_empty() {
                 *known = Known {
                     topic_id: Some(topic_id),
-                    next: self.position(Start::Time(table::horizon(now()))).await?,
+                    next: self.position(Start::Time(now.horizon())).await?,
                     epoch,
                     table: Table::default(),
                 };

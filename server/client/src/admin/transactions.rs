@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{
-    BrokerId, ErrorCode, Gather, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition,
+    BrokerId, ErrorCode, Gather, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition,
 };
 use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions_response::TransactionState;
@@ -15,7 +15,9 @@ use tokio::task::JoinSet;
 use super::answer_of;
 use super::probe::PROBE_WAIT_MAX;
 use crate::topic_rows::partitions_from;
-use crate::{CallContext, Client, Error, ProducerOptions, Target, TransactionalProducer};
+use crate::{
+    CallContext, Client, Error, FetchLimits, Isolation, ProducerOptions, Start, Target, TransactionalProducer,
+};
 
 const STATE_TOPIC: &str = "__transaction_state";
 const ONGOING: &str = "Ongoing";
@@ -87,8 +89,10 @@ fn is_open(state: &str) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[must_use]
 pub enum TransactionAbort {
-    /// The producer is fenced. Its transaction is aborted, unless it was committed just before that.
+    /// The producer is fenced, and its transaction is aborted.
     Aborted,
+    /// The producer is fenced, but it committed its transaction just before that.
+    CommittedFirst,
     /// The producer is fenced. It had no open transaction.
     NoneOpen,
     /// Nothing was changed, because a commit cannot be taken back.
@@ -243,6 +247,9 @@ impl Client {
         transactional_id: &str,
     ) -> Result<TransactionAbort, Error> {
         // Fencing an unknown id would create it.
+        let partitions = self.describe_transaction(context, transactional_id).await?.partitions;
+        let open = self.open_transactions(context, &partitions).await.transactions;
+        // A transaction that has ended during this lookup must not be taken for open.
         let found = self.describe_transaction(context, transactional_id).await?;
         if found.state == PREPARE_COMMIT {
             return Ok(TransactionAbort::AlreadyCommitting);
@@ -258,11 +265,42 @@ impl Client {
                 _ => Err(error),
             };
         }
-        Ok(if found.is_open() {
-            TransactionAbort::Aborted
-        } else {
-            TransactionAbort::NoneOpen
-        })
+        if !found.is_open() {
+            return Ok(TransactionAbort::NoneOpen);
+        }
+        // The response to the fence is the same whether it came first or the producer's commit did.
+        for transaction in open.iter().filter(|it| it.producer.id == found.producer_id) {
+            match self
+                .is_committed(context, &transaction.partition, transaction.first_offset)
+                .await
+            {
+                Ok(Some(true)) => return Ok(TransactionAbort::CommittedFirst),
+                Ok(Some(false)) => break,
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(TransactionAbort::Aborted)
+    }
+
+    /// Whether the record at `offset` is committed or aborted. `None` if its transaction is open, or an older one hides its end.
+    ///
+    /// # Errors
+    /// See [`Client::fetch`].
+    pub async fn is_committed(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> Result<Option<bool>, Error> {
+        let limits = FetchLimits {
+            records_max: 1,
+            bytes_max: 1,
+            isolation: Isolation::ReadCommitted,
+            ..FetchLimits::default()
+        };
+        let fetched = self.fetch(context, partition, Start::Offset(offset), &limits).await?;
+        let is_read = fetched.records.first().is_some_and(|it| it.offset == offset);
+        Ok((fetched.next > offset).then_some(is_read))
     }
 }
 

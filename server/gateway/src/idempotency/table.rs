@@ -15,8 +15,8 @@ use bytes::Bytes;
 use model::record_batch::Record;
 use model::{Offset, Timestamp};
 
-/// How long a key is remembered after its last change.
-const LIFETIME_MILLIS: i64 = 10 * 60 * 1000;
+use super::clock::Now;
+
 /// A request makes two changes. Forgetting a key early would allow duplicates, so new keys are refused instead.
 const RECORDS_MAX: usize = 2_000_000;
 
@@ -73,11 +73,9 @@ impl Table {
         self.changes.push_back((entry.timestamp, key));
     }
 
-    pub(super) fn expire(&mut self, now: Timestamp) {
-        // A time far ahead comes from a wrong clock, and would keep all later keys.
-        let is_over = |time: Timestamp| time.millis().abs_diff(now.millis()) > LIFETIME_MILLIS as u64;
-        while let Some((_, key)) = self.changes.pop_front_if(|(time, _)| is_over(*time)) {
-            if self.entries.get(&key).is_some_and(|it| is_over(it.timestamp)) {
+    pub(super) fn expire(&mut self, now: Now) {
+        while let Some((_, key)) = self.changes.pop_front_if(|(time, _)| now.has_outlived(*time)) {
+            if self.entries.get(&key).is_some_and(|it| now.has_outlived(it.timestamp)) {
                 self.entries.remove(&key);
             }
         }
@@ -100,11 +98,6 @@ impl Entry {
     pub(super) fn age_millis(&self, now: Timestamp) -> i64 {
         now.millis().saturating_sub(self.timestamp.millis())
     }
-}
-
-/// Records before this time have expired.
-pub(super) fn horizon(now: Timestamp) -> Timestamp {
-    Timestamp::from_millis(now.millis() - LIFETIME_MILLIS)
 }
 
 pub(super) fn value(stage: Stage, fingerprint: Hash, payload: &[u8]) -> Bytes {
@@ -150,6 +143,8 @@ mod tests {
     use super::Stage::{Answered, Begun, Claimed, Committed, Prepared, Released, Unknown};
     use super::*;
 
+    const LIFETIME_MILLIS: i64 = 10 * 60 * 1000;
+
     /// The offset of the record that counts at `now`. Releases name offset 0.
     fn deciding(stages: &[Stage], now: i64) -> Option<i64> {
         let log: Vec<(Stage, i64)> = stages.iter().map(|stage| (*stage, 0)).collect();
@@ -168,7 +163,7 @@ mod tests {
                 headers: Vec::new(),
             });
         }
-        table.expire(Timestamp::from_millis(now));
+        table.expire(Now([Timestamp::from_millis(now); 2]));
         table.get(&[1; 16]).map(|it| (it.stage, it.offset.get()))
     }
 

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use client::{CallContext, FetchLimits, Isolation, Producer, Start};
+use client::{CallContext, Producer};
 use model::Offset;
 use tokio::time::{Instant, sleep};
 
@@ -123,22 +123,15 @@ impl TransactionalKey {
         if entry.stage == Stage::Committed {
             return Ok(Outcome::Committed);
         }
-        let limits = FetchLimits {
-            records_max: 1,
-            bytes_max: 1,
-            isolation: Isolation::ReadCommitted,
-            ..FetchLimits::default()
-        };
         let (request, partition) = (&self.request, partition());
         let client = &request.keys.client;
-        let fetched = client
-            .fetch(&request.context, &partition, Start::Offset(entry.offset), &limits)
-            .await?;
-        Ok(match fetched.records.first() {
-            Some(record) if record.offset == entry.offset => Outcome::Committed,
-            _ if fetched.next > entry.offset => Outcome::Aborted,
-            _ => Outcome::Undecided,
-        })
+        Ok(
+            match client.is_committed(&request.context, &partition, entry.offset).await? {
+                Some(true) => Outcome::Committed,
+                Some(false) => Outcome::Aborted,
+                None => Outcome::Undecided,
+            },
+        )
     }
 }
 

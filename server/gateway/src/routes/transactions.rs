@@ -124,6 +124,10 @@ pub(crate) async fn abort(
     let was_open = match gateway.client.abort_transaction(&context, &id).await? {
         TransactionAbort::Aborted => true,
         TransactionAbort::NoneOpen => false,
+        TransactionAbort::CommittedFirst => {
+            let detail = format!("the producer of {id} is fenced, but it committed its transaction just before that");
+            return Err(Problem::conflict("already_committed", detail));
+        }
         TransactionAbort::AlreadyCommitting => {
             let detail =
                 format!("the transaction of {id} is committed, and waits for its partitions to take the markers");

@@ -181,6 +181,33 @@ async fn an_abort_by_id_fences_the_producer_unless_the_id_is_unknown_or_commits(
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_abort_by_id_says_if_a_commit_came_first() {
+    let node = cluster();
+    let (mut producer, client, context) = (open(&node).await, node.client(), context());
+    node.fail_next(ApiKey::InitProducerId, [Fault::Delay(Duration::from_secs(2))]);
+    let (outcome, committed) = tokio::join!(client.abort_transaction(&context, "t"), async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        producer.commit().await
+    });
+    assert!(committed.is_ok(), "{committed:?}");
+    assert_eq!(outcome.unwrap(), TransactionAbort::CommittedFirst);
+    assert_eq!(node.committed_values(0), ["a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_abort_by_id_that_is_decided_succeeds_although_its_markers_wait() {
+    let node = cluster();
+    let (_producer, client, context) = (open(&node).await, node.client(), context());
+    let busy = std::iter::repeat_with(|| Fault::Refuse(ErrorCode::ConcurrentTransactions));
+    node.fail_next(ApiKey::InitProducerId, busy.take(100_000));
+    let (outcome, ()) = tokio::join!(client.abort_transaction(&context, "t"), async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        node.state().transactions.get_mut("t").unwrap().state = "PrepareAbort";
+    });
+    assert_eq!(outcome.unwrap(), TransactionAbort::Aborted);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_does_not_describe_producers_leaves_its_partition_unchecked() {
     let node = cluster();
     node.append_transactional(0, 70, "open");
