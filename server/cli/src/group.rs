@@ -16,8 +16,7 @@ use self::lag::{GroupProgress, Progress, TotalLag, add_log_offsets};
 use crate::config::{group_id, topic_name};
 use crate::offset_argument::OffsetArgument;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, cell, counted, ignore_closed_pipe, joined, print_json, print_line, tell};
-use crate::transaction::held_back;
+use crate::output::{Table, cell, counted, ignore_closed_pipe, joined, print_json, print_line, printable, tell};
 
 const SEEK_EXAMPLES: &str = "\
 Examples:
@@ -185,8 +184,11 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         _ => "",
     };
     print_line(&format!("\ntotal lag {total}{reason}"))?;
+    for note in progress.iter().filter_map(Progress::deleted_note) {
+        print_line(&note)?;
+    }
     for (partition, open) in &stable.held_back_by {
-        print_line(&held_back(partition, &OpenTransaction::from(open)))?;
+        print_line(&printable(&OpenTransaction::from(open).holding_back(partition)))?;
     }
     Ok(())
 }

@@ -1,16 +1,16 @@
 //! `transaction list|describe|abort`: inspects and ends the transactions of all producers.
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use clap::{ArgGroup, Args, Subcommand};
 use client::admin::TransactionAbort;
 use model::{Offset, PartitionIndex, TopicName, TopicPartition, rfc3339};
-use monitor::transaction_documents::{OpenTransaction, PartitionProducers, TransactionDetail, TransactionSummary};
+use monitor::transaction_documents::{PartitionProducers, TransactionDetail, TransactionSummary};
 use serde_json::json;
 
 use crate::config::topic_name;
 use crate::duration::shown;
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
-use crate::output::{Table, cell, ignore_closed_pipe, print_json, print_line, printable, tell};
+use crate::output::{Table, cell, ignore_closed_pipe, print_json, print_line, tell};
 
 const DESCRIBE_EXAMPLES: &str = "\
 Examples:
@@ -183,15 +183,18 @@ async fn describe_partition(session: &Session, partition: &TopicPartition, outpu
 async fn abort(cluster: &ClusterArgs, id: &str, confirm: ConfirmArgs) -> anyhow::Result<()> {
     confirm.confirm(&format!("aborting the transaction of {id} and fencing its producer"))?;
     let Session { client, context } = cluster.connect().await?;
-    let outcome = client.abort_transaction(&context, id).await?;
-    ensure!(
-        outcome != TransactionAbort::AlreadyCommitting,
-        "the transaction of {id} is committed, and waits for its partitions to take the markers; see `millstream cluster health`"
-    );
-    tell(&match outcome {
-        TransactionAbort::NoneOpen => format!("{id} had no open transaction; its producer is fenced"),
-        _ => format!("the transaction of {id} is aborted, and its producer is fenced"),
-    });
+    match client.abort_transaction(&context, id).await? {
+        TransactionAbort::Aborted => tell(&format!(
+            "the transaction of {id} is aborted, and its producer is fenced"
+        )),
+        TransactionAbort::NoneOpen => tell(&format!("{id} had no open transaction; its producer is fenced")),
+        TransactionAbort::CommittedFirst => {
+            bail!("the producer of {id} is fenced, but it committed its transaction just before that")
+        }
+        TransactionAbort::AlreadyCommitting => bail!(
+            "the transaction of {id} is committed, and waits for its partitions to take the markers; see `millstream cluster health`"
+        ),
+    }
     Ok(())
 }
 
@@ -207,25 +210,6 @@ async fn abort_hanging(
     client.abort_hanging_transaction(&context, partition, start).await?;
     tell(&format!("{what} is aborted"));
     Ok(())
-}
-
-/// One sentence that names the producer, its transactional ID and the age.
-pub(crate) fn held_back(partition: &TopicPartition, open: &OpenTransaction) -> String {
-    let name = open
-        .transactional_id
-        .as_deref()
-        .map(|id| format!(" ({})", printable(id)));
-    let state = match open.age_ms {
-        Some(age_ms) => format!("open for {}", age(age_ms)),
-        None if open.is_hanging() => "which no coordinator knows".to_owned(),
-        None => "whose coordinator does not tell its age".to_owned(),
-    };
-    format!(
-        "{partition} is held back at offset {} by a transaction of producer {}{}, {state}",
-        open.start_offset,
-        open.producer_id,
-        name.unwrap_or_default()
-    )
 }
 
 fn age(millis: i64) -> String {

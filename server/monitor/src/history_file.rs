@@ -54,17 +54,23 @@ impl HistoryFile {
         }
     }
 
-    pub(crate) async fn load(&self) {
+    /// The first sample after it is saved at once, so that a node that keeps crashing shows each of its restarts.
+    pub(crate) async fn load(&mut self) {
         let (Some(path), stats) = (self.path.clone(), self.stats.clone()) else {
             return;
         };
-        let loading = spawn_blocking(move || match File::open(&path).and_then(decode) {
-            Ok(loaded) => *stats.blocking_write() = loaded,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => warn!(path = %path.display(), %error, "cannot read the history; starting a new one"),
+        let loading = spawn_blocking(move || {
+            match File::open(&path).and_then(decode) {
+                Ok(loaded) => *stats.blocking_write() = loaded,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return false,
+                Err(error) => warn!(path = %path.display(), %error, "cannot read the history; starting a new one"),
+            }
+            true
         });
         // It fails only at shutdown.
-        let _ = loading.await;
+        if loading.await.unwrap_or(false) {
+            self.pause = Duration::ZERO;
+        }
     }
 
     /// Starts a save if one is due. A slow disk does not delay the samples.
@@ -114,7 +120,7 @@ impl HistoryFile {
         let minutes = 1 + (copy.topics.by_name.len() + copy.groups.by_name.len()) / ENTRIES_PER_MINUTE;
         let pause_max = Duration::from_mins(minutes as u64);
         self.pause = if minutes == 1 {
-            pause_max.min(self.pause * 2)
+            (self.pause * 2).clamp(FIRST_PAUSE, pause_max)
         } else {
             pause_max
         };

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use client::admin::GroupSample;
 use client::{CallContext, Client};
-use model::{GroupId, Monotonic};
+use model::{GroupId, Monotonic, Offset, TopicPartition};
 use plugin::running::ProcessorStatus;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard, watch};
 use tokio::task::spawn_blocking;
@@ -112,6 +112,15 @@ impl Monitor {
     /// The statistics of the last sample, however old. Asks for no new one. For threads that may block.
     pub fn blocking_stats(&self) -> RwLockReadGuard<'_, Stats> {
         self.stats.blocking_read()
+    }
+
+    /// Moves a group's committed offsets past the deleted ones that an earlier sample found to be markers or aborted records.
+    pub async fn skip_deleted_markers(&self, group: &GroupId, committed: &mut BTreeMap<TopicPartition, Offset>) {
+        if let Some(group) = self.stats.read().await.groups.by_name.get(group.as_str()) {
+            for (partition, offset) in committed {
+                *offset = group.after_deleted_markers(partition, *offset);
+            }
+        }
     }
 
     /// Like [`Monitor::stats`], and looks up the lag in time of this group before that of others.

@@ -131,6 +131,23 @@ impl TransactionDetail {
 }
 
 impl OpenTransaction {
+    /// One sentence that names the producer, its transactional ID and the age.
+    #[must_use]
+    pub fn holding_back(&self, partition: &TopicPartition) -> String {
+        let name = self.transactional_id.as_deref().map(|id| format!(" ({id})"));
+        let state = match self.age_ms {
+            Some(age_ms) => format!("open for {} s", age_ms / 1000),
+            None if self.is_hanging() => "which no coordinator knows".to_owned(),
+            None => "whose coordinator does not tell its age".to_owned(),
+        };
+        format!(
+            "{partition} is held back at offset {} by a transaction of producer {}{}, {state}",
+            self.start_offset,
+            self.producer_id,
+            name.unwrap_or_default()
+        )
+    }
+
     #[must_use]
     pub fn is_hanging(&self) -> bool {
         self.status == "hanging"

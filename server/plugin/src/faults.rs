@@ -187,7 +187,10 @@ impl ProcessorStatus {
             incomplete(
                 "deleted_unread",
                 "has missed records",
-                format!("In total, {count} of its input records were deleted before it read them. The results lack them."),
+                format!(
+                    "In total, {count} offsets of its input were deleted before it read them. The results lack the records at \
+                     those offsets. Transaction markers and aborted records take offsets too, and are no loss."
+                ),
                 "Raise the input's retention, or keep the processor's lag lower. This fault ends 24 hours after the last loss.",
             )
         })

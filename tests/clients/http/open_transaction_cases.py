@@ -4,9 +4,10 @@ import contextlib
 import json
 import re
 
-from api import Events, call, case, own_node, read, records, topic, values, write
+from api import Events, call, case, own_node, read, records, topic, values, wait_ready, write
 from cluster import until, until_equal
 from consumer_cases import Consumer
+from processors import Processor
 from raw_transactions import raw_producer
 from rest_proxy import Instance, media, refused, unique, v2
 
@@ -102,6 +103,27 @@ def deleted_markers_are_not_reported_as_missed_records():
 
 
 @case
+def deleted_markers_are_no_lag_also_after_a_restart():
+    with own_node() as node:
+        name, group = topic(), unique()
+        with raw_producer() as producer:
+            producer.write(name, 0).commit()
+        call("POST", f"/api/v1/groups/{group}/reset", {"to": "offset", "offset": 1, "topic": name}, ok=200)
+
+        def lags():
+            return get(f"stats/groups/{group}?fresh=true")["partitions"][0]["lag"], get(f"groups/{group}")["lag"]
+
+        until_equal((0, 0), lags, "the lags behind the marker")
+        call("DELETE", records(name), {"partitions": [{"partition": 0}]}, ok=200)
+        assert lags() == (0, 0)
+        node.stop()
+        node.start()
+        wait_ready()
+        write(name, [{"value": 2}])
+        until_equal((1, 1), lags, "the lags after the restart")
+
+
+@case
 def a_new_consumer_waits_for_the_offsets_of_an_open_transaction():
     name, group = topic(), unique()
     write(name, [{"value": 0}, {"value": 1}])
@@ -153,6 +175,19 @@ def a_group_and_a_partition_name_the_transaction_that_holds_them_back():
         assert holders() == [None, None]
         call("GET", f"/api/v1/topics/{name}/partitions/1/producers").problem(404, "unknown_partition")
         call("GET", f"/api/v1/topics/{name}/partitions/-1/producers").problem(400, "invalid_request")
+
+
+@case
+def a_processor_names_the_transaction_that_it_waits_for():
+    with mixed_topic() as (name, producer), Processor(name, rekey={"field": ""}) as copy:
+
+        def waits():
+            return [it["detail"] for it in copy.status()["warnings"] if it["code"] == "open_transaction"]
+
+        [detail] = until(waits, "the transaction is old enough for a warning")
+        assert f"{name}-0 is held back at offset 4 by a transaction of producer {producer.raw.id} ({producer.name})" in detail
+        producer.commit()
+        until_equal([], waits, "the warnings")
 
 
 @case

@@ -11,6 +11,7 @@ use model::{GroupId, Offset, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::options::Session;
+use crate::output::counted;
 
 /// A group, and its progress in its partitions.
 pub(super) struct GroupProgress {
@@ -21,7 +22,6 @@ pub(super) struct GroupProgress {
 pub(super) struct Progress {
     pub(super) partition: TopicPartition,
     pub(super) committed: Option<Offset>,
-    /// Only looked up if there is no committed offset.
     start: Option<Offset>,
     pub(super) end: Option<Offset>,
     /// Only markers and aborted records follow the committed offset.
@@ -65,9 +65,8 @@ impl GroupProgress {
 
 /// Looks up the logs of all rows together. Those of a partition without a leader stay unknown.
 pub(super) async fn add_log_offsets(session: &Session, rows: Vec<&mut Progress>) {
-    let uncommitted = rows.iter().filter(|row| row.committed.is_none());
     let (starts, ends) = tokio::join!(
-        log_offsets(session, uncommitted.map(|row| &row.partition), OffsetSpec::Earliest),
+        log_offsets(session, rows.iter().map(|row| &row.partition), OffsetSpec::Earliest),
         log_offsets(session, rows.iter().map(|row| &row.partition), OffsetSpec::Latest),
     );
     let unread = rows
@@ -105,6 +104,18 @@ impl Progress {
             return Some(0);
         }
         Some(self.end?.since(self.committed?)).filter(|lag| *lag >= 0)
+    }
+
+    /// Explains a lag that includes deleted offsets. Nobody can look up what those were.
+    pub(super) fn deleted_note(&self) -> Option<String> {
+        let deleted = self.start?.since(self.committed?);
+        (deleted > 0).then(|| {
+            format!(
+                "the lag in {} includes {} that the log no longer has: missed records, or transaction markers",
+                self.partition,
+                counted(usize::try_from(deleted).unwrap_or(usize::MAX), "offset")
+            )
+        })
     }
 
     /// The least and the most that the lag can be.
@@ -156,23 +167,31 @@ mod tests {
 
     use super::*;
 
-    /// Each row has the start, the committed offset and the end. -1 is unknown.
+    /// Takes the start, the committed offset and the end. -1 is unknown.
+    fn row(offsets: [i64; 3]) -> Progress {
+        let [start, committed, end] = offsets.map(Offset::from_wire);
+        Progress {
+            partition: TopicPartition {
+                topic: TopicName::new("orders").unwrap(),
+                partition: PartitionIndex::from_wire(0).unwrap(),
+            },
+            committed,
+            start,
+            end,
+            is_caught_up: false,
+            member: None,
+        }
+    }
+
     fn total(rows: &[[i64; 3]]) -> TotalLag {
-        let rows = rows.iter().map(|offsets| {
-            let [start, committed, end] = offsets.map(Offset::from_wire);
-            Progress {
-                partition: TopicPartition {
-                    topic: TopicName::new("orders").unwrap(),
-                    partition: PartitionIndex::from_wire(0).unwrap(),
-                },
-                committed,
-                start,
-                end,
-                is_caught_up: false,
-                member: None,
-            }
-        });
-        TotalLag::of(&rows.collect::<Vec<_>>())
+        TotalLag::of(&Vec::from_iter(rows.iter().copied().map(row)))
+    }
+
+    #[test]
+    fn a_lag_that_includes_deleted_offsets_says_so() {
+        let note = row([5, 3, 9]).deleted_note().unwrap();
+        assert!(note.starts_with("the lag in orders-0 includes 2 offsets"), "{note}");
+        assert_eq!(row([3, 3, 9]).deleted_note(), None);
     }
 
     #[test]

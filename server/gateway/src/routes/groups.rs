@@ -147,17 +147,19 @@ pub(crate) async fn describe(
         .filter_map(|(name, end)| Some((name, end.ok()??.offset)))
         .gather();
     let end_of = |partition: &TopicPartition| ends.get(partition).copied();
+    let mut positions: BTreeMap<_, _> = committed.iter().map(|(name, it)| (name.clone(), it.offset)).gather();
+    gateway.monitor.skip_deleted_markers(&id, &mut positions).await;
     let mut unread = Vec::new();
-    for (partition, committed) in &committed {
-        unread.extend(end_of(partition).map(|end| (partition.clone(), committed.offset..end)));
+    for (partition, position) in &positions {
+        unread.extend(end_of(partition).map(|end| (partition.clone(), *position..end)));
     }
     let (caught_up, stable) = tokio::join!(client.caught_up(unread), client.stable_ends(&context, &ends));
     let offsets: Vec<GroupOffset> = partitions
         .iter()
         .map(|partition| {
             let end = end_of(partition);
-            let committed = committed.get(partition);
-            let is_caught_up = committed.is_some_and(|it| caught_up.contains(partition, it.offset));
+            let (committed, position) = (committed.get(partition), positions.get(partition).copied());
+            let is_caught_up = position.is_some_and(|it| caught_up.contains(partition, it));
             GroupOffset {
                 topic: partition.topic.to_string(),
                 partition: partition.partition.get(),
@@ -165,9 +167,9 @@ pub(crate) async fn describe(
                 end: end.map(|end| end.get()),
                 last_stable_offset: stable.last_stable_offsets.get(partition).map(|offset| offset.get()),
                 held_back_by: stable.held_back_by.get(partition).map(OpenTransaction::from),
-                lag: committed
+                lag: position
                     .zip(end)
-                    .map(|(committed, end)| if is_caught_up { 0 } else { end.since(committed.offset) })
+                    .map(|(position, end)| if is_caught_up { 0 } else { end.since(position) })
                     .filter(|lag| *lag >= 0),
                 member: readers.get(partition).map(|member| (*member).to_owned()),
                 metadata: committed

@@ -1,13 +1,20 @@
 //! `GET /api/v1/processors/{name}/status`: the status of a processor's tasks.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
+use client::CallContext;
 use client::clock::now;
+use model::Gather;
+use monitor::transaction_documents::OpenTransaction;
 use plugin::Deployment;
 use plugin::faults::Fault;
 use plugin::running::{self, TaskPhase, TaskStatus};
 use plugin::tally::RecordCounts;
 use serde::Serialize;
+use tokio::time::timeout;
 use utoipa::ToSchema;
 
 use super::parameters::{Caller, NamedProcessor};
@@ -15,6 +22,11 @@ use super::processors::unknown;
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::task_state::{TaskState, lag};
+
+/// The status is needed most when brokers do not answer, so it does not wait long for them.
+const TRANSACTION_LOOKUP_WAIT_MAX: Duration = Duration::from_millis(500);
+/// A busy producer always has a transaction open. Only an older one is worth a warning.
+const BRIEF_TRANSACTION_MS_MAX: i64 = 5000;
 
 /// The status of a processor.
 #[derive(Serialize, ToSchema)]
@@ -257,5 +269,44 @@ pub(crate) async fn status(
 ) -> Result<Json<ProcessorStatus>, Problem> {
     let mut status = gateway.plugins.pipeline_status(&name).ok_or_else(|| unknown(&name))?;
     gateway.hide_reasons(&context, &mut status);
-    Ok(Json(ProcessorStatus::show(&status)))
+    let mut shown = ProcessorStatus::show(&status);
+    let awaited = timeout(
+        TRANSACTION_LOOKUP_WAIT_MAX,
+        awaited_transaction(&gateway, &context, &status),
+    );
+    shown.warnings.extend(awaited.await.ok().flatten());
+    Ok(Json(shown))
+}
+
+/// A warning that names an open transaction at which a running task has arrived.
+async fn awaited_transaction(
+    gateway: &Gateway,
+    context: &CallContext,
+    status: &running::ProcessorStatus,
+) -> Option<ProcessorFault> {
+    let mut positions = BTreeMap::new();
+    for task in status.tasks.iter().filter(|task| task.phase == TaskPhase::Running) {
+        let sides = [
+            (task.position, task.end_offset),
+            (task.right_position, task.right_end_offset),
+        ];
+        for (topic, (position, end)) in status.deployed.deployment.inputs().zip(sides) {
+            let behind = position.filter(|_| position < end);
+            positions.extend(behind.map(|position| (topic.partition(task.partition), position)));
+        }
+    }
+    let partitions = positions.keys().cloned().gather();
+    let open = gateway.client.open_transactions(context, &partitions).await;
+    open.transactions.iter().find_map(|found| {
+        let shown = OpenTransaction::from(found);
+        let is_awaited = *positions.get(&found.partition)? >= found.first_offset;
+        (is_awaited && shown.age_ms.is_none_or(|it| it >= BRIEF_TRANSACTION_MS_MAX)).then(|| ProcessorFault {
+            code: "open_transaction",
+            title: "The processor waits for an open transaction".to_owned(),
+            detail: format!("{}.", shown.holding_back(&found.partition)),
+            remedy:
+                "It continues when the transaction ends. Check the producer, or use `millstream transaction abort`."
+                    .to_owned(),
+        })
+    })
 }

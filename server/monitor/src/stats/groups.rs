@@ -468,3 +468,12 @@ impl Position {
         self.lag.and(self.waiting.lag_ms(now))
     }
 }
+
+impl Group {
+    pub(crate) fn after_deleted_markers(&self, partition: &TopicPartition, committed: Offset) -> Offset {
+        match self.deleted_markers.get(&partition.to_string()) {
+            Some(&(from, next)) if from == committed.get() => Offset::new(next),
+            _ => committed,
+        }
+    }
+}
