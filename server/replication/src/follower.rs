@@ -131,9 +131,14 @@ impl Follower {
                     return Err(FollowError::CopyTooSlow);
                 }
                 let next_epoch = BatchHeader::parse(records).ok().and_then(|first| first.leader_epoch());
-                let is_unconfirmed =
-                    log.options().compact && next_epoch > asked.last_epoch && *tombstones != RemovedTombstones::None;
-                if is_unconfirmed && high_watermark < asked.offset && asked.offset < ends.high_watermark {
+                let may_end_in_gap =
+                    log.options().compact && high_watermark < asked.offset && asked.offset < ends.high_watermark;
+                // A full response leaves the records for the next one. Only their epoch can confirm the end of this log.
+                if may_end_in_gap && records.is_empty() && !self.has_appended {
+                    return Ok(());
+                }
+                let is_unconfirmed = next_epoch > asked.last_epoch && *tombstones != RemovedTombstones::None;
+                if is_unconfirmed && may_end_in_gap {
                     match committed_end(log, high_watermark) {
                         None => {
                             self.save_if_committed(log, high_watermark, committed)?;

@@ -210,6 +210,23 @@ fn a_record_does_not_survive_in_a_gap_that_the_leader_has_copied_and_is_saved_if
 }
 
 #[test]
+fn an_answer_without_records_does_not_confirm_a_record_in_a_copied_gap() {
+    let [mut a, _, mut c] = with_copied_gap();
+    for replica in [&mut a, &mut c] {
+        tell(replica, alone(3, 2));
+    }
+    fetch_changed(&mut a, &mut c, |answer| {
+        let Fetched::Records { ends, .. } = answer else {
+            panic!("{answer:?}")
+        };
+        *answer = Fetched::records(bytes::Bytes::new(), *ends);
+    });
+    assert_eq!(a.high_watermark(), Offset::new(1));
+    catch_up(&mut a, &mut c);
+    assert_eq!(a.log().size_bytes(), c.log().size_bytes());
+}
+
+#[test]
 fn committed_records_of_an_epoch_that_compaction_has_erased_are_not_reported_as_lost() {
     let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1, 2]);
     let compacted = LogOptions {
