@@ -147,7 +147,8 @@ impl BrokerHalf {
             }],
             ..Default::default()
         };
-        self.call(around, token, &request.into())
+        let connection = write.connection.map_or(0, |it| it.number);
+        self.call(around, token, &request.into(), connection)
             .expect("the write is one batch");
         Ok(None)
     }
@@ -188,7 +189,8 @@ impl BrokerHalf {
             require_stable,
             ..Default::default()
         };
-        let Some((_, Response::OffsetFetch(mut response))) = self.call(around, Token(0), &request.into())?.pop() else {
+        let Some((_, Response::OffsetFetch(mut response))) = self.call(around, Token(0), &request.into(), 0)?.pop()
+        else {
             panic!("OffsetFetch was not answered");
         };
         Ok(response.topics.remove(0).partitions.remove(0))
@@ -213,7 +215,7 @@ impl BrokerHalf {
             }],
             ..Default::default()
         };
-        let answered = self.call(around, Token(committed_offset as u64), &request.into())?;
+        let answered = self.call(around, Token(committed_offset as u64), &request.into(), 0)?;
         anyhow::ensure!(answered.is_empty(), "a commit was not written: {answered:?}");
         Ok(())
     }
@@ -223,6 +225,7 @@ impl BrokerHalf {
         around: &mut Surroundings,
         token: Token,
         request: &Request,
+        connection: u64,
     ) -> anyhow::Result<Vec<(Token, Response)>> {
         let call = Call {
             request,
@@ -233,7 +236,7 @@ impl BrokerHalf {
             },
             client_id: "",
             client_address: Ipv4Addr::LOCALHOST.into(),
-            connection: 0,
+            connection,
             new_producer_id: None,
             entropy: [0; 16],
             topics: &OneTopic,

@@ -75,6 +75,9 @@ impl BrokerHalf {
     }
 
     fn verify(&mut self, ticket: Ticket, write: Write, around: &mut Surroundings) -> Handled {
+        if write.connection.is_some_and(|it| it.process != self.process) {
+            return Err(ErrorCode::NetworkException);
+        }
         let replica = &self.led(write.partition)?.replica;
         let Some(guard) = replica.begin_verification(&header_of(&write))? else {
             return self.append(ticket, &write, None, around);

@@ -40,6 +40,8 @@ pub(crate) struct Write {
     pub(crate) partition: PartitionIndex,
     /// Whether the leader adds the partition to the transaction.
     pub(crate) adds: bool,
+    /// Of a TxnOffsetCommit in the older protocol.
+    pub(crate) connection: Option<Connection>,
     pub(crate) payload: Payload,
 }
 
@@ -112,7 +114,10 @@ impl Surroundings {
         let copies_max = match ask {
             Ask::Coordinator {
                 connection: Some(_), ..
-            } => 1,
+            }
+            | Ask::Write(Write {
+                connection: Some(_), ..
+            }) => 1,
             _ => 2,
         };
         for delay in self.network.arrivals(world, ticket.node(), Some(to)).take(copies_max) {

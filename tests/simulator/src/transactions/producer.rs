@@ -98,7 +98,14 @@ impl Producer {
             self.leaders.entry(partition).or_insert(leader);
         }
         let (mut to, mut ask) = (self.leaders.get(&partition).copied(), self.request(around));
-        if let (Ask::Coordinator { connection, .. }, Protocol::Old) = (&mut ask, self.protocol) {
+        if let Ask::Coordinator { connection, .. }
+        | Ask::Write(Write {
+            connection,
+            payload: Payload::Offset { .. },
+            ..
+        }) = &mut ask
+            && self.protocol == Protocol::Old
+        {
             *connection = to.and_then(|to| self.connect(&nodes[&to], around));
             to = connection.map(|it| it.process.node);
         }
@@ -188,6 +195,7 @@ impl Producer {
                 producer: self.identity.expect("the producer is initialized"),
                 partition,
                 adds: self.protocol == Protocol::V2,
+                connection: None,
                 payload,
             })
         };
@@ -297,15 +305,13 @@ impl Producer {
         let step = &self.steps[0];
         let leader = self.leaders.remove(&step.partition());
         let is_unanswered = matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NetworkException);
-        if let Some(leader) = leader.filter(|_| is_unanswered && step.partition() == TRANSACTIONS_PARTITION) {
+        if let Some(leader) =
+            leader.filter(|_| is_unanswered && [TRANSACTIONS_PARTITION, GROUPS_PARTITION].contains(&step.partition()))
+        {
             self.connections.remove(&leader);
         }
-        let gives_up = match step {
-            Step::Produce(..) => around.world.random.percent(if is_unanswered { 40 } else { 10 }),
-            // In the older protocol, nothing keeps a late TxnOffsetCommit out of the epoch's next transaction.
-            Step::CommitOffset(_) => is_unanswered && self.protocol == Protocol::Old,
-            _ => false,
-        };
+        let may_give_up = matches!(step, Step::Produce(..) | Step::CommitOffset(_));
+        let gives_up = may_give_up && around.world.random.percent(if is_unanswered { 40 } else { 10 });
         if !gives_up && (code.is_retriable() || code == ErrorCode::ConcurrentTransactions) {
             return;
         }
