@@ -61,7 +61,11 @@ impl FreshReports {
                     && after.cluster.has_online_directory(*id, new.directory_of(*id))
             };
             let mut replicas = old.replicas.clone();
-            replicas.retain(|id| has_disk(id) && new.replicas.contains(id));
+            // Two changes may have dropped a new replica before the election, and added it again.
+            let may_have_left = |id: &BrokerId| {
+                new.partition_epoch.get() > old.partition_epoch.get() + 1 && old.adding_replicas.contains(id)
+            };
+            replicas.retain(|id| has_disk(id) && new.replicas.contains(id) && !may_have_left(id));
             let is_up = |id: &&BrokerId| before.cluster.is_active(**id) && !delta.brokers.contains(id);
             let is_established = |id: &&BrokerId| !old.adding_replicas.contains(id);
             let established = replicas.iter().filter(is_established).count();
