@@ -457,6 +457,24 @@ fn an_entry_and_its_marker_outlive_the_aborted_records() {
 }
 
 #[test]
+fn aborted_batches_that_a_repair_restores_after_compaction_stay_aborted() {
+    let script = "1 i2 i3 | i4 i4 i4 | a1 i1 i4 | i2 |";
+    let mut bench = Bench::compacted(script);
+    bench.clean(0);
+    bench.clean(0);
+    assert_eq!(bench.names(".txnindex"), [""; 0]);
+    bench.flip("0.log", 17);
+    bench
+        .log
+        .reader()
+        .scrub(Offset::ZERO, |_| ControlFlow::Continue(()))
+        .unwrap();
+    bench.repair(&Bench::compacted(script));
+    assert_eq!(bench.read(Offset::ZERO).first_offset, Offset::ZERO);
+    assert_eq!(bench.aborted(0..2).unwrap(), [(1, 0)]);
+}
+
+#[test]
 fn a_snapshot_does_not_reopen_a_transaction_that_compaction_has_removed() {
     let mut bench = Bench::compacted("1 5 c5 | a1 i1 i4 | i2 |");
     // The segments are not merged, so the snapshot between the records and their marker stays.

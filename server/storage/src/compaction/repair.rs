@@ -187,7 +187,14 @@ impl<D: Disk> PartitionLog<D> {
         match untrusted_to {
             None => Ok(()),
             Some((to, count)) if to == Offset::MAX || count != truncations => self.reload_producers_from(base),
-            Some((to, _)) => self.discard_derived(end..to),
+            Some((to, _)) => {
+                self.discard_derived(end..to)?;
+                // The peer's copy may have aborted batches that the cleaner has removed here, with their index entries.
+                match self.reader().may_have_gaps() {
+                    true => self.discard_indexes(end),
+                    false => Ok(()),
+                }
+            }
         }
     }
 }

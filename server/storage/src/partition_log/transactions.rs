@@ -147,13 +147,22 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Durably discards the snapshots inside `offsets`, and has the indexes of the segments that overlap them rebuilt.
     pub(crate) fn discard_derived(&self, offsets: Range<Offset>) -> io::Result<()> {
+        self.discard(offsets.clone(), offsets)
+    }
+
+    /// Has the indexes of the segments from `from` on rebuilt.
+    pub(crate) fn discard_indexes(&self, from: Offset) -> io::Result<()> {
+        self.discard(from..from, from..Offset::MAX)
+    }
+
+    fn discard(&self, snapshots: Range<Offset>, offsets: Range<Offset>) -> io::Result<()> {
         if offsets.is_empty() {
             return Ok(());
         }
         let files = &self.shared.transaction_files;
         let _names = files.lock();
         files.discards.fetch_add(1, Ordering::AcqRel);
-        self.remove_snapshots(|at| offsets.start < at && at < offsets.end)?;
+        self.remove_snapshots(|at| snapshots.start < at && at < snapshots.end)?;
         for segment in self.segments().iter() {
             if segment.base_offset < offsets.end && segment.limit().is_none_or(|limit| limit > offsets.start) {
                 let path = Kind::TransactionSum.path(&self.directory, segment.base_offset);
