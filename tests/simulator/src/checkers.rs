@@ -27,7 +27,7 @@ mod synced_majority;
 mod transactional_offsets;
 mod whole_transactions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use metadata::{Delta, Image};
@@ -54,6 +54,8 @@ pub(crate) struct Checkers {
     pub(crate) results: exact_results::ExactResults,
     /// The newest image that any node has seen committed.
     pub(crate) image: Arc<Image>,
+    /// The nodes that have applied committed metadata.
+    pub(crate) nodes_with_commits: BTreeSet<BrokerId>,
     records: BTreeMap<PartitionIndex, CommittedRecords>,
     stable_offsets: BTreeMap<PartitionIndex, Offset>,
     electable: electable_replicas::ElectableReplicas,
@@ -77,6 +79,7 @@ impl Checkers {
         running: &complete_leader::Logs,
     ) {
         self.committed_prefix.on_image(node, image);
+        self.nodes_with_commits.insert(node);
         if image.end_offset > self.image.end_offset {
             if !self.complete_leader.has_lost_records {
                 self.complete_leader

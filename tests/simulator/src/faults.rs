@@ -6,6 +6,7 @@ use metadata::Entropy;
 use model::BrokerId;
 use storage::Durability;
 
+use crate::checkers::Checkers;
 use crate::event::{Event, Input, QuorumInput};
 use crate::node::Node;
 use crate::scenario::{Membership, Scenario};
@@ -118,7 +119,7 @@ impl Faults {
             (Fault::RestoreSnapshot, _) => restore(node, around),
             (Fault::Death, _) if world.random.percent(20) => self.end_for_good(node, scenario, around),
             (Fault::ReplaceDisk, _)
-                if self.may_lose_voter(scenario)
+                if self.may_lose_voter(scenario, &around.checkers)
                     && scenario.in_sync_min > 1
                     && !around.checkers.complete_leader.has_lost_disk =>
             {
@@ -141,14 +142,16 @@ impl Faults {
         }
     }
 
-    /// A quorum survives the loss of a minority of its disks only.
-    pub(crate) fn may_lose_voter(&self, scenario: &Scenario) -> bool {
-        !self.has_lost_voter && scenario.membership == Membership::AutoJoin && scenario.founders >= 3
+    /// A quorum survives the loss of a minority of its disks only. A founder that has yet to see a commit may truncate its whole
+    /// log, and after a crash it takes that for a lost disk.
+    pub(crate) fn may_lose_voter(&self, scenario: &Scenario, checkers: &Checkers) -> bool {
+        let is_founded = (1..=scenario.founders).all(|id| checkers.nodes_with_commits.contains(&BrokerId::new(id)));
+        !self.has_lost_voter && scenario.membership == Membership::AutoJoin && scenario.founders >= 3 && is_founded
     }
 
     /// Founding needs every voter, and the topic three brokers.
     fn end_for_good(&mut self, node: &mut Node, scenario: &Scenario, around: &mut Surroundings) {
-        if self.may_lose_voter(scenario) && !around.checkers.image.topics.is_empty() {
+        if self.may_lose_voter(scenario, &around.checkers) && !around.checkers.image.topics.is_empty() {
             around.world.note(format_args!("node {} never returns", node.key.id));
             (self.has_lost_voter, around.dead) = (true, Some(node.key.id));
             node.lose_power(around);

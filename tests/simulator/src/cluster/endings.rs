@@ -26,7 +26,8 @@ impl Cluster {
         }
         let (scenario, random) = (self.scenario, &mut self.around.world.random);
         let is_intact = !self.around.checkers.complete_leader.has_lost_disk && self.around.dead.is_none();
-        let may_lose_node = scenario.durability == Durability::Fsync && self.faults.may_lose_voter(&scenario);
+        let may_lose_node =
+            scenario.durability == Durability::Fsync && self.faults.may_lose_voter(&scenario, &self.around.checkers);
         if is_intact && may_lose_node && (scenario.in_sync_min == 1 || random.percent(30)) {
             self.survive_outage();
         } else if is_intact && (scenario.durability == Durability::Replicated || !scenario.compacts) {
