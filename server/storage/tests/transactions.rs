@@ -458,7 +458,8 @@ fn an_entry_and_its_marker_outlive_the_aborted_records() {
 
 #[test]
 fn aborted_batches_that_a_repair_restores_after_compaction_stay_aborted() {
-    let script = "1 i2 i3 | i4 i4 i4 | a1 i1 i4 | i2 |";
+    // The other markers keep the cleaner from merging the segments.
+    let script = "1 c2 c3 | c4 c5 c6 | a1 i1 i7 | i8 |";
     let mut bench = Bench::compacted(script);
     bench.clean(0);
     bench.clean(0);
