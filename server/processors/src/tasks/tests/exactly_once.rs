@@ -176,6 +176,24 @@ fn an_owner_takes_its_id_back_but_a_stale_task_does_not() {
 }
 
 #[test]
+fn a_task_says_that_it_waits_for_its_coordinator() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        let mut count = deployment("p", node.upload("count").await);
+        count.guarantee = Guarantee::ExactlyOnce;
+        deploy(&node, "p", &count).await;
+        let waits = |task: &TaskStatus| matches!(&task.phase, TaskPhase::BackingOff { reason } if reason.contains("coordinator of p.task-0"));
+        await_status(&node, "p", waits).await;
+        node.broker.enable_transactions();
+        row(&node, "p", "1").await;
+        node.await_values("p-out", &["1"]).await;
+        node.stop().await;
+    });
+}
+
+#[test]
 fn a_query_commits_what_it_shows() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
