@@ -25,6 +25,9 @@ impl Default for TransactionConfig {
 /// How long a request waits for the previous transaction's markers. It then fails with CONCURRENT_TRANSACTIONS.
 pub(super) const COMPLETION_WAIT_MAX: Duration = Duration::from_millis(500);
 
+/// How long the record of a completed transaction waits for the producer's next change, which would replace it.
+pub(super) const COMPLETION_STORE_DELAY: Duration = Duration::from_millis(100);
+
 /// How many requests may wait for one transaction's markers.
 pub(super) const WAITING_REQUESTS_MAX: usize = 256;
 

@@ -3,7 +3,7 @@
 use model::{ErrorCode, LeaderEpoch, Offset};
 use protocol::Text;
 
-use super::config::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
+use super::config::{COMPLETION_STORE_DELAY, RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
 use super::shard::{TimerKey, TransactionShard};
 use super::state::{Partitions, Status};
 use crate::shard::{Effect, Now, Producer};
@@ -74,9 +74,11 @@ impl TransactionShard {
         }));
     }
 
-    /// If a request has waited to begin the next transaction, one record stores both changes.
+    /// The completion is stored late, because its sync would be one of five for each transaction. If the producer begins
+    /// the next one in time, one record stores both changes. A coordinator that loads the log before then sends the
+    /// markers again, which does no harm.
     fn complete(&mut self, id: &Text, now: Now) {
-        let Some(mut transaction) = self.transactions.get(id).cloned() else {
+        let Some(transaction) = self.transactions.get_mut(id) else {
             return;
         };
         let Status::Prepared { commits } = transaction.status else {
@@ -87,7 +89,9 @@ impl TransactionShard {
             transaction.previous_id = Some(transaction.producer.id);
             transaction.producer = Producer::first_epoch(next_id);
         }
-        self.store(id, Some(transaction), now);
+        (transaction.updated_at, transaction.local.is_unstored) = (now.wall, true);
+        let due = now.monotonic.plus(COMPLETION_STORE_DELAY);
+        self.timers.set(TimerKey::Transaction(id.clone()), due);
         self.resume(id, now);
     }
 }

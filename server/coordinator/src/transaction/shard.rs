@@ -14,7 +14,7 @@ use crate::timers::Timers;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TimerKey {
-    /// The timeout of an ongoing transaction, or the next attempt to complete a prepared one.
+    /// The timeout of an ongoing transaction, or the next attempt to complete a prepared one or to store its completion.
     Transaction(Text),
     /// The oldest request for this id has waited too long.
     Waiting(Text),
@@ -99,7 +99,7 @@ impl TransactionShard {
         let timer = TimerKey::Transaction(id.clone());
         let before = match transaction {
             Some(mut transaction) => {
-                transaction.updated_at = now.wall;
+                (transaction.updated_at, transaction.local.is_unstored) = (now.wall, false);
                 match transaction.status {
                     Status::Ongoing => self.timers.set(timer, transaction.local.deadline),
                     _ => self.timers.cancel(&timer),
@@ -192,6 +192,7 @@ impl TransactionShard {
             Status::Ongoing if deadline <= now.monotonic => self.abort_and_fence(id, now),
             Status::Ongoing => self.timers.set(TimerKey::Transaction(id.clone()), deadline),
             Status::Prepared { .. } => self.send_markers(id, now, effects),
+            Status::Complete { .. } if transaction.local.is_unstored => self.store(id, Some(transaction.clone()), now),
             Status::Empty | Status::Complete { .. } => {}
         }
     }

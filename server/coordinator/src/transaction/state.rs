@@ -75,6 +75,8 @@ pub(super) struct Local {
     pub(super) has_early_commit: bool,
     /// How often its markers have been sent.
     pub(super) attempts: u32,
+    /// Whether it is complete, while the log still has it as prepared.
+    pub(super) is_unstored: bool,
 }
 
 impl Status {

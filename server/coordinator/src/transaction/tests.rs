@@ -422,9 +422,9 @@ fn a_write_that_fails_is_undone_and_the_coordinators_own_are_repeated() {
     world.is_log_full = true;
     world.write_markers();
     world.pass(1000);
-    assert_eq!(world.status(), Some("PrepareAbort"));
     world.is_log_full = false;
     world.pass(1000);
+    world.fail_over();
     assert_eq!((world.status(), world.markers.len()), (Some("CompleteAbort"), 0));
 }
 
@@ -459,6 +459,7 @@ fn a_producer_gets_a_new_id_when_its_epochs_run_out() {
         world.write_markers().producer,
         crate::Producer::from_wire(old.0, i16::MAX).unwrap()
     );
+    world.pass(1000);
     world.fail_over();
     assert_eq!(world.call(5, end(old, true)), Ok(new));
     assert_eq!(world.call(3, add(new, &[0])), Ok(NOBODY));
@@ -482,4 +483,26 @@ fn an_id_expires_only_after_its_transaction_is_complete() {
     world.pass(EIGHT_DAYS_MS);
     world.fail_over();
     assert_eq!(world.status(), None);
+}
+
+#[test]
+fn a_completion_is_stored_late_unless_the_next_transaction_replaces_it() {
+    let (mut world, producer) = World::ongoing();
+    let commit = |world: &mut World| {
+        world.call(3, end(producer, true)).unwrap();
+        world.write_markers();
+        world.log.len()
+    };
+    let before = commit(&mut world);
+    world.call(3, add(producer, &[0])).unwrap();
+    world.pass(1000);
+    assert_eq!(world.log.len(), before + 1);
+
+    commit(&mut world);
+    world.fail_over();
+    assert_eq!(world.status(), Some("PrepareCommit"));
+    assert!(world.write_markers().commits);
+    world.pass(1000);
+    world.fail_over();
+    assert_eq!((world.status(), world.markers.len()), (Some("CompleteCommit"), 0));
 }
