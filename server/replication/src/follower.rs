@@ -18,10 +18,10 @@ use std::io;
 
 use model::record_batch::{BatchError, BatchHeader, Batches};
 use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, Timestamp};
-use storage::{AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog, ReadRequest, Wait};
+use storage::{AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog};
 
 use crate::fetch::{FetchPosition, Fetched};
-use crate::high_watermark::counted;
+use crate::high_watermark::{batch_end, counted};
 use crate::tombstones::{RemovedTombstones, compacted_to};
 
 /// The time between two attempts at a copy that takes too long.
@@ -294,14 +294,7 @@ fn common_end<D: Disk>(log: &PartitionLog<D>, leader_end: EpochEnd) -> Offset {
 
 /// The end of the batch that reaches the high watermark, which can lie in a gap. `None` if no such batch can be read.
 fn committed_end<D: Disk>(log: &PartitionLog<D>, high_watermark: Offset) -> Option<Offset> {
-    let request = ReadRequest {
-        from: Offset::from_wire(high_watermark.get() - 1)?,
-        max_bytes: 1,
-        up_to: Offset::MAX,
-        min_one: true,
-        wait: Wait::Allowed,
-    };
-    Some(log.reader().read(request).ok()?.next_offset.max(high_watermark))
+    Some(batch_end(log, Offset::from_wire(high_watermark.get() - 1)?)?.max(high_watermark))
 }
 
 fn is_empty<D: Disk>(log: &PartitionLog<D>) -> bool {

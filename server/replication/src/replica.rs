@@ -19,7 +19,7 @@ use model::{BrokerId, ErrorCode, Monotonic, Offset};
 use storage::{Disk, Durability, LogOptions, PartitionLog, SyncDone, SyncHandle};
 
 use crate::follower::Follower;
-use crate::high_watermark::counted;
+use crate::high_watermark::{counted, known_committed};
 use crate::leader::Leader;
 use crate::partition_state::PartitionState;
 use crate::waiters::{WaiterId, WaiterNumbers, Waiters};
@@ -93,6 +93,7 @@ impl<D: Disk> Replica<D> {
             log.sync_now()?;
         }
         let high_watermark = high_watermark.min(log.log_end_offset()).max(log.log_start_offset());
+        let high_watermark = known_committed(&log, high_watermark);
         log.recall_markers(high_watermark)?;
         Ok(Replica {
             broker,

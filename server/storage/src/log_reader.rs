@@ -269,16 +269,18 @@ impl<D: Disk> LogReader<D> {
         let mut exact = Vec::new();
         for entry in with_records.take(count_max) {
             exact.insert(0, *entry);
-            let before = Offset::from_wire(entry.start_offset.get() - 1);
-            if self.shared.has_gaps.load(Ordering::Relaxed)
-                && before.is_some_and(|before| {
-                    matches!(self.bytes_between(before, entry.start_offset, Wait::Allowed), Ok(0))
-                })
-            {
+            if self.follows_gap(entry.start_offset) {
                 break;
             }
         }
         exact
+    }
+
+    /// Whether compaction has left no batch that has the offset before `offset`. This may wait for the disk.
+    #[must_use]
+    pub fn follows_gap(&self, offset: Offset) -> bool {
+        let is_missing = |before| matches!(self.bytes_between(before, offset, Wait::Allowed), Ok(0));
+        self.may_have_gaps() && Offset::from_wire(offset.get() - 1).is_some_and(is_missing)
     }
 
     /// The latest leader epoch, and where it began.

@@ -356,3 +356,19 @@ fn a_leader_does_not_vouch_for_gaps_that_it_has_copied() {
     catch_up(&mut c, &mut b);
     assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (2, 4));
 }
+
+#[test]
+fn a_record_does_not_survive_in_a_copied_gap_if_a_crash_has_lowered_the_high_watermark_of_the_leader() {
+    let [mut a, _, c] = with_copied_gap();
+    let mut c = Replica::open(c.broker, c.log, Offset::ZERO).unwrap();
+    for replica in [&mut a, &mut c] {
+        // Below its minimum of in-sync replicas, the leader commits nothing.
+        let waiting = PartitionState {
+            in_sync_min: 2,
+            ..alone(3, 2)
+        };
+        tell(replica, waiting);
+    }
+    catch_up(&mut a, &mut c);
+    assert_eq!(a.log().size_bytes(), c.log().size_bytes());
+}
