@@ -189,7 +189,11 @@ impl Task {
     /// Reports results that their topic has refused. Call it after each delivery.
     pub fn note_rejected_results(&mut self, count: u64) {
         self.rejected_results += count;
-        self.operator.core_mut().tally.counts.rejected_results += count;
+        let core = self.operator.core_mut();
+        core.tally.counts.rejected_results += count;
+        if let Some(reopening) = core.reopening.as_mut().filter(|_| count > 0) {
+            reopening.count_rejected_results(count);
+        }
     }
 
     /// Returns the records to append for a commit of the last step. They include the results that were refused since that step.
