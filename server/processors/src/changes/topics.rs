@@ -74,7 +74,8 @@ async fn internal_replication(writer: &Writer<'_>) -> u16 {
     let factor = described.unwrap_or_default().into_iter();
     let mut factor = factor.filter(|entry| entry.name == REPLICATION_KEY);
     let factor: u16 = factor.next().and_then(|entry| entry.value?.parse().ok()).unwrap_or(1);
-    factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX))
+    // The list is empty while the only broker is fenced, or if the lookup has failed.
+    factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX)).max(1)
 }
 
 /// Ensures that a processor's topics exist. Returns the number of partitions of its input.
