@@ -187,6 +187,9 @@ async fn abort(cluster: &ClusterArgs, id: &str, confirm: ConfirmArgs) -> anyhow:
         TransactionAbort::Aborted => tell(&format!(
             "the transaction of {id} is aborted, and its producer is fenced"
         )),
+        TransactionAbort::Unconfirmed => tell(&format!(
+            "the producer of {id} is fenced, and its transaction has ended; none of its records could be read, so a commit may have come first"
+        )),
         TransactionAbort::NoneOpen => tell(&format!("{id} had no open transaction; its producer is fenced")),
         TransactionAbort::CommittedFirst => {
             bail!("the producer of {id} is fenced, but it committed its transaction just before that")

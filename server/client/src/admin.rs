@@ -52,7 +52,7 @@ pub use state::{
     ReplicaLog, Selection,
 };
 pub use topics::{CreatedTopic, NewTopic};
-pub use transactions::{TransactionAbort, TransactionDescription, TransactionList, TransactionListing};
+pub use transactions::{Outcome, TransactionAbort, TransactionDescription, TransactionList, TransactionListing};
 
 use model::ErrorCode;
 use protocol::{Request, Response};

@@ -209,7 +209,8 @@ def transactions_are_listed_described_and_aborted():
         by_offset = f"/api/v1/topics/{name}/partitions/0/transactions"
         assert "transactional id" in call("POST", f"{by_offset}/0/abort", {}).problem(409, "invalid_txn_state")["detail"]
         call("POST", f"{by_offset}/1/abort", {}).problem(404, "resource_not_found")
-        assert [call("POST", f"{path}/abort", {}, ok=200).json["was_open"] for _ in range(2)] == [True, False]
+        for is_first in (True, False):
+            assert call("POST", f"{path}/abort", {}, ok=200).json == {"was_open": is_first, "aborted": is_first}
         assert values(read(name)) == [1] and call("GET", path, ok=200).json["age_ms"] is None
     call("GET", f"{TRANSACTIONS}/{prefix}").problem(404, "transactional_id_not_found")
     call("POST", f"{TRANSACTIONS}/{prefix}/abort", {}).problem(404, "transactional_id_not_found")

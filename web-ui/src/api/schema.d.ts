@@ -3689,7 +3689,9 @@ export interface components {
         };
         /** @description The result of an abort. The producer is fenced in either case. */
         TransactionAborted: {
-            /** @description Whether it had an open transaction. That is now aborted, unless the producer committed it at the last moment. */
+            /** @description Whether that transaction is known to be aborted. If none of its records can be read, the producer's commit may have come first. */
+            aborted: boolean;
+            /** @description Whether it had an open transaction. */
             was_open: boolean;
         };
         /** @description The latest transaction of a transactional id. */
@@ -6716,7 +6718,7 @@ export interface operations {
                     "application/json": components["schemas"]["TransactionAborted"];
                 };
             };
-            /** @description The transaction is already committing */
+            /** @description The producer has committed the transaction */
             409: {
                 headers: {
                     [name: string]: unknown;

@@ -29,7 +29,7 @@ export function TransactionPage() {
   const query = useQuery(transactionQuery(id));
   const { data } = query;
   const [isAborting, setAborting] = useState(false);
-  const [wasLate, setLate] = useState(false);
+  const [outcome, setOutcome] = useState<Awaited<ReturnType<typeof abortTransaction>>>();
   return (
     <>
       <PageHead
@@ -49,7 +49,14 @@ export function TransactionPage() {
           All transactions
         </Link>
       </QueryState>
-      {wasLate && <Note tone="warn">The transaction had already ended, so nothing was aborted. The producer is fenced.</Note>}
+      {outcome?.aborted === false && (
+        <Note tone="warn">
+          {outcome.was_open
+            ? "The transaction has ended. None of its messages could be read, so a commit may have come first."
+            : "The transaction had already ended, so nothing was aborted."}{" "}
+          The producer is fenced.
+        </Note>
+      )}
       {data !== undefined && <Facts transaction={data} />}
       {data !== undefined && data.partitions.length > 0 && <Partitions partitions={data.partitions} />}
       {isAborting && (
@@ -57,7 +64,7 @@ export function TransactionPage() {
           title="Abort transaction"
           failure="Could not abort the transaction"
           isDangerous
-          request={async () => setLate(!(await abortTransaction(id)).was_open)}
+          request={async () => setOutcome(await abortTransaction(id))}
           onClose={() => setAborting(false)}
         >
           <p>

@@ -85,12 +85,23 @@ fn is_open(state: &str) -> bool {
     state == ONGOING || state.starts_with(PREPARE)
 }
 
+/// How a transaction has ended, as a reader of committed records sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Outcome {
+    Committed,
+    Aborted,
+    /// It is open, or an older transaction hides its end.
+    Undecided,
+}
+
 /// The outcome of [`Client::abort_transaction`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[must_use]
 pub enum TransactionAbort {
     /// The producer is fenced, and its transaction is aborted.
     Aborted,
+    /// The producer is fenced, and its transaction has ended. No record of it could be read, so a commit may have come first.
+    Unconfirmed,
     /// The producer is fenced, but it committed its transaction just before that.
     CommittedFirst,
     /// The producer is fenced. It had no open transaction.
@@ -270,28 +281,26 @@ impl Client {
         }
         // The response to the fence is the same whether it came first or the producer's commit did.
         for transaction in open.iter().filter(|it| it.producer.id == found.producer_id) {
-            match self
-                .is_committed(context, &transaction.partition, transaction.first_offset)
-                .await
-            {
-                Ok(Some(true)) => return Ok(TransactionAbort::CommittedFirst),
-                Ok(Some(false)) => break,
-                Ok(None) | Err(_) => {}
+            let outcome = self.outcome_of(context, &transaction.partition, transaction.first_offset);
+            match outcome.await {
+                Ok(Outcome::Committed) => return Ok(TransactionAbort::CommittedFirst),
+                Ok(Outcome::Aborted) => return Ok(TransactionAbort::Aborted),
+                Ok(Outcome::Undecided) | Err(_) => {}
             }
         }
-        Ok(TransactionAbort::Aborted)
+        Ok(TransactionAbort::Unconfirmed)
     }
 
-    /// Whether the record at `offset` is committed or aborted. `None` if its transaction is open, or an older one hides its end.
+    /// How the transaction of the record at `offset` has ended.
     ///
     /// # Errors
     /// See [`Client::fetch`].
-    pub async fn is_committed(
+    pub async fn outcome_of(
         &self,
         context: &CallContext,
         partition: &TopicPartition,
         offset: Offset,
-    ) -> Result<Option<bool>, Error> {
+    ) -> Result<Outcome, Error> {
         let limits = FetchLimits {
             records_max: 1,
             bytes_max: 1,
@@ -299,8 +308,11 @@ impl Client {
             ..FetchLimits::default()
         };
         let fetched = self.fetch(context, partition, Start::Offset(offset), &limits).await?;
-        let is_read = fetched.records.first().is_some_and(|it| it.offset == offset);
-        Ok((fetched.next > offset).then_some(is_read))
+        Ok(match fetched.records.first() {
+            _ if fetched.next <= offset => Outcome::Undecided,
+            Some(record) if record.offset == offset => Outcome::Committed,
+            _ => Outcome::Aborted,
+        })
     }
 }
 

@@ -16,6 +16,7 @@
 use std::sync::Arc;
 
 use axum::response::Response;
+use client::admin::Outcome;
 use client::{CallContext, Producer};
 use model::Offset;
 use tokio::time::{Instant, sleep};
@@ -34,14 +35,6 @@ pub(crate) struct TransactionalKey {
     request: KeyedRequest,
     /// The last record that the request's transaction has written for the key.
     last: Option<Offset>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Outcome {
-    Committed,
-    Aborted,
-    /// It is open, or an older transaction hides its end.
-    Undecided,
 }
 
 impl TransactionalKey {
@@ -125,13 +118,7 @@ impl TransactionalKey {
         }
         let (request, partition) = (&self.request, partition());
         let client = &request.keys.client;
-        Ok(
-            match client.is_committed(&request.context, &partition, entry.offset).await? {
-                Some(true) => Outcome::Committed,
-                Some(false) => Outcome::Aborted,
-                None => Outcome::Undecided,
-            },
-        )
+        client.outcome_of(&request.context, &partition, entry.offset).await
     }
 }
 

@@ -52,8 +52,10 @@ pub(crate) struct Transactions {
 /// The result of an abort. The producer is fenced in either case.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TransactionAborted {
-    /// Whether it had an open transaction. That is now aborted, unless the producer committed it at the last moment.
+    /// Whether it had an open transaction.
     was_open: bool,
+    /// Whether that transaction is known to be aborted. If none of its records can be read, the producer's commit may have come first.
+    aborted: bool,
 }
 
 /// List transactional ids
@@ -111,7 +113,7 @@ pub(crate) async fn describe(
     request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses(
         (status = 200, description = "The producer is fenced", body = TransactionAborted),
-        (status = 409, description = "The transaction is already committing", body = Document),
+        (status = 409, description = "The producer has committed the transaction", body = Document),
     )
 )]
 pub(crate) async fn abort(
@@ -121,9 +123,10 @@ pub(crate) async fn abort(
     body: SmallBody,
 ) -> Result<Json<TransactionAborted>, Problem> {
     expect_nothing(&body)?;
-    let was_open = match gateway.client.abort_transaction(&context, &id).await? {
-        TransactionAbort::Aborted => true,
-        TransactionAbort::NoneOpen => false,
+    let (was_open, aborted) = match gateway.client.abort_transaction(&context, &id).await? {
+        TransactionAbort::Aborted => (true, true),
+        TransactionAbort::Unconfirmed => (true, false),
+        TransactionAbort::NoneOpen => (false, false),
         TransactionAbort::CommittedFirst => {
             let detail = format!("the producer of {id} is fenced, but it committed its transaction just before that");
             return Err(Problem::conflict("already_committed", detail));
@@ -134,7 +137,7 @@ pub(crate) async fn abort(
             return Err(Problem::conflict("already_committed", detail));
         }
     };
-    Ok(Json(TransactionAborted { was_open }))
+    Ok(Json(TransactionAborted { was_open, aborted }))
 }
 
 /// List a partition's producers and their open transactions

@@ -216,3 +216,12 @@ async fn a_leader_that_does_not_describe_producers_leaves_its_partition_unchecke
     let found = node.client().open_transactions(&context(), &partitions).await;
     assert_eq!((found.transactions.len(), found.unchecked), (0, partitions));
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_abort_by_id_says_if_it_cannot_read_the_outcome() {
+    let node = cluster();
+    let _producer = open(&node).await;
+    node.fail_next(ApiKey::Fetch, [Fault::Refuse(ErrorCode::TopicAuthorizationFailed)]);
+    let outcome = node.client().abort_transaction(&context(), "t").await;
+    assert_eq!(outcome.unwrap(), TransactionAbort::Unconfirmed);
+}
