@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use crate::faults::Allowance;
 use crate::host::Digest;
 use crate::operation::Operation;
+use crate::stage::Stage;
 use crate::string_encoded::{optional_text, text, texts};
 
 /// The topic of modules.
@@ -219,6 +220,9 @@ pub struct Deployment {
     /// On whose behalf the tasks read and write. `None` for an anonymous caller.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub owner: Option<Owner>,
+    /// Set if the processor belongs to a pipeline.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub stage: Option<Stage>,
 }
 
 /// The caller that has last deployed, replayed, rolled back or promoted a processor.
@@ -287,7 +291,9 @@ impl Deployment {
 
     /// The inputs, each with the field that names it.
     pub fn read_topics(&self) -> impl Iterator<Item = (&'static str, &TopicName)> {
-        let right = self.operation.join.iter().map(|join| ("join.with", join.with()));
+        // Both sides of a pipeline's join arrive in one topic.
+        let join = self.operation.join.iter().filter(|_| self.stage.is_none());
+        let right = join.map(|join| ("join.with", join.with()));
         std::iter::once(("input", &self.input)).chain(right)
     }
 
@@ -478,6 +484,7 @@ mod tests {
             previous: None,
             is_shadow: false,
             owner: None,
+            stage: None,
             first_partitions: None,
             allow: Vec::new(),
         }

@@ -29,6 +29,7 @@ pub mod repeats;
 pub mod report;
 pub mod running;
 pub mod serde;
+pub mod stage;
 pub mod state;
 mod string_encoded;
 pub mod tally;

@@ -326,6 +326,7 @@ mod tests {
             previous: None,
             is_shadow: false,
             owner: None,
+            stage: None,
             first_partitions: None,
             allow: Vec::new(),
         }

@@ -167,6 +167,7 @@ impl ProcessorSpec<'_> {
             previous: None,
             is_shadow: false,
             owner: None,
+            stage: None,
             first_partitions: None,
             allow: optional("allow", self.allow)?.unwrap_or_default(),
         };

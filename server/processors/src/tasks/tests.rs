@@ -54,6 +54,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         previous: None,
         is_shadow: false,
         owner: None,
+        stage: None,
         first_partitions: None,
         allow: Vec::new(),
     }

@@ -1,0 +1,6 @@
+//! Pipelines: reads their file, compiles it to processors, and has the native plugins that run their steps.
+
+pub mod compile;
+pub mod file;
+pub mod plan;
+pub mod run;

@@ -1,0 +1,264 @@
+//! A stage is the part of a pipeline that one processor runs. It is stored in that processor's deployment.
+//!
+//! ```text
+//!                       ┌──────────────────────── one task ────────────────────────┐
+//!   a user's topic ───► │ time, `before` steps ─┐                                  │ ─► `to`, and the topics of `route`
+//!                       │                       ├─► `state` step ─► `after` steps  │
+//!   repartition topic ► │ sorted by carried time┘                                  │ ─► the next repartition topic
+//!                       └──────────────────────────────────────────────────────────┘
+//! ```
+//! A stage has at most one step with state. Without one, all its steps are `before`, and it reads a user's topic.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use model::{Timestamp, TopicName};
+use serde::{Deserialize, Serialize};
+
+use crate::batch::Batch;
+use crate::deployment::ProcessorName;
+use crate::error::{CallError, Rejection};
+use crate::host::Digest;
+use crate::output::Output;
+use crate::string_encoded::text;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stage {
+    pub pipeline: String,
+    pub source: Source,
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub before: Vec<Step>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub state: Option<StateStep>,
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub after: Vec<Step>,
+    /// Set if output 0 is a repartition topic: this stage's index among that topic's writers.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub writes_as: Option<u8>,
+}
+
+/// What the processor's input is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Source {
+    Topic {
+        /// The expression for the event time. Without one, it is the record's timestamp.
+        time: Option<String>,
+    },
+    Repartition {
+        /// One writer, or the left and the right side of a join.
+        writers: Vec<Writer>,
+        order: Order,
+    },
+}
+
+/// A processor that writes to a repartition topic. It has one task for each partition of its input.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Writer {
+    #[serde(with = "text")]
+    pub processor: ProcessorName,
+    #[serde(with = "text")]
+    pub input: TopicName,
+}
+
+/// The order in which a step with state takes the records of its writers. A stricter order makes records wait longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    /// As they arrive, because the result depends on neither time nor order.
+    Arrival,
+    /// By carried time. Records with the same one come in any order.
+    Time,
+    /// By carried time, input partition and offset. The right side of a join comes first in a tie.
+    Strict,
+}
+
+/// A step without state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// The position in the file's `steps`, from 0. A step that the compiler adds has that of the step which needs it.
+    pub index: u16,
+    pub action: Action,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    Filter(String),
+    Map(Template),
+    Set(Vec<(String, Template)>),
+    Remove(Vec<String>),
+    Key(Template),
+    Explode {
+        items: String,
+        field: Option<String>,
+    },
+    Route(Vec<Branch>),
+    Lookup {
+        #[serde(with = "text")]
+        topic: TopicName,
+        key: Template,
+        field: String,
+    },
+    /// A transform that has neither stores nor timers.
+    Wasm {
+        name: String,
+        #[serde(with = "text")]
+        module: Digest,
+        config: BTreeMap<String, String>,
+    },
+    /// Added before an aggregate. It drops tombstones, and rejects records without a key.
+    PrepareAggregate,
+    /// Added before `dedupe`. It makes the id the key, and puts the record's own key into a header until after that step.
+    PrepareDedupe(Template),
+    /// Added on each side of a join. It sets the key if it has an expression, and rejects records without one.
+    PrepareJoin(Option<Template>),
+}
+
+/// An expression, or a list or an object of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Template {
+    Expression(String),
+    List(Vec<Template>),
+    Object(Vec<(String, Template)>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Branch {
+    pub when: String,
+    /// An index into the processor's outputs, from 1.
+    pub output: u32,
+}
+
+/// A step with state. Its window or join is in the deployment's operation, and its module and configuration are the deployment's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StateStep {
+    pub index: u16,
+    pub name: String,
+    pub action: StateAction,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StateAction {
+    /// The name and the expression of each field.
+    Aggregate(Vec<(String, String)>),
+    /// A module's aggregator, or a transform with stores or timers.
+    Module,
+    Dedupe {
+        within_ms: i64,
+    },
+    /// Adds the right side's value to the left side's as this field.
+    Join {
+        field: String,
+    },
+}
+
+impl Stage {
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.before.iter().chain(&self.after)
+    }
+
+    /// The modules of the steps without state.
+    pub fn modules(&self) -> impl Iterator<Item = Digest> {
+        self.steps().filter_map(|step| match step.action {
+            Action::Wasm { module, .. } => Some(module),
+            _ => None,
+        })
+    }
+
+    pub fn lookup_topics(&self) -> impl Iterator<Item = &TopicName> {
+        self.steps().filter_map(|step| match &step.action {
+            Action::Lookup { topic, .. } => Some(topic),
+            _ => None,
+        })
+    }
+}
+
+/// Runs a list of steps without state. A failed call has no effect.
+pub trait Steps: Send {
+    /// Each output row has its origin in `rows`, in ascending order, and all its headers. A row that a step rejects has no output.
+    ///
+    /// # Errors
+    /// If a module fails or traps, or the output is too large. The caller may then try fewer rows.
+    fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError>;
+}
+
+/// What a call of [`Steps`] has done, apart from its output.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stepped {
+    /// The event time of each row, or `None` where the expression has failed, which is also a rejection. Empty if all rows keep
+    /// their timestamps. A tombstone has its timestamp here.
+    pub times: Vec<Option<Timestamp>>,
+    pub rejections: Vec<Rejection>,
+    /// In ascending order of rows. A rejected row has only its rejection.
+    pub changes: Vec<CountChange>,
+}
+
+/// A step has done something other than pass one record on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CountChange {
+    pub row: u32,
+    /// See [`Step::index`]. `None` for the time expression.
+    pub step: Option<u16>,
+    pub fate: Fate,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    Dropped,
+    Routed,
+    Rejected,
+    /// It has made this many further records.
+    Added(u32),
+}
+
+/// The steps of one task. `before` is set for each stage that reads a user's topic and has a time expression or such steps.
+#[derive(Default)]
+pub struct StageSteps {
+    pub before: Option<Box<dyn Steps>>,
+    pub after: Option<Box<dyn Steps>>,
+}
+
+/// The latest value of each key in a compacted topic.
+pub trait LookupTable: Send + Sync {
+    fn get(&self, key: &[u8]) -> Option<Bytes>;
+}
+
+/// The committed counts of one step in one task. They start again when the stage's list of steps changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepCounts {
+    pub index: u16,
+    pub received: u64,
+    pub passed: u64,
+    pub dropped: u64,
+    pub routed: u64,
+    pub rejected: u64,
+    pub late: u64,
+}
+
+/// What a task of a stage adds to its status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StageProgress {
+    pub steps: Vec<StepCounts>,
+    /// The stream time at which the next window or timer closes.
+    pub closes_at_ms: Option<i64>,
+    /// The writer's task that is furthest behind and not silent.
+    pub waits_for: Option<Laggard>,
+    /// Records that were read from a repartition topic, and wait for their turn.
+    pub waiting_records: u64,
+    /// The task reads nothing, because it is ahead and its repartition topic is full.
+    pub is_held: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Laggard {
+    /// An index into the writers.
+    pub writer: u8,
+    pub partition: i32,
+    /// `None` until that task has passed on a time.
+    pub time_ms: Option<i64>,
+}
