@@ -145,3 +145,43 @@ fn loops_and_growing_values_run_out_of_budget() {
         );
     }
 }
+
+#[test]
+fn mistakes_in_constants_and_calls_fail_on_each_record() {
+    let smallest = "(-9223372036854775807 - 1)";
+    let overflows = [" / -1", " % -1", " * -1"].map(|rest| format!("{smallest}{rest} == 1"));
+    let others = [
+        "int(1e99) == 1",
+        "uint(-1) == 1u",
+        "key.contains()",
+        "size() == 1",
+        "timestamp.getHours('Mars') == 1",
+        "timestamp('9999-12-31T23:59:59Z') + duration('2000000h') < timestamp",
+    ];
+    for filter in overflows.iter().map(String::as_str).chain(others) {
+        assert!(Filter::compile(filter).is_ok(), "{filter}");
+        assert!(!judge(filter, b"").unwrap_err().is_absent_field, "{filter}");
+    }
+}
+
+#[test]
+fn a_missing_field_does_not_hide_a_spent_budget() {
+    let list = format!("[{}0]", "0,".repeat(999));
+    let error = judge("value.a || value.all(a, value.all(b, true))", list.as_bytes()).unwrap_err();
+    assert!(error.text.contains("too costly") && !error.is_absent_field, "{error:?}");
+}
+
+#[test]
+fn compile_errors_have_a_line_and_a_column() {
+    for (filter, start) in [
+        (
+            "'é' == vaule",
+            "column 8: unknown variable `vaule`; did you mean `value`?",
+        ),
+        ("true &&\n  window.start", "line 2, column 3: unknown variable `window`"),
+        ("€", "column 1: "),
+    ] {
+        let error = Filter::compile(filter).err().unwrap();
+        assert!(error.starts_with(start), "{error}");
+    }
+}

@@ -1,0 +1,358 @@
+//! The fields of an aggregate, and the accumulator that they share.
+//!
+//! A record becomes an accumulator of its own, and all else is merging. Merging commutes and associates exactly, so no result
+//! depends on the order of records or of merges. Accumulators are stored, so their form must not change:
+//!
+//! ```text
+//!   | version = 1 | length, varint | part | length, varint | part | …
+//! ```
+//! Each distinct call has its parts, in the order of the calls' texts. A part is empty until it has seen a value.
+
+mod extreme;
+mod part;
+mod sketch;
+mod sum;
+#[cfg(test)]
+mod tests;
+mod varint;
+
+use std::collections::BTreeMap;
+
+use model::Timestamp;
+
+use crate::budget::Budget;
+use crate::compile::{Place, Scope, compile};
+use crate::encode::{Style, json_of, write_string};
+use crate::error::{Cause, CompileError, Error};
+use crate::evaluate::evaluate;
+use crate::node::Node;
+use crate::number::{Arithmetic, Number};
+use crate::record::{Payload, Record};
+use crate::value::Value;
+use part::Part;
+
+const VERSION: u8 = 1;
+
+pub(crate) const AGGREGATE_FUNCTIONS: [&str; 9] = [
+    "count",
+    "sum",
+    "avg",
+    "min",
+    "max",
+    "first",
+    "last",
+    "count_distinct",
+    "percentile",
+];
+
+/// A field of an aggregate: an expression over aggregate functions, `key` and `window`, such as `sum(value.a) / count()`.
+#[derive(Clone, Debug)]
+pub struct Aggregation {
+    source: String,
+    root: Node,
+    calls: Vec<AggregateCall>,
+}
+
+impl Aggregation {
+    /// `scope` is that of the records.
+    pub fn compile(source: &str, scope: Scope, result_has_window: bool) -> Result<Self, CompileError> {
+        let place = Place::Field {
+            records: scope,
+            has_window: result_has_window,
+        };
+        let (root, calls) = compile(source, place)?;
+        let source = source.to_owned();
+        Ok(Aggregation { source, root, calls })
+    }
+
+    /// One canonical text for each call of an aggregate function. A stored accumulator fits new fields if their sorted,
+    /// deduplicated calls are equal.
+    #[must_use]
+    pub fn calls(&self) -> Vec<String> {
+        self.calls.iter().map(|call| call.text.clone()).collect()
+    }
+
+    /// Whether it breaks ties of event time by the offset.
+    #[must_use]
+    pub fn depends_on_order(&self) -> bool {
+        let mut parts = self.calls.iter().flat_map(|call| call.function.parts());
+        parts.any(|part| matches!(part, Part::First | Part::Last))
+    }
+}
+
+/// All fields of an aggregate.
+#[derive(Debug)]
+pub struct Aggregator {
+    /// Sorted by their texts, which differ. Each has the index of its first part.
+    calls: Vec<(AggregateCall, usize)>,
+    parts: Vec<Part>,
+    fields: Vec<Field>,
+}
+
+#[derive(Debug)]
+struct Field {
+    /// As JSON.
+    name: Vec<u8>,
+    source: String,
+    root: Node,
+    /// For each call in the field, an index into [`Aggregator::calls`].
+    calls: Vec<usize>,
+}
+
+impl Aggregator {
+    #[must_use]
+    pub fn new(named: Vec<(String, Aggregation)>) -> Self {
+        let all = named.iter().flat_map(|(_, field)| &field.calls);
+        let distinct: BTreeMap<&str, &AggregateCall> = all.map(|call| (call.text.as_str(), call)).collect();
+        let (mut calls, mut parts) = (Vec::<(AggregateCall, usize)>::new(), Vec::<Part>::new());
+        for call in distinct.into_values() {
+            calls.push((call.clone(), parts.len()));
+            parts.extend_from_slice(call.function.parts());
+        }
+        let mut fields = Vec::with_capacity(named.len());
+        for (name, field) in named {
+            let mut json = Vec::new();
+            write_string(&name, &mut json);
+            let index = |call: &AggregateCall| calls.partition_point(|(it, _)| it.text < call.text);
+            fields.push(Field {
+                name: json,
+                calls: field.calls.iter().map(index).collect(),
+                source: field.source,
+                root: field.root,
+            });
+        }
+        Aggregator { calls, parts, fields }
+    }
+
+    /// An accumulator without records. It can be used again and again, which saves allocations.
+    #[must_use]
+    pub fn accumulator(&self) -> Accumulator {
+        Accumulator {
+            parts: self.parts.iter().map(|part| (*part, Vec::new())).collect(),
+            scratch: Vec::new(),
+        }
+    }
+
+    /// Makes `accumulator` that of this record alone.
+    ///
+    /// # Errors
+    /// If the record is to be left out of all fields. The error names the call.
+    pub fn start(&self, record: &Record<'_>, accumulator: &mut Accumulator) -> Result<(), Error> {
+        let budget = Budget::for_bytes(record.size_bytes());
+        accumulator.clear();
+        for (call, first) in &self.calls {
+            let parts = &mut accumulator.parts[*first..];
+            call.start(record, &budget, parts)
+                .map_err(|error| error.within(&call.text))?;
+        }
+        Ok(())
+    }
+
+    /// The JSON object of a stored accumulator, and the first error. A field that fails is null.
+    #[must_use]
+    pub fn result(&self, stored: &[u8], key: &[u8], window: [Timestamp; 2]) -> (Vec<u8>, Option<Error>) {
+        let mut parts = Vec::with_capacity(self.parts.len());
+        let read = read_parts(stored, self.parts.len(), |_, part| {
+            parts.push(part);
+            Some(())
+        });
+        if read.is_none() {
+            return (b"{}".to_vec(), Some(damaged()));
+        }
+        let budget = Budget::for_bytes(key.len() + stored.len());
+        let (key, absent) = (Payload::new(Some(key)), Payload::new(None));
+        let record = Record {
+            window: Some(window),
+            ..Record::new(&key, &absent)
+        };
+        let (mut object, mut failure) = (vec![b'{'], None);
+        for (at, field) in self.fields.iter().enumerate() {
+            let json = self.field(field, &parts, &record, &budget).unwrap_or_else(|error| {
+                failure.get_or_insert_with(|| error.within(&field.source));
+                b"null".to_vec()
+            });
+            object.extend((at > 0).then_some(b','));
+            object.extend_from_slice(&field.name);
+            object.push(b':');
+            object.extend_from_slice(&json);
+        }
+        object.push(b'}');
+        (object, failure)
+    }
+
+    fn field(&self, field: &Field, parts: &[&[u8]], record: &Record<'_>, budget: &Budget) -> Result<Vec<u8>, Error> {
+        let mut results = Vec::with_capacity(field.calls.len());
+        for index in &field.calls {
+            let (call, first) = &self.calls[*index];
+            results.push(call.function.result(&parts[*first..], budget)?);
+        }
+        let value = match evaluate(&field.root, record, &results, budget) {
+            // As in SQL, a calculation with the average of no values is null.
+            Err(error) if error.cause == Cause::Null => Value::Null,
+            other => other?,
+        };
+        json_of(&value, Style::Original, budget)
+    }
+}
+
+/// The state of one window of one key, while it is being changed.
+#[derive(Debug)]
+pub struct Accumulator {
+    parts: Vec<(Part, Vec<u8>)>,
+    scratch: Vec<u8>,
+}
+
+impl Accumulator {
+    pub fn clear(&mut self) {
+        self.parts.iter_mut().for_each(|(_, bytes)| bytes.clear());
+    }
+
+    /// Adds the records of a stored accumulator.
+    ///
+    /// # Errors
+    /// If either accumulator is damaged. This one must then be cleared.
+    pub fn merge(&mut self, stored: &[u8]) -> Result<(), Error> {
+        let merged = read_parts(stored, self.parts.len(), |at, other| {
+            let (part, bytes) = &mut self.parts[at];
+            part.merge(bytes, other, &mut self.scratch)
+        });
+        merged.ok_or_else(damaged)
+    }
+
+    /// Appends the stored form.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        out.push(VERSION);
+        for (_, bytes) in &self.parts {
+            varint::write(bytes.len() as u128, out);
+            out.extend_from_slice(bytes);
+        }
+    }
+}
+
+fn read_parts<'a>(stored: &'a [u8], count: usize, mut take: impl FnMut(usize, &'a [u8]) -> Option<()>) -> Option<()> {
+    let mut rest = stored.strip_prefix(&[VERSION])?;
+    for at in 0..count {
+        let length = usize::try_from(varint::read(&mut rest)?).ok()?;
+        let (part, later) = rest.split_at_checked(length)?;
+        take(at, part)?;
+        rest = later;
+    }
+    rest.is_empty().then_some(())
+}
+
+fn damaged() -> Error {
+    Error::new("the stored state of the window is damaged, or is that of other fields")
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct AggregateCall {
+    function: Function,
+    argument: Option<Node>,
+    text: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Function {
+    Count,
+    Sum,
+    Average,
+    Min,
+    Max,
+    First,
+    Last,
+    Distinct,
+    /// The share of the values that are not above the result.
+    Percentile(Number),
+}
+
+impl AggregateCall {
+    /// `name` is one of [`AGGREGATE_FUNCTIONS`].
+    pub(crate) fn new(name: &str, arguments: Vec<Node>, text: String) -> Result<Self, String> {
+        let function = match (name, &arguments[..]) {
+            ("count", [] | [_]) => Function::Count,
+            ("sum", [_]) => Function::Sum,
+            ("avg", [_]) => Function::Average,
+            ("min", [_]) => Function::Min,
+            ("max", [_]) => Function::Max,
+            ("first", [_]) => Function::First,
+            ("last", [_]) => Function::Last,
+            ("count_distinct", [_]) => Function::Distinct,
+            ("percentile", rest) => Function::Percentile(share(rest).ok_or(
+                "`percentile` takes an expression and a number from 0 to 1, as in percentile(value.delay, 0.99)",
+            )?),
+            ("count", _) => return Err("`count` takes a condition or no argument".to_owned()),
+            _ => return Err(format!("`{name}` takes one argument, as in {name}(value.field)")),
+        };
+        Ok(AggregateCall {
+            function,
+            argument: arguments.into_iter().next(),
+            text,
+        })
+    }
+
+    /// `parts` begins with those of this call.
+    fn start(&self, record: &Record<'_>, budget: &Budget, parts: &mut [(Part, Vec<u8>)]) -> Result<(), Error> {
+        let value = match &self.argument {
+            Some(argument) => evaluate(argument, record, &[], budget)?,
+            None => Value::Bool(true),
+        };
+        match (self.function, &value) {
+            (_, Value::Null) | (Function::Count, Value::Bool(false)) => return Ok(()),
+            (Function::Count, other) if !matches!(other, Value::Bool(_)) => {
+                return Err(other.mismatch("the argument", "true or false; count values with count(… != null)"));
+            }
+            _ => {}
+        }
+        for (part, bytes) in &mut parts[..self.function.parts().len()] {
+            part.start(&value, record, budget, bytes)?;
+        }
+        Ok(())
+    }
+}
+
+fn share(arguments: &[Node]) -> Option<Number> {
+    let [_, share] = arguments else { return None };
+    let Value::Number(share, _) = share.constant()? else {
+        return None;
+    };
+    (share.digits >= 0 && share.compare(Number::int(1)).is_le()).then_some(*share)
+}
+
+impl Function {
+    fn parts(self) -> &'static [Part] {
+        match self {
+            Function::Count => &[Part::Count],
+            Function::Sum => &[Part::Sum],
+            Function::Average => &[Part::Sum, Part::Count],
+            Function::Min => &[Part::Min],
+            Function::Max => &[Part::Max],
+            Function::First => &[Part::First],
+            Function::Last => &[Part::Last],
+            Function::Distinct => &[Part::Distinct],
+            Function::Percentile(_) => &[Part::Buckets, Part::Min, Part::Max],
+        }
+    }
+
+    /// `parts` begins with those of this function.
+    fn result(self, parts: &[&[u8]], budget: &Budget) -> Result<Value<'static>, Error> {
+        let bytes = parts[0];
+        match self {
+            Function::Count => part::count(bytes).map(Value::int).ok_or_else(damaged),
+            Function::Distinct => Ok(Value::int(sketch::distinct_count(bytes))),
+            _ if bytes.is_empty() => Ok(Value::Null),
+            Function::Sum => sum::total(bytes).ok_or_else(damaged),
+            Function::Average => match (sum::total(bytes), part::count(parts[1])) {
+                (Some(Value::Number(sum, _)), Some(count)) => {
+                    sum.calculate(Arithmetic::Divide, Number::int(count)).map(Value::number)
+                }
+                _ => Err(damaged()),
+            },
+            Function::Min | Function::Max => extreme::read(bytes, budget),
+            Function::First | Function::Last => extreme::read(extreme::after_position(bytes), budget),
+            Function::Percentile(share) => {
+                let bounds = [extreme::read(parts[1], budget)?, extreme::read(parts[2], budget)?];
+                sketch::percentile(bytes, share, bounds)
+            }
+        }
+    }
+}

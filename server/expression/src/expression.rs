@@ -1,0 +1,160 @@
+//! The expression of a step, and the ways in which its result becomes a part of a record.
+
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+
+use model::Timestamp;
+
+use crate::budget::Budget;
+use crate::compile::{Place, Scope, compile};
+use crate::encode::{Edit, Style, Writer, check_size, json_of, plain_text};
+use crate::error::{CompileError, Error};
+use crate::evaluate::evaluate;
+use crate::node::Node;
+use crate::record::{Payload, Record};
+use crate::time;
+use crate::value::Value;
+
+/// An error of its methods names the expression and the cause.
+#[derive(Clone, Debug)]
+pub struct Expression {
+    source: String,
+    root: Box<Node>,
+}
+
+impl Expression {
+    pub fn compile(source: &str, scope: Scope) -> Result<Self, CompileError> {
+        let (root, _) = compile(source, Place::Step(scope))?;
+        let (source, root) = (source.to_owned(), Box::new(root));
+        Ok(Expression { source, root })
+    }
+
+    pub fn evaluate<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Computed<'a>, Error> {
+        self.with_result(record, budget, |value| Ok(Computed(value)))
+    }
+
+    /// The result, which must be true or false.
+    pub fn holds(&self, record: &Record<'_>, budget: &Budget) -> Result<bool, Error> {
+        self.with_result(record, budget, |value| match value {
+            Value::Bool(truth) => Ok(truth),
+            other => Err(other.mismatch("the result", "true or false")),
+        })
+    }
+
+    /// The items of the result, which must be a list of at most `limit`.
+    pub fn items<'a>(&'a self, record: &Record<'a>, budget: &Budget, limit: usize) -> Result<Vec<Computed<'a>>, Error> {
+        self.with_result(record, budget, |value| {
+            let list = value.items(budget)?;
+            let list = list.ok_or_else(|| value.mismatch("the result", "a list"))?;
+            match list.items.len() {
+                count if count > limit => Err(Error::new(format!("the list has {count} items, the limit is {limit}"))),
+                _ => Ok(list.items.iter().cloned().map(Computed).collect()),
+            }
+        })
+    }
+
+    /// The result as an event time: a timestamp, RFC 3339 text or milliseconds. `other_forms` reads texts in other forms, and
+    /// returns milliseconds.
+    pub fn time(
+        &self,
+        record: &Record<'_>,
+        budget: &Budget,
+        other_forms: fn(&str) -> Option<i64>,
+    ) -> Result<Timestamp, Error> {
+        self.with_result(record, budget, |value| time::event_time(&value, other_forms))
+    }
+
+    #[inline]
+    fn with_result<'a, T>(
+        &'a self,
+        record: &Record<'a>,
+        budget: &Budget,
+        convert: impl FnOnce(Value<'a>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let result = evaluate(&self.root, record, &[], budget).and_then(convert);
+        result.map_err(|error| error.within(&self.source))
+    }
+}
+
+/// The result of an expression. Writing it fails if it is too large, too deep or has no JSON.
+#[derive(Clone, Debug)]
+pub struct Computed<'a>(Value<'a>);
+
+impl<'a> Computed<'a> {
+    #[must_use]
+    pub fn list(items: Vec<Computed<'a>>) -> Self {
+        Computed(Value::list(items.into_iter().map(|item| item.0).collect()))
+    }
+
+    /// The names must differ.
+    #[must_use]
+    pub fn object(fields: Vec<(&'a str, Computed<'a>)>) -> Self {
+        let entries = fields
+            .into_iter()
+            .map(|(name, item)| (Value::Text(Cow::Borrowed(name)), item.0));
+        Computed(Value::map(entries.collect()))
+    }
+
+    /// The JSON of another record's value, or else its text. It fails for bytes that are not UTF-8.
+    pub fn of(payload: &'a Payload<'a>) -> Result<Self, Error> {
+        match payload.parsed()? {
+            Value::Bytes(_) => Err(Error::new("the value to add is not UTF-8")),
+            value => Ok(Computed(value)),
+        }
+    }
+
+    /// As the value of a record: null is a tombstone, bytes are written as they are, and anything else as JSON.
+    pub fn into_value(self, budget: &Budget) -> Result<Option<Vec<u8>>, Error> {
+        match self.0 {
+            Value::Null => Ok(None),
+            Value::Bytes(bytes) => check_size(bytes.len()).map(|()| Some(bytes.into_owned())),
+            other => json_of(&other, Style::Original, budget).map(Some),
+        }
+    }
+
+    /// As the key of a record: null is no key, texts, times and bytes are written as they are, and anything else as JSON. Equal
+    /// numbers give the same key.
+    pub fn into_key(self, budget: &Budget) -> Result<Option<Cow<'a, [u8]>>, Error> {
+        let key = match self.0 {
+            Value::Null => return Ok(None),
+            Value::Text(Cow::Borrowed(text)) => Cow::Borrowed(text.as_bytes()),
+            Value::Text(Cow::Owned(text)) => Cow::Owned(text.into_bytes()),
+            Value::Bytes(bytes) => bytes,
+            other => match plain_text(&other) {
+                Some(text) => Cow::Owned(text.into_owned().into_bytes()),
+                None => Cow::Owned(json_of(&other, Style::Key, budget)?),
+            },
+        };
+        check_size(key.len())?;
+        Ok(Some(key))
+    }
+
+    /// Bytes that are the same for equal values. Null has none.
+    pub fn identity(&self, budget: &Budget) -> Result<Option<Vec<u8>>, Error> {
+        (!self.0.is_null())
+            .then(|| json_of(&self.0, Style::Identity, budget))
+            .transpose()
+    }
+}
+
+impl Payload<'_> {
+    /// This JSON object with some fields set, or removed if they have no value. The others keep their order and their text, and
+    /// new ones come last.
+    pub fn edited(&self, edits: &[(&str, Option<Computed<'_>>)], budget: &Budget) -> Result<Vec<u8>, Error> {
+        let object = match self.parsed()? {
+            Value::Json(json) if json.is_object() => json,
+            other => return Err(other.mismatch("the value", "a JSON object")),
+        };
+        let edits = edits.iter().map(|(name, item)| (*name, item.as_ref().map(|it| &it.0)));
+        let edits: Vec<Edit<'_>> = edits.collect();
+        let added = edits
+            .iter()
+            .map(|(name, item)| name.len() + item.map_or(0, Value::cost));
+        let mut edited = Vec::with_capacity(object.raw().len() + added.sum::<usize>());
+        let (style, out) = (Style::Original, &mut edited);
+        Writer { style, budget, out }.edited(object, &edits)?;
+        Ok(edited)
+    }
+}

@@ -1,0 +1,121 @@
+//! A compiled expression: a tree whose names are resolved and whose constant parts are calculated.
+
+use regex::Regex;
+
+use crate::error::Error;
+use crate::functions::Run;
+use crate::number::Arithmetic;
+use crate::record::Variable;
+use crate::value::Value;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Node {
+    pub operation: Operation,
+    pub operands: Vec<Node>,
+    /// The source in one spelling. Accumulators are laid out in the order of these texts, so they must not change.
+    pub text: String,
+    /// The text needs parentheses as an operand.
+    pub is_compound: bool,
+    /// It is written as an integer, such as `2` or `size(a)`. Only a division of two such nodes drops the remainder, because
+    /// 5 and 5.0 are the same in JSON.
+    pub is_integer: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Operation {
+    Constant(Value<'static>),
+    Variable(Variable),
+    /// The variable of a loop, counted from the outermost one.
+    Local(usize),
+    /// The result of a call of an aggregate function.
+    Aggregate(usize),
+    Fail(Error),
+    Field(String, Access),
+    Index(Access),
+    Not,
+    Negate,
+    /// `||` with true, and `&&` with false: the operand that decides.
+    Logic(bool),
+    Choose,
+    /// Its second operand if the first is null.
+    OrElse,
+    /// Fails if its operand is null.
+    Require,
+    Binary(Operator),
+    /// For each item or entry, whether it is left out if it is null.
+    List(Vec<bool>),
+    Map(Vec<bool>),
+    /// The operands are the list or map, and then the expressions for each item.
+    Loop(Loop),
+    Call {
+        name: &'static str,
+        run: Run,
+        pattern: Option<Regex>,
+    },
+}
+
+/// What happens if a field or an item is missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Required,
+    Optional,
+    /// The result is whether it exists.
+    Test,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operator {
+    Calculate(Arithmetic),
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+    In,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Loop {
+    All,
+    Exists,
+    ExistsOne,
+    /// `map` and `filter`: a condition if there is one, and then the new item.
+    Collect,
+}
+
+impl Node {
+    pub(crate) fn new(operation: Operation, operands: Vec<Node>, text: String) -> Self {
+        Node {
+            operation,
+            operands,
+            text,
+            is_compound: false,
+            is_integer: false,
+        }
+    }
+
+    pub(crate) fn constant(&self) -> Option<&Value<'static>> {
+        match &self.operation {
+            Operation::Constant(value) => Some(value),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn operand_text(&self) -> String {
+        match self.is_compound {
+            true => format!("({})", self.text),
+            false => self.text.clone(),
+        }
+    }
+
+    /// How a field or an item of this node is read. After an optional one, the rest of a path is optional too.
+    pub(crate) fn access(&self, written: Access) -> Access {
+        match (&self.operation, written) {
+            (Operation::Field(_, Access::Optional) | Operation::Index(Access::Optional), Access::Required) => {
+                Access::Optional
+            }
+            _ => written,
+        }
+    }
+}
