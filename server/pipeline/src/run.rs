@@ -1,0 +1,142 @@
+//! The native plugins that run the steps of a stage.
+//!
+//! The reason for a rejected record names its step, counted from 1, then the expression and the cause.
+
+mod aggregate;
+mod chain;
+mod dedupe;
+mod join;
+mod module;
+mod step;
+mod template;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use expression::{Header, Payload, Record, Scope};
+use model::{Timestamp, TopicName};
+use plugin::stage::{LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
+use plugin::{Deployment, Digest, Row, Transform};
+use streams::Plugin;
+use streams::emit::{WINDOW_END, WINDOW_START};
+
+use aggregate::Aggregate;
+use chain::Chain;
+use dedupe::Dedupe;
+use join::Join;
+
+/// Reading the file has refused the variables that a step does not have.
+const SCOPE: Scope = Scope {
+    has_window: true,
+    has_position: true,
+};
+
+/// What steps need from the node that runs them.
+pub trait Resources {
+    fn transform(
+        &mut self,
+        step: &str,
+        module: Digest,
+        config: &BTreeMap<String, String>,
+    ) -> Result<Box<dyn Transform>, String>;
+
+    fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String>;
+
+    /// The wall clock for modules without state. Without one, they see the latest event time of their call.
+    fn clock(&self) -> Option<fn() -> Timestamp> {
+        None
+    }
+}
+
+/// The steps without state of one task.
+///
+/// # Errors
+/// If an expression does not compile, or a module or a table is not available.
+pub fn steps(stage: &Stage, resources: &mut dyn Resources) -> Result<StageSteps, String> {
+    let time = match &stage.source {
+        Source::Topic { time } => time.as_deref(),
+        Source::Repartition { .. } => None,
+    };
+    let mut chain = |time: Option<&str>, steps: &[Step]| -> Result<Option<Box<dyn Steps>>, String> {
+        if time.is_none() && steps.is_empty() {
+            return Ok(None);
+        }
+        // In a repartition topic, only the key may decide.
+        let keeps_partitions = stage.writes_as.is_none();
+        Ok(Some(Box::new(Chain::new(
+            time,
+            steps,
+            keeps_partitions,
+            &mut *resources,
+        )?)))
+    };
+    Ok(StageSteps {
+        before: chain(time, &stage.before)?,
+        after: chain(None, &stage.after)?,
+    })
+}
+
+/// Like [`steps`], for any list.
+///
+/// # Errors
+/// See [`steps`].
+pub fn steps_of(time: Option<&str>, steps: &[Step], resources: &mut dyn Resources) -> Result<Box<dyn Steps>, String> {
+    Ok(Box::new(Chain::new(time, steps, true, resources)?))
+}
+
+/// The plugin of the step with state. `None` if that is a module, or if there is no such step.
+///
+/// # Errors
+/// If an expression does not compile.
+pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
+    let Some(state) = deployment.stage.as_ref().and_then(|stage| stage.state.as_ref()) else {
+        return Ok(None);
+    };
+    Ok(match &state.action {
+        StateAction::Aggregate(fields) => Some(Plugin::Aggregator(Box::new(Aggregate::new(state.index, fields)?))),
+        StateAction::Dedupe { within_ms } => Some(Plugin::Transform(Box::new(Dedupe::new(state.index, *within_ms)))),
+        StateAction::Join { field } => Some(Plugin::Joiner(Box::new(Join::new(state.index, field)))),
+        StateAction::Module => None,
+    })
+}
+
+/// A step, as messages name it.
+#[derive(Clone, Copy)]
+struct Label {
+    index: u16,
+    kind: &'static str,
+}
+
+impl Label {
+    fn blame(self, cause: impl fmt::Display) -> String {
+        format!("step {} ({}): {cause}", u32::from(self.index) + 1, self.kind)
+    }
+}
+
+/// A row as expressions see it.
+#[inline]
+fn record_of<'a>(row: &Row<'_>, key: &'a Payload<'a>, value: &'a Payload<'a>, headers: &'a [Header<'a>]) -> Record<'a> {
+    Record {
+        headers,
+        offset: row.offset(),
+        timestamp: row.timestamp(),
+        window: window_of(headers.iter().copied()),
+        ..Record::new(key, value)
+    }
+}
+
+fn window_of<'a>(headers: impl Iterator<Item = Header<'a>>) -> Option<[Timestamp; 2]> {
+    let millis = |value: Option<&[u8]>| std::str::from_utf8(value?).ok()?.parse::<i64>().ok();
+    let (mut start, mut end) = (None, None);
+    for (name, value) in headers {
+        if name == WINDOW_START.as_bytes() {
+            start = start.or(millis(value));
+        } else if name == WINDOW_END.as_bytes() {
+            end = end.or(millis(value));
+        }
+    }
+    Some([start?, end?].map(Timestamp::from_millis))
+}

@@ -1,0 +1,364 @@
+//! Runs a list of steps without state.
+//!
+//! A record goes through all steps up to the next module before the next record starts. A key or a value is therefore scanned
+//! once, however many steps read it, and is copied only if a step changes it. A module gets all records that reach it in one call.
+
+use std::collections::BTreeMap;
+
+use bytes::{Bytes, BytesMut};
+use expression::{Budget, Expression, Payload, Record};
+use model::Timestamp;
+use plugin::calendar::parse_millis;
+use plugin::columns::ROWS_MAX;
+use plugin::error::{lossy, shorten};
+use plugin::output::OUTPUT_BYTES_MAX;
+use plugin::stage::{self, CountChange, Fate, Stepped, Steps};
+use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection};
+
+use super::dedupe::OWN_KEY;
+use super::module::ModuleStep;
+use super::step::{Compiled, EXPLODED_RECORDS_MAX, Effect, Step};
+use super::template::compile;
+use super::{Resources, record_of, window_of};
+
+/// Changed keys and values share buffers of this size.
+const BUFFER_BYTES: usize = 16 << 10;
+
+pub(super) struct Chain {
+    time: Option<Expression>,
+    first: Vec<Step>,
+    /// Each module, and the steps that follow it.
+    modules: Vec<(ModuleStep, Vec<Step>)>,
+    /// Whether a module may choose the partition of a record.
+    keeps_partitions: bool,
+}
+
+impl Chain {
+    pub(super) fn new(
+        time: Option<&str>,
+        steps: &[stage::Step],
+        keeps_partitions: bool,
+        resources: &mut dyn Resources,
+    ) -> Result<Self, String> {
+        let time = time
+            .map(compile)
+            .transpose()
+            .map_err(|cause| format!("time: {cause}"))?;
+        let (mut first, mut modules) = (Vec::new(), Vec::<(ModuleStep, Vec<Step>)>::new());
+        for step in steps {
+            match Compiled::new(step, resources)? {
+                Compiled::Module(module) => modules.push((module, Vec::new())),
+                Compiled::Native(step) => modules.last_mut().map_or(&mut first, |it| &mut it.1).push(step),
+            }
+        }
+        Ok(Chain {
+            time,
+            first,
+            modules,
+            keeps_partitions,
+        })
+    }
+
+    /// Gives each row its event time, and runs the steps before the first module.
+    fn start(&self, run: &mut Run<'_>) -> Result<(), ColumnsError> {
+        let (batch, mut headers) = (run.batch, Vec::new());
+        for (origin, row) in (0_u32..).zip(batch.rows()) {
+            headers.clear();
+            headers.extend(row.headers());
+            let (key, value) = (Payload::new(row.key()), Payload::new(row.value()));
+            let mut record = record_of(&row, &key, &value, &headers);
+            record.partition = batch.partition();
+            let budget = Budget::for_bytes(record.size_bytes());
+            run.begin(origin);
+            if let Some(expression) = &self.time {
+                let time = match value.bytes() {
+                    Some(_) => expression.time(&record, &budget, parse_millis),
+                    None => Ok(record.timestamp),
+                };
+                run.times.push(time.as_ref().ok().copied());
+                match time {
+                    Ok(time) => record.timestamp = time,
+                    Err(error) => {
+                        run.reject(None, format!("time: {error}"));
+                        continue;
+                    }
+                }
+            }
+            run.take(&self.first, &record, &budget)?;
+        }
+        Ok(())
+    }
+}
+
+impl Steps for Chain {
+    fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
+        let mut run = Run::new(rows);
+        self.start(&mut run)?;
+        for (module, steps) in &mut self.modules {
+            let results = run.call(module)?;
+            for of_origin in results.chunk_by(|left, right| left.origin == right.origin) {
+                run.resume(of_origin, steps, self.keeps_partitions)?;
+            }
+        }
+        run.finish(output)
+    }
+}
+
+/// One call of a chain.
+struct Run<'a> {
+    batch: &'a Batch,
+    /// The records that are routed or have passed the steps so far. Some may be from a row that is rejected later.
+    rows: Vec<OutputRow>,
+    size_bytes: usize,
+    buffer: BytesMut,
+    times: Vec<Option<Timestamp>>,
+    changes: Vec<CountChange>,
+    /// By row: the step and the reason.
+    rejected: BTreeMap<u32, (Option<u16>, String)>,
+    /// The row that is being processed, and how many records it has become.
+    origin: u32,
+    records: usize,
+}
+
+impl<'a> Run<'a> {
+    fn new(batch: &'a Batch) -> Self {
+        Run {
+            batch,
+            rows: Vec::with_capacity(batch.len()),
+            size_bytes: 0,
+            buffer: BytesMut::new(),
+            times: Vec::new(),
+            changes: Vec::new(),
+            rejected: BTreeMap::new(),
+            origin: 0,
+            records: 0,
+        }
+    }
+
+    fn begin(&mut self, origin: u32) {
+        (self.origin, self.records) = (origin, 1);
+    }
+
+    /// Takes one record through the steps. It fails if the call has made too much.
+    #[inline]
+    fn take(&mut self, steps: &[Step], record: &Record<'_>, budget: &Budget) -> Result<(), ColumnsError> {
+        let before = (self.rows.len(), self.changes.len(), self.size_bytes);
+        if let Err((step, reason)) = self.pass(steps, record, budget) {
+            self.rows.truncate(before.0);
+            self.changes.truncate(before.1);
+            self.size_bytes = before.2;
+            self.reject(Some(step), reason);
+        }
+        let records = self.rows.len().max(self.changes.len());
+        let (what, got, limit) = match self.size_bytes > OUTPUT_BYTES_MAX {
+            true => ("bytes in one call", self.size_bytes, OUTPUT_BYTES_MAX),
+            false => ("rows in one call", records, ROWS_MAX),
+        };
+        match got <= limit {
+            true => Ok(()),
+            false => Err(ColumnsError::TooMany { what, got, limit }),
+        }
+    }
+
+    /// Fails with the index of a step and its reason. A changed record lives on the stack, so it recurses at most once for each step.
+    fn pass(&mut self, steps: &[Step], record: &Record<'_>, budget: &Budget) -> Result<(), (u16, String)> {
+        let Some((step, rest)) = steps.split_first() else {
+            self.emit(0, record);
+            return Ok(());
+        };
+        let index = step.label.index;
+        match step.apply(record, budget).map_err(|reason| (index, reason))? {
+            Effect::Pass => self.pass(rest, record, budget)?,
+            Effect::Drop => self.note(index, Fate::Dropped),
+            Effect::Route(output) => {
+                self.note(index, Fate::Routed);
+                self.emit(output, record);
+            }
+            Effect::Value(value) => {
+                let value = &Payload::new(value.as_deref());
+                self.pass(rest, &Record { value, ..*record }, budget)?;
+            }
+            Effect::Key(key) => {
+                let key = &Payload::new(key.as_deref());
+                self.pass(rest, &Record { key, ..*record }, budget)?;
+            }
+            Effect::Id(id) => {
+                let (key, own) = (&Payload::new(id.as_deref()), (OWN_KEY.as_bytes(), record.key.bytes()));
+                let headers: Vec<_> = record.headers.iter().copied().chain([own]).collect();
+                let headers = &headers[..];
+                self.pass(
+                    rest,
+                    &Record {
+                        key,
+                        headers,
+                        ..*record
+                    },
+                    budget,
+                )?;
+            }
+            Effect::Values(values) => {
+                self.records += values.len().saturating_sub(1);
+                if self.records > EXPLODED_RECORDS_MAX {
+                    let cause = format!("the record becomes more than {EXPLODED_RECORDS_MAX} records");
+                    return Err((index, step.label.blame(cause)));
+                }
+                self.note_count(index, values.len());
+                for value in &values {
+                    let value = &Payload::new(Some(value.as_slice()));
+                    self.pass(rest, &Record { value, ..*record }, budget)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn emit(&mut self, output: u32, record: &Record<'_>) {
+        let mut headers = Vec::with_capacity(record.headers.len());
+        for (name, value) in record.headers {
+            let (name, value) = (lossy(name).into_owned().into(), value.map(|it| self.share(it)));
+            headers.push(Header { name, value });
+        }
+        let has_own_time =
+            self.times.is_empty() && self.batch.row(self.origin as usize).timestamp() == record.timestamp;
+        let row = OutputRow {
+            output,
+            partition: None,
+            timestamp: (!has_own_time).then_some(record.timestamp),
+            origin: Some(self.origin),
+            key: record.key.bytes().map(|it| self.share(it)),
+            value: record.value.bytes().map(|it| self.share(it)),
+            headers,
+        };
+        self.size_bytes += row.size_bytes() + size_of_val(&row.headers[..]);
+        self.rows.push(row);
+    }
+
+    /// Copies only the bytes that are not in the batch.
+    #[inline]
+    fn share(&mut self, bytes: &[u8]) -> Bytes {
+        let arena = &self.batch.columns().arena;
+        if bytes.is_empty() || arena.as_ptr_range().contains(&bytes.as_ptr()) {
+            return arena.slice_ref(bytes);
+        }
+        if self.buffer.capacity() < bytes.len() {
+            self.buffer = BytesMut::with_capacity(bytes.len().max(BUFFER_BYTES));
+        }
+        self.buffer.extend_from_slice(bytes);
+        self.buffer.split().freeze()
+    }
+
+    /// Gives a module the records that have reached it. Returns its results, whose origins are rows of the batch again.
+    fn call(&mut self, module: &mut ModuleStep) -> Result<Vec<OutputRow>, CallError> {
+        let mut inputs: Vec<OutputRow> = self.rows.extract_if(.., |row| row.output == 0).collect();
+        inputs.retain(|row| !self.is_rejected(row));
+        self.size_bytes = self.rows.iter().map(OutputRow::size_bytes).sum();
+        let (mut results, rejections) = module.call(self.batch, &inputs)?;
+        let mut counts = vec![0; inputs.len()];
+        for result in &mut results {
+            let input = origin_of(result) as usize;
+            counts[input] += 1;
+            result.origin = inputs[input].origin;
+        }
+        for (input, count) in inputs.iter().zip(counts) {
+            self.begin(origin_of(input));
+            self.note_count(module.label.index, count);
+        }
+        for Rejection { row, reason } in rejections {
+            self.begin(origin_of(&inputs[row as usize]));
+            self.reject(Some(module.label.index), module.label.blame(reason));
+        }
+        Ok(results)
+    }
+
+    /// Takes a module's results for one row through the steps that follow it.
+    fn resume(&mut self, results: &[OutputRow], steps: &[Step], keeps_partitions: bool) -> Result<(), ColumnsError> {
+        let (batch, origin) = (self.batch, origin_of(&results[0]));
+        let (row, budget) = (
+            batch.row(origin as usize),
+            Budget::for_bytes(results.iter().map(OutputRow::size_bytes).sum()),
+        );
+        self.begin(origin);
+        for result in results {
+            if self.is_rejected(result) {
+                break;
+            }
+            let headers = result
+                .headers
+                .iter()
+                .map(|it| (it.name.as_bytes(), it.value.as_deref()));
+            let headers: Vec<_> = headers.collect();
+            let (key, value) = (
+                Payload::new(result.key.as_deref()),
+                Payload::new(result.value.as_deref()),
+            );
+            let record = Record {
+                partition: batch.partition(),
+                timestamp: result.timestamp.unwrap_or(row.timestamp()),
+                // The module may have dropped the headers.
+                window: window_of(row.headers()),
+                ..record_of(&row, &key, &value, &headers)
+            };
+            let before = self.rows.len();
+            self.take(steps, &record, &budget)?;
+            for made in &mut self.rows[before..] {
+                if keeps_partitions && made.output == 0 && made.key == result.key {
+                    made.partition = result.partition;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, output: &mut Output) -> Result<Stepped, CallError> {
+        let (mut rejections, rejected) = (Vec::new(), self.rejected);
+        if !rejected.is_empty() {
+            self.rows.retain(|row| !rejected.contains_key(&origin_of(row)));
+            self.changes.retain(|change| !rejected.contains_key(&change.row));
+        }
+        for (row, (step, reason)) in rejected {
+            let fate = Fate::Rejected;
+            self.changes.push(CountChange { row, step, fate });
+            rejections.push(Rejection { row, reason });
+        }
+        // Even for sorted rows, a stable sort takes a buffer.
+        if !self.rows.is_sorted_by_key(origin_of) {
+            self.rows.sort_by_key(origin_of);
+        }
+        self.changes.sort_by_key(|change| change.row);
+        for row in self.rows {
+            output.send(row)?;
+        }
+        Ok(Stepped {
+            times: self.times,
+            rejections,
+            changes: self.changes,
+        })
+    }
+
+    fn note(&mut self, step: u16, fate: Fate) {
+        let (row, step) = (self.origin, Some(step));
+        self.changes.push(CountChange { row, step, fate });
+    }
+
+    /// A step has made so many records of one.
+    fn note_count(&mut self, step: u16, count: usize) {
+        match count {
+            0 => self.note(step, Fate::Dropped),
+            1 => {}
+            _ => self.note(step, Fate::Added(count as u32 - 1)),
+        }
+    }
+
+    fn reject(&mut self, step: Option<u16>, mut reason: String) {
+        shorten(&mut reason);
+        self.rejected.entry(self.origin).or_insert((step, reason));
+    }
+
+    fn is_rejected(&self, row: &OutputRow) -> bool {
+        self.rejected.contains_key(&origin_of(row))
+    }
+}
+
+pub(super) fn origin_of(row: &OutputRow) -> u32 {
+    row.origin.expect("each row of a chain has an origin")
+}

@@ -1,0 +1,236 @@
+//! What each step without state, apart from a module, makes of one record.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use expression::{Budget, Computed, Error, Expression, Payload, Record};
+use plugin::stage::{self, Action, LookupTable};
+use sha2::{Digest as _, Sha256};
+
+use super::module::ModuleStep;
+use super::template::{Template, compile};
+use super::{Label, Resources};
+
+/// The most records that one record becomes in a task.
+pub(super) const EXPLODED_RECORDS_MAX: usize = 10_000;
+/// A longer id is replaced by its hash, because it becomes a key of the state.
+const ID_BYTES_MAX: usize = 128;
+
+pub(super) enum Compiled {
+    Native(Step),
+    Module(ModuleStep),
+}
+
+pub(super) struct Step {
+    pub label: Label,
+    work: Work,
+}
+
+enum Work {
+    Filter(Expression),
+    Map(Template),
+    Set(Vec<(String, Template)>),
+    Remove(Vec<String>),
+    Key(Template),
+    Explode(Expression, Option<String>),
+    Route(Vec<(Expression, u32)>),
+    Lookup(Arc<dyn LookupTable>, Template, String),
+    PrepareAggregate,
+    PrepareDedupe(Template),
+    PrepareJoin(Option<Template>),
+}
+
+/// What becomes of a record.
+pub(super) enum Effect<'a> {
+    Pass,
+    Drop,
+    Route(u32),
+    Value(Option<Vec<u8>>),
+    Key(Option<Cow<'a, [u8]>>),
+    /// The key by which `dedupe` gets the record. Its own key goes with it in a header.
+    Id(Option<Cow<'a, [u8]>>),
+    /// One record for each value.
+    Values(Vec<Vec<u8>>),
+}
+
+enum Refusal {
+    Failed(Error),
+    Unfit(&'static str),
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        Refusal::Failed(error)
+    }
+}
+
+impl Compiled {
+    pub(super) fn new(step: &stage::Step, resources: &mut dyn Resources) -> Result<Self, String> {
+        let kind = match &step.action {
+            Action::Filter(_) => "filter",
+            Action::Map(_) => "map",
+            Action::Set(_) => "set",
+            Action::Remove(_) => "remove",
+            Action::Key(_) => "key",
+            Action::Explode { .. } => "explode",
+            Action::Route(_) => "route",
+            Action::Lookup { .. } => "lookup",
+            Action::Wasm { .. } => "wasm",
+            Action::PrepareAggregate => "aggregate",
+            Action::PrepareDedupe(_) => "dedupe",
+            Action::PrepareJoin(_) => "join",
+        };
+        let label = Label {
+            index: step.index,
+            kind,
+        };
+        Compiled::of(&step.action, label, resources).map_err(|cause| label.blame(cause))
+    }
+
+    fn of(action: &Action, label: Label, resources: &mut dyn Resources) -> Result<Self, String> {
+        let work = match action {
+            Action::Filter(condition) => Work::Filter(compile(condition)?),
+            Action::Map(template) => Work::Map(Template::new(template)?),
+            Action::Set(fields) => Work::Set(Template::fields(fields)?),
+            Action::Remove(fields) => Work::Remove(fields.clone()),
+            Action::Key(template) => Work::Key(Template::new(template)?),
+            Action::Explode { items, field } => Work::Explode(compile(items)?, field.clone()),
+            Action::Route(branches) => {
+                let branches = branches
+                    .iter()
+                    .map(|it| compile(&it.when).map(|when| (when, it.output)));
+                Work::Route(branches.collect::<Result<_, String>>()?)
+            }
+            Action::Lookup { topic, key, field } => {
+                Work::Lookup(resources.table(topic)?, Template::new(key)?, field.clone())
+            }
+            Action::Wasm { name, module, config } => {
+                let transform = resources.transform(name, *module, config)?;
+                return Ok(Compiled::Module(ModuleStep::new(label, transform, resources.clock())));
+            }
+            Action::PrepareAggregate => Work::PrepareAggregate,
+            Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
+            Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
+        };
+        Ok(Compiled::Native(Step { label, work }))
+    }
+}
+
+impl Step {
+    /// Fails with the reason to reject the record.
+    #[inline]
+    pub(super) fn apply<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Effect<'a>, String> {
+        self.effect(record, budget).map_err(|refusal| match refusal {
+            Refusal::Failed(error) if record.value.bytes().is_none() => {
+                self.label.blame(format_args!("{error}; the record is a tombstone"))
+            }
+            Refusal::Failed(error) => self.label.blame(error),
+            Refusal::Unfit(reason) => self.label.blame(reason),
+        })
+    }
+
+    #[inline]
+    fn effect<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Effect<'a>, Refusal> {
+        let (has_key, is_tombstone) = (record.key.bytes().is_some(), record.value.bytes().is_none());
+        Ok(match &self.work {
+            Work::Filter(_) | Work::Map(_) | Work::Set(_) | Work::Remove(_) | Work::Lookup(..) if is_tombstone => {
+                Effect::Pass
+            }
+            Work::Filter(condition) if condition.holds(record, budget)? => Effect::Pass,
+            Work::Filter(_) => Effect::Drop,
+            Work::Map(template) => Effect::Value(template.evaluate(record, budget)?.into_value(budget)?),
+            Work::Set(fields) => Effect::Value(Some(set(fields, record, budget)?)),
+            Work::Remove(fields) => {
+                let edits: Vec<_> = fields.iter().map(|name| (name.as_str(), None)).collect();
+                Effect::Value(Some(record.value.edited(&edits, budget)?))
+            }
+            Work::Key(template) => Effect::Key(template.evaluate(record, budget)?.into_key(budget)?),
+            Work::Explode(items, field) => Effect::Values(explode(items, field.as_deref(), record, budget)?),
+            Work::Route(branches) => route(branches, record, budget)?,
+            Work::Lookup(table, key, field) => {
+                let key = key.evaluate(record, budget)?.into_key(budget)?;
+                let found = key.and_then(|key| table.get(&key));
+                budget.widen(found.as_ref().map_or(0, |it| it.len()));
+                Effect::Value(Some(with_field(record.value, field, found.as_deref(), budget)?))
+            }
+            Work::PrepareAggregate if is_tombstone => Effect::Drop,
+            Work::PrepareAggregate | Work::PrepareJoin(None) if has_key => Effect::Pass,
+            Work::PrepareAggregate | Work::PrepareJoin(None) => {
+                return Err(Refusal::Unfit("the record has no key; give it one with a `key` step"));
+            }
+            // A tombstone's own key may be that of another row of the join, so it does not stand in.
+            Work::PrepareJoin(Some(key)) => {
+                let key = key.evaluate(record, budget)?.into_key(budget)?;
+                Effect::Key(Some(key.ok_or(Refusal::Unfit("the `key` of the join is null"))?))
+            }
+            Work::PrepareDedupe(template) => match id(template, record, budget) {
+                Ok(Some(id)) => Effect::Id(Some(Cow::Owned(id))),
+                // It is never dropped, so it needs no id.
+                _ if is_tombstone => Effect::Id(record.key.bytes().map(Cow::Borrowed)),
+                Ok(None) => return Err(Refusal::Unfit("`by` is null, so the record has no id")),
+                Err(error) => return Err(error.into()),
+            },
+        })
+    }
+}
+
+/// An object with another record's value, or null, as one of its fields.
+pub(super) fn with_field(
+    object: &Payload<'_>,
+    field: &str,
+    value: Option<&[u8]>,
+    budget: &Budget,
+) -> Result<Vec<u8>, Error> {
+    let value = Payload::new(value);
+    object.edited(&[(field, Some(Computed::of(&value)?))], budget)
+}
+
+/// All expressions see the value as it was before the step.
+fn set(fields: &[(String, Template)], record: &Record<'_>, budget: &Budget) -> Result<Vec<u8>, Error> {
+    let mut edits = Vec::with_capacity(fields.len());
+    for (name, template) in fields {
+        edits.push((name.as_str(), Some(template.evaluate(record, budget)?)));
+    }
+    record.value.edited(&edits, budget)
+}
+
+fn explode(
+    items: &Expression,
+    field: Option<&str>,
+    record: &Record<'_>,
+    budget: &Budget,
+) -> Result<Vec<Vec<u8>>, Error> {
+    // Each new record gets its own key and headers.
+    let value_bytes = record.value.bytes().map_or(0, <[u8]>::len);
+    let copied_bytes = record.size_bytes() - value_bytes + record.headers.len() * size_of::<plugin::Header>();
+    let mut values = Vec::new();
+    for item in items.items(record, budget, EXPLODED_RECORDS_MAX)? {
+        budget.charge(copied_bytes)?;
+        values.push(match field {
+            Some(field) => record.value.edited(&[(field, Some(item))], budget)?,
+            // As a tombstone, a null item would delete its key.
+            None => item.into_value(budget)?.unwrap_or_else(|| b"null".to_vec()),
+        });
+    }
+    Ok(values)
+}
+
+fn route(branches: &[(Expression, u32)], record: &Record<'_>, budget: &Budget) -> Result<Effect<'static>, Error> {
+    for (condition, output) in branches {
+        if condition.holds(record, budget)? {
+            return Ok(Effect::Route(*output));
+        }
+    }
+    Ok(Effect::Pass)
+}
+
+fn id(template: &Template, record: &Record<'_>, budget: &Budget) -> Result<Option<Vec<u8>>, Error> {
+    let id = template.evaluate(record, budget)?.identity(budget)?;
+    Ok(id.map(|id| {
+        if id.len() > ID_BYTES_MAX {
+            Sha256::digest(&id).to_vec()
+        } else {
+            id
+        }
+    }))
+}
