@@ -103,8 +103,7 @@ fn problems(module: &dyn Module, test: &Test, logs: &Arc<Logs>) -> Vec<String> {
 }
 
 fn read_tests(path: &Path) -> anyhow::Result<Vec<Test>> {
-    let text = String::from_utf8(read(path, FILE_BYTES_MAX)?).ok();
-    file::parse(&text.context("a test file must be UTF-8 text")?)
+    file::parse(&read(path, FILE_BYTES_MAX)?)
 }
 
 fn load(path: &Path) -> anyhow::Result<Arc<dyn Module>> {

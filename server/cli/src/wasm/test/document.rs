@@ -1,35 +1,42 @@
-//! Typed access to a YAML document. Every error names the path of the value, such as `tests[0].steps[2].send`.
+//! Typed access to a YAML document. Every error names the line and the path of the value, such as `tests[0].steps[2].send`.
+
+use std::collections::BTreeSet;
 
 use anyhow::{Context, anyhow, bail, ensure};
+use pipeline::yaml;
 use serde_json::Value;
-use yaml_rust2::{Yaml, YamlLoader};
+use yaml_rust2::Yaml;
+
+/// How much the aliases of a file may repeat.
+const COPIED_BYTES_MAX: usize = 64 << 20;
 
 /// A value and its place in the document.
 #[derive(Clone)]
 pub(super) struct Node<'a> {
-    pub(super) yaml: &'a Yaml,
+    yaml: &'a yaml::Node,
     path: String,
 }
 
 /// Parses a file with one document.
-pub(super) fn load(text: &str) -> anyhow::Result<Yaml> {
-    let documents = YamlLoader::load_from_str(text.trim_start_matches('\u{feff}')).context("invalid YAML")?;
-    match <[Yaml; 1]>::try_from(documents) {
+pub(super) fn load(bytes: &[u8]) -> anyhow::Result<yaml::Node> {
+    let documents = yaml::load(&yaml::decode(bytes)?, COPIED_BYTES_MAX).context("invalid YAML")?;
+    match <[yaml::Node; 1]>::try_from(documents) {
         Ok([document]) => Ok(document),
         Err(documents) => bail!("expected one YAML document, found {}", documents.len()),
     }
 }
 
 impl<'a> Node<'a> {
-    pub(super) fn root(yaml: &'a Yaml) -> Self {
+    pub(super) fn root(yaml: &'a yaml::Node) -> Self {
         let path = String::new();
         Node { yaml, path }
     }
 
     pub(super) fn error(&self, problem: impl std::fmt::Display) -> anyhow::Error {
+        let line = self.yaml.at.line;
         match self.path.trim_start_matches('.') {
-            "" => anyhow!("{problem}"),
-            path => anyhow!("{path}: {problem}"),
+            "" => anyhow!("line {line}: {problem}"),
+            path => anyhow!("line {line}: {path}: {problem}"),
         }
     }
 
@@ -48,7 +55,7 @@ impl<'a> Node<'a> {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Node<'a>> {
-        let yaml = self.yaml.as_hash()?.get(&Yaml::String(name.to_owned()))?;
+        let yaml = &self.yaml.get(name)?.value;
         let path = format!("{}.{name}", self.path);
         Some(Node { yaml, path })
     }
@@ -73,7 +80,9 @@ impl<'a> Node<'a> {
     }
 
     pub(super) fn items(&self) -> anyhow::Result<Vec<Node<'a>>> {
-        let items = self.yaml.as_vec().ok_or_else(|| self.error("expected a list"))?;
+        let yaml::Value::List(items) = &self.yaml.value else {
+            return Err(self.error("expected a list"));
+        };
         let item = |(index, yaml)| {
             let path = format!("{}[{index}]", self.path);
             Node { yaml, path }
@@ -83,25 +92,36 @@ impl<'a> Node<'a> {
 
     /// The entries of a mapping, in the order of the file.
     pub(super) fn entries(&self) -> anyhow::Result<Vec<(String, Node<'a>)>> {
-        let entries = self.yaml.as_hash().ok_or_else(|| self.error("expected a mapping"))?;
-        let entry = |(name, yaml)| {
-            let name = Node {
-                yaml: name,
-                ..self.clone()
-            }
-            .text()?;
-            let path = format!("{}.{name}", self.path);
-            Ok((name, Node { yaml, path }))
+        let yaml::Value::Map(entries) = &self.yaml.value else {
+            return Err(self.error("expected a mapping"));
         };
-        entries.iter().map(entry).collect()
+        let (mut nodes, mut names) = (Vec::new(), BTreeSet::new());
+        for entry in entries {
+            let node = Node {
+                yaml: &entry.value,
+                path: format!("{}.{}", self.path, entry.name),
+            };
+            ensure!(names.insert(&entry.name), node.error("this field is set twice"));
+            nodes.push((entry.name.clone(), node));
+        }
+        Ok(nodes)
+    }
+
+    /// The value with the type that YAML gives it. `None` for a list or a mapping.
+    pub(super) fn scalar(&self) -> Option<Yaml> {
+        let scalar = self.yaml.scalar()?;
+        Some(match scalar.tag.as_deref() {
+            None | Some("null" | "bool" | "int" | "float") if scalar.is_plain() => Yaml::from_str(&scalar.text),
+            _ => Yaml::String(scalar.text.clone()),
+        })
     }
 
     /// A string, or the text of a number or a boolean.
     pub(super) fn text(&self) -> anyhow::Result<String> {
-        match self.yaml {
-            Yaml::String(text) | Yaml::Real(text) => Ok(text.clone()),
-            Yaml::Integer(number) => Ok(number.to_string()),
-            Yaml::Boolean(truth) => Ok(truth.to_string()),
+        match self.scalar() {
+            Some(Yaml::String(text) | Yaml::Real(text)) => Ok(text),
+            Some(Yaml::Integer(number)) => Ok(number.to_string()),
+            Some(Yaml::Boolean(truth)) => Ok(truth.to_string()),
             _ => Err(self.error("expected text")),
         }
     }
@@ -113,16 +133,18 @@ impl<'a> Node<'a> {
     /// Compact JSON whose fields have the order of the file.
     pub(super) fn json_text(&self) -> anyhow::Result<String> {
         let joined = |parts: anyhow::Result<Vec<String>>| parts.map(|parts| parts.join(","));
-        Ok(match self.yaml {
-            Yaml::Null => "null".to_owned(),
-            Yaml::String(text) => Value::from(text.as_str()).to_string(),
-            Yaml::Array(_) => format!("[{}]", joined(self.items()?.iter().map(Node::json_text).collect())?),
-            Yaml::Hash(_) => {
+        Ok(match self.scalar() {
+            Some(Yaml::Null) => "null".to_owned(),
+            Some(Yaml::String(text)) => Value::from(text).to_string(),
+            None if matches!(self.yaml.value, yaml::Value::List(_)) => {
+                format!("[{}]", joined(self.items()?.iter().map(Node::json_text).collect())?)
+            }
+            None => {
                 let field =
                     |(name, node): (String, Node<'_>)| Ok(format!("{}:{}", Value::from(name), node.json_text()?));
                 format!("{{{}}}", joined(self.entries()?.into_iter().map(field).collect())?)
             }
-            Yaml::Real(text) if text.parse::<serde_json::Number>().is_err() => {
+            Some(Yaml::Real(text)) if text.parse::<serde_json::Number>().is_err() => {
                 return Err(self.error(format_args!("{text} is not a JSON number")));
             }
             _ => self.text()?,

@@ -43,8 +43,8 @@ pub(super) struct Step {
     pub(super) rejected: Vec<String>,
 }
 
-pub(super) fn parse(text: &str) -> anyhow::Result<Vec<Test>> {
-    let document = document::load(text)?;
+pub(super) fn parse(bytes: &[u8]) -> anyhow::Result<Vec<Test>> {
+    let document = document::load(bytes)?;
     let root = Node::root(&document);
     root.allow(&["deployment", "tests"])?;
     let tests = root.list("tests", |node| test(node, root.get("deployment")))?;
@@ -164,7 +164,7 @@ mod tests {
     fn tests_inherit_the_deployment_and_rows_inherit_the_time() {
         let text = "\u{feff}deployment:\r\n  config: {a: 1}\r\n  window: {type: global}\r\ntests:\r\n- name: n\r\n  \
             deployment: {config: {b: x}}\r\n  steps:\r\n  - send: [{}, {time: 2s}]\r\n  - send: [{}]\r\n";
-        let test = parse(text).unwrap().remove(0);
+        let test = parse(text.as_bytes()).unwrap().remove(0);
         assert_eq!(test.deployment.config, BTreeMap::from([("b".into(), "x".into())]));
         assert!(test.deployment.operation.window.is_some());
         let times: Vec<_> = test
@@ -184,6 +184,7 @@ mod tests {
             (String::new(), "expected one YAML document, found 0"),
             ("tests: [".into(), "invalid YAML"),
             ("tests: []".into(), "the file has no tests"),
+            ("tests: []\ntests: []".into(), "line 2: tests: this field is set twice"),
             ("tests: [{name: n}]".into(), "tests[0]: a test needs either steps"),
             (step("{sent: []}"), "tests[0].steps[0]: unknown field `sent`"),
             (step("{expect: [{}]}"), "tests[0].steps[0]: a step needs send or wait"),
@@ -204,7 +205,7 @@ mod tests {
             ),
             (deployment("emit: final"), "tests[0]: deployment: `window`: required"),
         ] {
-            let error = format!("{:#}", parse(&text).unwrap_err());
+            let error = format!("{:#}", parse(text.as_bytes()).unwrap_err());
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

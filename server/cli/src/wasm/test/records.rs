@@ -47,7 +47,7 @@ impl Record {
     pub(super) fn expected(node: &Node<'_>) -> anyhow::Result<Self> {
         node.allow(EXPECTED_FIELDS)?;
         let output = node.field("output", |output| {
-            let index = output.yaml.as_i64().and_then(|index| u32::try_from(index).ok());
+            let index = output.scalar().and_then(|index| u32::try_from(index.as_i64()?).ok());
             index.ok_or_else(|| output.error("expected the index of an output, such as 1"))
         })?;
         Record::parse(node, output)
@@ -123,9 +123,9 @@ impl Data {
     }
 
     fn parse(node: &Node<'_>) -> anyhow::Result<Self> {
-        Ok(match node.yaml {
-            Yaml::Null => Data::Null,
-            Yaml::String(text) => Data::Bytes(text.clone().into_bytes()),
+        Ok(match node.scalar() {
+            Some(Yaml::Null) => Data::Null,
+            Some(Yaml::String(text)) => Data::Bytes(text.into_bytes()),
             _ => Data::Json(node.json_text()?),
         })
     }
@@ -179,9 +179,8 @@ fn hex(node: &Node<'_>) -> anyhow::Result<Data> {
     let digit = |digit: &u8| u8::try_from(char::from(*digit).to_digit(16)?).ok();
     let byte = |pair: &[u8]| Some(digit(pair.first()?)? << 4 | digit(pair.get(1)?)?);
     let bytes = node
-        .yaml
-        .as_str()
-        .and_then(|text| text.as_bytes().chunks(2).map(byte).collect());
+        .scalar()
+        .and_then(|text| text.as_str()?.as_bytes().chunks(2).map(byte).collect());
     bytes
         .map(Data::Bytes)
         .ok_or_else(|| node.error("expected pairs of hex digits in quotes"))
@@ -202,7 +201,7 @@ mod tests {
     use super::*;
 
     fn expected(text: &str) -> Record {
-        Record::expected(&Node::root(&load(text).unwrap())).unwrap()
+        Record::expected(&Node::root(&load(text.as_bytes()).unwrap())).unwrap()
     }
 
     #[test]
