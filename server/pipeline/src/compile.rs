@@ -1,0 +1,344 @@
+//! Compiles a pipeline to processors: one for each step with state, and one for each topic that must be repartitioned.
+//!
+//! ```text
+//! from ─► P.source ─► P.a.repartition ─► P.a ─► P.j.repartition ─► P.j ─► to
+//!                                                      ▲
+//!                          the join's topic ─► P.j.right
+//! ```
+//! Steps without state run in the processor upstream of them. The result depends only on the pipeline and its modules.
+
+mod modules;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeMap;
+
+use model::TopicName;
+use plugin::deployment::{From as Start, StateSettings};
+use plugin::operation::{Operation, WindowSpec};
+use plugin::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Writer};
+use plugin::{Deployment, Digest, ModuleInfo, ProcessorName};
+
+use self::modules::Modules;
+use crate::file::chain::{Aggregator, Body, Join, MaxFuture, Module, Step, aggregation};
+use crate::file::{FileError, Pipeline, distinct};
+
+/// By default, an event time may be ahead of its record's arrival by the grace period plus this.
+pub const CLOCK_SKEW_MS: i64 = 60_000;
+/// What follows a processor's name in that of the repartition topic which it reads.
+pub const REPARTITION_SUFFIX: &str = ".repartition";
+/// What stands for the step in the name of a first processor without state.
+pub(crate) const SOURCE: &str = "source";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Compiled {
+    /// Upstream first. Each has version 1, is not paused and has no owner.
+    pub stages: Vec<(ProcessorName, Deployment)>,
+    pub repartition_topics: Vec<TopicName>,
+    /// `from`, then the topics of lookups and joins.
+    pub inputs: Vec<TopicName>,
+    /// `to`, then the topics of routes, then the late topic if a step has state.
+    pub outputs: Vec<TopicName>,
+}
+
+/// `module` finds a module by one of [`Pipeline::modules`].
+///
+/// # Errors
+/// If a module is missing or does not fit its step.
+pub fn compile(pipeline: &Pipeline, module: &dyn Fn(&str) -> Option<ModuleInfo>) -> Result<Compiled, Vec<FileError>> {
+    let modules = Modules::resolve(pipeline, module)?;
+    let mut compiler = Compiler {
+        pipeline,
+        modules,
+        stages: Vec::new(),
+        repartition_topics: Vec::new(),
+        open: Draft::of_topic(
+            pipeline,
+            SOURCE,
+            pipeline.from(),
+            pipeline.time.as_deref(),
+            pipeline.start,
+        ),
+        needs_repartition: false,
+    };
+    for (index, step) in (0_u16..).zip(&pipeline.steps) {
+        compiler.add(index, step);
+    }
+    let mut stages = compiler.stages;
+    stages.push(compiler.open.finish());
+    let outputs = pipeline.outputs().map(|topic| topic.value.clone());
+    Ok(Compiled {
+        inputs: distinct(pipeline.inputs().map(|topic| topic.value.clone())),
+        outputs: distinct(outputs.filter(|topic| stages.iter().any(|(_, stage)| stage.writes_to(topic)))),
+        repartition_topics: compiler.repartition_topics,
+        stages,
+    })
+}
+
+struct Compiler<'a> {
+    pipeline: &'a Pipeline,
+    modules: Modules,
+    stages: Vec<(ProcessorName, Deployment)>,
+    repartition_topics: Vec<TopicName>,
+    /// The stage that takes the next step without state.
+    open: Draft,
+    /// Whether records with one key may now be in different partitions. It stays set after the first step with state.
+    needs_repartition: bool,
+}
+
+/// What a step with state brings to its stage.
+struct State<'a> {
+    action: StateAction,
+    operation: Operation,
+    order: Order,
+    module: Option<&'a Module>,
+    /// The right side of a join.
+    right: Option<Draft>,
+}
+
+impl Compiler<'_> {
+    fn add(&mut self, index: u16, step: &Step) {
+        let state = match &step.body {
+            Body::Stateless(action) => {
+                self.needs_repartition |= matches!(action, Action::Key(_));
+                let action = self.open.with_outputs(action.clone(), step);
+                self.open.push(index, action);
+                return;
+            }
+            Body::Wasm(module) if !self.modules.has_state(step) => {
+                // A module may change keys.
+                self.needs_repartition = true;
+                let action = Action::Wasm {
+                    name: step.state_name().to_owned(),
+                    module: self.digest(module),
+                    config: module.settings(),
+                };
+                self.open.push(index, action);
+                return;
+            }
+            Body::Wasm(module) => State {
+                module: Some(module),
+                ..State::new(StateAction::Module, Operation::default())
+            },
+            Body::Dedupe { by, within_ms } => {
+                self.needs_repartition = true;
+                self.open.push(index, Action::PrepareDedupe(by.clone()));
+                State::new(StateAction::Dedupe { within_ms: *within_ms }, Operation::default())
+            }
+            Body::Aggregate { operation, aggregator } => {
+                self.open.push(index, Action::PrepareAggregate);
+                State::of_aggregate(operation, aggregator)
+            }
+            Body::Join(join) => {
+                self.needs_repartition = true;
+                self.open.push(index, Action::PrepareJoin(None));
+                let field = join.field.clone();
+                State {
+                    right: Some(self.right_side(index, step, join)),
+                    ..State::new(StateAction::Join { field }, join.operation.clone())
+                }
+            }
+        };
+        self.add_state(index, step.state_name(), state);
+    }
+
+    fn add_state(&mut self, index: u16, name: &str, state: State<'_>) {
+        let pipeline = self.pipeline;
+        if self.open.stage.state.is_none() {
+            self.open.deployment.max_future_ms = max_future_ms(pipeline, state.operation.grace_ms());
+        }
+        if self.needs_repartition {
+            self.repartition(name, state.order, state.right);
+        }
+        self.needs_repartition = true;
+        let module = state.module.map(|module| self.digest(module));
+        let open = &mut self.open;
+        open.name = processor_name(pipeline, name);
+        open.deployment.module = module;
+        open.deployment.config = state.module.map(Module::settings).unwrap_or_default();
+        open.deployment.late_topic = pipeline.late_topic.as_ref().map(|topic| topic.value.clone());
+        open.deployment.operation = Operation {
+            idle_after_ms: pipeline.idle_after_ms,
+            ..state.operation
+        };
+        open.stage.state = Some(StateStep {
+            index,
+            name: name.to_owned(),
+            action: state.action,
+        });
+    }
+
+    /// Ends the open stage, and the right side of a join, in a new topic. The next stage reads it.
+    fn repartition(&mut self, name: &str, order: Order, right: Option<Draft>) {
+        let topic = format!("{}{REPARTITION_SUFFIX}", processor_name(self.pipeline, name));
+        let topic = TopicName::new(&topic).expect("a processor's name leaves room for a suffix");
+        let writer = |draft: &Draft| Writer {
+            processor: draft.name.clone(),
+            input: draft.deployment.input.clone(),
+        };
+        let writers = std::iter::once(&self.open).chain(&right).map(writer).collect();
+        let next = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
+        let left = std::mem::replace(&mut self.open, next);
+        for (index, mut draft) in (0_u8..).zip(std::iter::once(left).chain(right)) {
+            draft.deployment.output = topic.clone();
+            draft.stage.writes_as = Some(index);
+            self.stages.push(draft.finish());
+        }
+        self.repartition_topics.push(topic);
+    }
+
+    fn right_side(&self, index: u16, step: &Step, join: &Join) -> Draft {
+        let pipeline = self.pipeline;
+        let name = format!("{}.right", step.state_name());
+        let time = join.time.as_deref().or(pipeline.time.as_deref());
+        // A table is complete only from its beginning.
+        let start = match join.operation.joins_table() {
+            true => Start::Earliest,
+            false => pipeline.start,
+        };
+        let mut right = Draft::of_topic(pipeline, &name, &join.topic, time, start);
+        right.deployment.max_future_ms = max_future_ms(pipeline, join.operation.grace_ms());
+        right.push(index, Action::PrepareJoin(join.key.clone()));
+        right
+    }
+
+    fn digest(&self, module: &Module) -> Digest {
+        self.modules.get(module).expect("all modules were resolved").digest
+    }
+}
+
+impl<'a> State<'a> {
+    fn new(action: StateAction, operation: Operation) -> Self {
+        State {
+            action,
+            operation,
+            order: Order::Strict,
+            module: None,
+            right: None,
+        }
+    }
+
+    fn of_aggregate(operation: &Operation, aggregator: &'a Aggregator) -> Self {
+        let fields = match aggregator {
+            Aggregator::Fields(fields) => fields,
+            Aggregator::Module(module) => {
+                return State {
+                    module: Some(module),
+                    ..State::new(StateAction::Module, operation.clone())
+                };
+            }
+        };
+        let mut aggregations = fields.iter().map(|(_, source)| aggregation(source));
+        let depends_on_order = aggregations.any(|it| it.is_none_or(|it| it.depends_on_order()));
+        let order = match &operation.window {
+            _ if depends_on_order => Order::Strict,
+            Some(WindowSpec::Global {}) => Order::Arrival,
+            Some(WindowSpec::Tumbling { .. } | WindowSpec::Hopping { .. } | WindowSpec::Calendar { .. }) => Order::Time,
+            _ => Order::Strict,
+        };
+        State {
+            order,
+            ..State::new(StateAction::Aggregate(fields.clone()), operation.clone())
+        }
+    }
+}
+
+/// A processor that is being built. It writes to `to`, unless a repartition ends it.
+struct Draft {
+    name: ProcessorName,
+    deployment: Deployment,
+    stage: Stage,
+}
+
+impl Draft {
+    fn new(pipeline: &Pipeline, step: &str, input: &TopicName, source: Source) -> Self {
+        Draft {
+            name: processor_name(pipeline, step),
+            deployment: Deployment {
+                version: 1,
+                module: None,
+                input: input.clone(),
+                from: Start::Earliest,
+                output: pipeline.to().clone(),
+                extra_outputs: Vec::new(),
+                late_topic: None,
+                operation: Operation::default(),
+                state: StateSettings::default(),
+                guarantee: pipeline.guarantee,
+                max_future_ms: None,
+                config: BTreeMap::new(),
+                paused: false,
+                previous: None,
+                is_shadow: false,
+                first_partitions: None,
+                allow: Vec::new(),
+                owner: None,
+                stage: None,
+            },
+            stage: Stage {
+                pipeline: pipeline.name.clone(),
+                source,
+                before: Vec::new(),
+                state: None,
+                after: Vec::new(),
+                writes_as: None,
+            },
+        }
+    }
+
+    /// A stage that reads a user's topic.
+    fn of_topic(pipeline: &Pipeline, step: &str, topic: &TopicName, time: Option<&str>, start: Start) -> Self {
+        let time = time.filter(|time| *time != "timestamp").map(str::to_owned);
+        let mut draft = Draft::new(pipeline, step, topic, Source::Topic { time });
+        draft.deployment.from = start;
+        draft.deployment.max_future_ms = max_future_ms(pipeline, 0);
+        draft
+    }
+
+    fn push(&mut self, index: u16, action: Action) {
+        let steps = match self.stage.state {
+            None => &mut self.stage.before,
+            Some(_) => &mut self.stage.after,
+        };
+        steps.push(stage::Step { index, action });
+    }
+
+    /// Makes the topics of a route outputs of this processor, each once, and has the branches refer to those.
+    fn with_outputs(&mut self, mut action: Action, step: &Step) -> Action {
+        if let Action::Route(branches) = &mut action {
+            let outputs = &mut self.deployment.extra_outputs;
+            for (branch, topic) in branches.iter_mut().zip(&step.topics) {
+                let index = outputs.iter().take_while(|output| **output != topic.value).count();
+                if index == outputs.len() {
+                    outputs.push(topic.value.clone());
+                }
+                branch.output = u32::try_from(index + 1).expect("a pipeline has few routes");
+            }
+        }
+        action
+    }
+
+    fn finish(self) -> (ProcessorName, Deployment) {
+        let stage = Some(self.stage);
+        (
+            self.name,
+            Deployment {
+                stage,
+                ..self.deployment
+            },
+        )
+    }
+}
+
+fn processor_name(pipeline: &Pipeline, step: &str) -> ProcessorName {
+    ProcessorName::new(format!("{}.{step}", pipeline.name)).expect("the names were checked when they were read")
+}
+
+/// `grace_ms` is that of the first step with state that the records reach.
+fn max_future_ms(pipeline: &Pipeline, grace_ms: i64) -> Option<i64> {
+    match pipeline.max_future {
+        MaxFuture::Default => Some(grace_ms.saturating_add(CLOCK_SKEW_MS)),
+        MaxFuture::Unlimited => None,
+        MaxFuture::Millis(millis) => Some(millis),
+    }
+}

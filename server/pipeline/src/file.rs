@@ -1,0 +1,210 @@
+//! The file that describes topics and pipelines.
+//!
+//! Reading it checks everything that needs neither a module nor a cluster. It reports all errors that do not follow from
+//! another one, each with its line and column.
+
+pub(crate) mod chain;
+mod document;
+mod expressions;
+mod operation;
+pub(crate) mod quoting;
+mod reader;
+pub(crate) mod rules;
+mod source;
+mod step;
+pub(crate) mod summary;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::BTreeMap;
+
+use model::TopicName;
+use plugin::deployment::{EXTRA_OUTPUTS_MAX, From as Start, Guarantee};
+use serde::Serialize;
+
+use self::chain::{Body, Located, MaxFuture, Step};
+use self::reader::Reader;
+use crate::yaml::Position;
+
+/// The JSON Schema of a file, for editors.
+pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");
+
+/// The largest file. Aliases may repeat as much again.
+pub const FILE_BYTES_MAX: usize = 256 << 10;
+/// The most pipelines in a file.
+pub const PIPELINES_MAX: usize = 100;
+/// The most topics that a file declares.
+pub const TOPICS_MAX: usize = 1000;
+/// The most steps in a pipeline.
+pub const STEPS_MAX: usize = 100;
+/// The most fields of an object, or items of a list, that a step names.
+pub const FIELDS_MAX: usize = 256;
+/// The deepest nesting of the lists and objects that a step builds. A stored deployment needs three levels of JSON for each.
+pub const NESTING_MAX: usize = 16;
+/// The most routes in a pipeline.
+pub const ROUTES_MAX: usize = EXTRA_OUTPUTS_MAX;
+/// The longest name of a pipeline or a step. `PIPELINE.STEP.right` is then a valid name for a processor.
+pub const NAME_LENGTH_MAX: usize = 96;
+/// The most errors that are reported.
+pub const ERRORS_MAX: usize = 50;
+
+#[derive(Clone, Debug)]
+pub struct File {
+    pub topics: Vec<TopicSpec>,
+    pub pipelines: Vec<Pipeline>,
+}
+
+/// A topic that the file declares.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicSpec {
+    pub name: TopicName,
+    pub partitions: Option<u32>,
+    pub replication_factor: Option<u16>,
+    pub configs: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Pipeline {
+    pub name: String,
+    /// A text from which [`Pipeline::parse`] reads the same pipeline. From a [`File`], it is the pipeline's own lines with
+    /// their comments, without the indentation. If those cannot stand alone, as with JSON or an anchor elsewhere in the
+    /// file, it is the same content as YAML without comments.
+    pub text: String,
+    pub(crate) from: Located<TopicName>,
+    pub(crate) to: Located<TopicName>,
+    pub(crate) start: Start,
+    pub(crate) time: Option<String>,
+    pub(crate) guarantee: Guarantee,
+    pub(crate) late_topic: Option<Located<TopicName>>,
+    pub(crate) idle_after_ms: Option<u64>,
+    pub(crate) max_future: MaxFuture,
+    pub(crate) steps: Vec<Step>,
+}
+
+/// A step, as a status or a drawing shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StepInfo {
+    /// The position in `steps`, from 0.
+    pub index: u16,
+    pub kind: &'static str,
+    /// Set for `aggregate`, `dedupe`, `join` and `wasm`.
+    pub name: Option<String>,
+    pub line: usize,
+    pub summary: String,
+    /// The topics of a `route`, a `lookup` or a `join`.
+    pub topics: Vec<TopicName>,
+}
+
+/// A mistake in a file. Lines and columns start at 1, and a column counts characters.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, thiserror::Error)]
+#[error("line {line}, column {column}: {message}")]
+pub struct FileError {
+    pub line: usize,
+    pub column: usize,
+    pub message: String,
+    /// What the whole line should be, where that is clear.
+    pub corrected_line: Option<String>,
+}
+
+impl File {
+    /// Reads YAML or JSON. The topics and pipelines of several YAML documents add up.
+    ///
+    /// # Errors
+    /// The mistakes in the order of the file, at least one.
+    pub fn parse(bytes: &[u8]) -> Result<File, Vec<FileError>> {
+        let source = source::read(bytes)?;
+        let mut reader = Reader::new(&source);
+        let file = reader.file(&source.documents);
+        reader.finish(Some(file))
+    }
+}
+
+impl Pipeline {
+    /// Reads one pipeline with `from` at the top level, or a file that has only this pipeline and no `topics`. Its `text`
+    /// is the whole text.
+    ///
+    /// # Errors
+    /// The mistakes in the order of the text, at least one.
+    pub fn parse(name: &str, bytes: &[u8]) -> Result<Pipeline, Vec<FileError>> {
+        let source = source::read(bytes)?;
+        let mut reader = Reader::new(&source);
+        let pipeline = reader.only_pipeline(name, &source.documents, &source.text);
+        reader.finish(pipeline)
+    }
+
+    #[must_use]
+    pub fn from(&self) -> &TopicName {
+        &self.from.value
+    }
+
+    #[must_use]
+    pub fn to(&self) -> &TopicName {
+        &self.to.value
+    }
+
+    #[must_use]
+    pub fn guarantee(&self) -> Guarantee {
+        self.guarantee
+    }
+
+    /// The values of `module` as they are written, each once: a path, or a module's SHA-256.
+    #[must_use]
+    pub fn modules(&self) -> Vec<&str> {
+        let modules = self.steps.iter().filter_map(Step::module);
+        distinct(modules.map(|module| module.path.value.as_str()))
+    }
+
+    #[must_use]
+    pub fn steps(&self) -> Vec<StepInfo> {
+        let info = |(index, step): (u16, &Step)| StepInfo {
+            index,
+            kind: step.kind,
+            name: (!matches!(step.body, Body::Stateless(_))).then(|| step.state_name().to_owned()),
+            line: step.at.line,
+            summary: summary::of_step(step),
+            topics: distinct(step.topics.iter().map(|topic| topic.value.clone())),
+        };
+        (0_u16..).zip(&self.steps).map(info).collect()
+    }
+
+    /// What is valid, but often not what its author expects.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        rules::warnings(self)
+    }
+}
+
+impl FileError {
+    pub(crate) fn new(at: Position, message: impl Into<String>) -> Self {
+        FileError {
+            line: at.line,
+            column: at.column,
+            message: message.into(),
+            corrected_line: None,
+        }
+    }
+
+    fn corrected(self, corrected_line: Option<String>) -> Self {
+        FileError { corrected_line, ..self }
+    }
+}
+
+/// Sorts errors and applies their limit. An alias repeats the errors of its anchor.
+pub(crate) fn reported(mut errors: Vec<FileError>) -> Vec<FileError> {
+    errors.sort();
+    errors.dedup();
+    errors.truncate(ERRORS_MAX);
+    errors
+}
+
+/// The first of each set of equal items, in their order.
+pub(crate) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut kept = Vec::new();
+    for item in items {
+        if !kept.contains(&item) {
+            kept.push(item);
+        }
+    }
+    kept
+}

@@ -1,0 +1,135 @@
+//! The steps of a pipeline as the file gives them, with the positions that later errors need.
+
+use std::collections::BTreeMap;
+
+use expression::{Aggregation, Scope};
+use model::TopicName;
+use plugin::operation::Operation;
+use plugin::stage::{Action, Template};
+
+use super::{FileError, Pipeline};
+use crate::yaml::Position;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Located<T> {
+    pub(crate) value: T,
+    pub(crate) at: Position,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum MaxFuture {
+    Default,
+    Unlimited,
+    Millis(i64),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Step {
+    pub(crate) kind: &'static str,
+    pub(crate) at: Position,
+    pub(crate) name: Option<Located<String>>,
+    /// The topic of a lookup or a join, or that of each route.
+    pub(crate) topics: Vec<Located<TopicName>>,
+    pub(crate) body: Body,
+    /// The error to report if an earlier `wasm` step turns out to have state, which only its module tells.
+    pub(crate) error_after_state: Option<FileError>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Body {
+    /// The output of a route is an index into the step's topics, from 1.
+    Stateless(Action),
+    Wasm(Module),
+    Dedupe {
+        by: Template,
+        within_ms: i64,
+    },
+    Aggregate {
+        operation: Operation,
+        aggregator: Aggregator,
+    },
+    Join(Join),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Aggregator {
+    Fields(Vec<(String, String)>),
+    Module(Module),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Join {
+    pub(crate) operation: Operation,
+    pub(crate) topic: TopicName,
+    pub(crate) key: Option<Template>,
+    pub(crate) time: Option<String>,
+    pub(crate) field: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Module {
+    pub(crate) path: Located<String>,
+    /// Each value has the position of its name.
+    pub(crate) config: BTreeMap<String, Located<String>>,
+}
+
+impl Step {
+    /// A step without a name is named after its type.
+    pub(crate) fn state_name(&self) -> &str {
+        self.name.as_ref().map_or(self.kind, |name| name.value.as_str())
+    }
+
+    pub(crate) fn module(&self) -> Option<&Module> {
+        match &self.body {
+            Body::Wasm(module)
+            | Body::Aggregate {
+                aggregator: Aggregator::Module(module),
+                ..
+            } => Some(module),
+            _ => None,
+        }
+    }
+
+    /// Whether the step has state, whatever its module declares.
+    pub(crate) fn always_has_state(&self) -> bool {
+        !matches!(self.body, Body::Stateless(_) | Body::Wasm(_))
+    }
+
+    pub(crate) fn is_route(&self) -> bool {
+        matches!(self.body, Body::Stateless(Action::Route(_)))
+    }
+}
+
+impl Module {
+    pub(crate) fn settings(&self) -> BTreeMap<String, String> {
+        let settings = self.config.iter();
+        settings.map(|(name, it)| (name.clone(), it.value.clone())).collect()
+    }
+}
+
+impl Pipeline {
+    /// `from`, then the topics of lookups and joins.
+    pub(crate) fn inputs(&self) -> impl Iterator<Item = &Located<TopicName>> {
+        let readers = self.steps.iter().filter(|step| !step.is_route());
+        std::iter::once(&self.from).chain(readers.flat_map(|step| &step.topics))
+    }
+
+    /// `to`, then the topics of routes, then the late topic.
+    pub(crate) fn outputs(&self) -> impl Iterator<Item = &Located<TopicName>> {
+        std::iter::once(&self.to).chain(self.routes()).chain(&self.late_topic)
+    }
+
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Located<TopicName>> {
+        let routers = self.steps.iter().filter(|step| step.is_route());
+        routers.flat_map(|step| &step.topics)
+    }
+}
+
+/// Compiles a field of an aggregate again. Its variables were checked when it was read.
+pub(crate) fn aggregation(source: &str) -> Option<Aggregation> {
+    let scope = Scope {
+        has_window: true,
+        has_position: true,
+    };
+    Aggregation::compile(source, scope, true).ok()
+}

@@ -1,0 +1,208 @@
+//! The rules that span several steps or pipelines, and the warnings.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::TopicName;
+use plugin::deployment::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX};
+use plugin::operation::{EmitSpec, JoinKind, JoinSpec};
+
+use super::chain::{Body, Join, Located, Step};
+use super::{FileError, Pipeline, ROUTES_MAX};
+use crate::compile::REPARTITION_SUFFIX;
+
+pub(super) fn of_steps(steps: &[Step]) -> Vec<FileError> {
+    let mut errors = repeated_names(steps, &Step::always_has_state);
+    errors.extend(aggregates_of_updates(steps));
+    errors
+}
+
+/// A name identifies a step's state, so no two steps share one.
+pub(crate) fn repeated_names(steps: &[Step], has_state: &dyn Fn(&Step) -> bool) -> Vec<FileError> {
+    let (mut errors, mut named) = (Vec::new(), BTreeMap::new());
+    for step in steps.iter().filter(|step| step.name.is_some() || has_state(step)) {
+        let name = step.state_name();
+        let Some(line) = named.insert(name, step.at.line) else {
+            continue;
+        };
+        let taken = format!("the step on line {line} is already called `{name}`");
+        errors.push(match &step.name {
+            Some(own) => FileError::new(own.at, taken),
+            None => FileError::new(
+                step.at,
+                format!("this step needs a `name` for its state, because {taken}"),
+            ),
+        });
+    }
+    errors
+}
+
+/// An update replaces an earlier result. No step in between changes that, and an aggregate would add up both.
+fn aggregates_of_updates(steps: &[Step]) -> Vec<FileError> {
+    let (mut errors, mut updating) = (Vec::new(), None::<(&str, &str)>);
+    for step in steps {
+        match &step.body {
+            Body::Aggregate { operation, .. } => {
+                if let Some((name, remedy)) = updating {
+                    let message = format!(
+                        "this aggregate would count records twice, because step {name} updates its results; {remedy}"
+                    );
+                    errors.push(FileError::new(step.at, message));
+                }
+                let remedy = "give that step `emit: final` and a window that closes";
+                updating = (operation.emit != Some(EmitSpec::Final)).then_some((step.state_name(), remedy));
+            }
+            Body::Join(join) if matches!(join.operation.join, Some(JoinSpec::TableTable { .. })) => {
+                updating = Some((step.state_name(), "use a stream-table join or a lookup"));
+            }
+            _ => {}
+        }
+    }
+    errors
+}
+
+pub(super) fn of_topics(pipeline: &Pipeline) -> Vec<FileError> {
+    let mut errors = Vec::new();
+    let mut refuse = |topic: &Located<TopicName>, problem: &str| {
+        errors.push(FileError::new(topic.at, format!("`{}` {problem}", topic.value)));
+    };
+    for topic in pipeline.inputs().chain(pipeline.outputs()) {
+        if is_kept_by(pipeline, &topic.value) {
+            refuse(topic, "is reserved for this pipeline's own use");
+        }
+    }
+    for output in pipeline.outputs() {
+        if is_internal(&output.value) {
+            refuse(output, "is an internal topic");
+        } else if pipeline.inputs().any(|input| input.value == output.value) {
+            refuse(
+                output,
+                "is also an input of this pipeline, so records would go round in a loop",
+            );
+        }
+    }
+    for route in pipeline.routes().filter(|route| route.value == pipeline.to.value) {
+        refuse(route, "is also the pipeline's `to`; a route needs another topic");
+    }
+    if let Some(late) = &pipeline.late_topic
+        && pipeline.outputs().filter(|output| output.value == late.value).count() > 1
+    {
+        refuse(late, "is also another output; late records need their own topic");
+    }
+    if let Some(surplus) = pipeline.routes().nth(ROUTES_MAX) {
+        let message = format!("the pipeline has more than {ROUTES_MAX} routes");
+        errors.push(FileError::new(surplus.at, message));
+    }
+    errors
+}
+
+/// Pipelines are applied one at a time, so these mistakes would otherwise show when half of the file is running.
+pub(super) fn between_pipelines(pipelines: &[Pipeline]) -> Vec<FileError> {
+    let mut readers: BTreeMap<&TopicName, Vec<usize>> = BTreeMap::new();
+    for (index, pipeline) in pipelines.iter().enumerate() {
+        // A change of a lookup table produces no record.
+        let joins = pipeline.steps.iter().filter_map(|step| match &step.body {
+            Body::Join(join) => Some(&join.topic),
+            _ => None,
+        });
+        for topic in joins.chain([pipeline.from()]) {
+            readers.entry(topic).or_default().push(index);
+        }
+    }
+    let mut errors = Vec::new();
+    for (index, pipeline) in pipelines.iter().enumerate() {
+        let mut reached = BTreeSet::new();
+        for output in pipeline.outputs() {
+            let mut others = pipelines.iter().filter(|other| other.name != pipeline.name);
+            if let Some(owner) = others.find(|other| is_kept_by(other, &output.value)) {
+                let message = format!("`{}` is reserved for the pipeline {}", output.value, owner.name);
+                errors.push(FileError::new(output.at, message));
+            }
+            // Each pipeline is visited once. Its loops with itself have their own error.
+            let mut open = vec![(index, &output.value)];
+            while let Some((writer, topic)) = open.pop() {
+                for &reader in readers.get(topic).into_iter().flatten() {
+                    if reader == writer || !reached.insert(reader) {
+                        continue;
+                    }
+                    if reader == index {
+                        let through = &pipelines[writer].name;
+                        let message = format!("records would go round in a loop through the pipeline {through}");
+                        errors.push(FileError::new(output.at, message));
+                    } else {
+                        open.extend(pipelines[reader].outputs().map(|next| (reader, &next.value)));
+                    }
+                }
+            }
+        }
+    }
+    errors
+}
+
+pub(super) fn is_internal(topic: &TopicName) -> bool {
+    topic.as_str().starts_with("__")
+}
+
+/// Whether the topic is named like one of the pipeline's own. Others, such as `orders.paid`, may begin with its name.
+fn is_kept_by(pipeline: &Pipeline, topic: &TopicName) -> bool {
+    let suffixes = [CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX, REPARTITION_SUFFIX];
+    let parts = topic.as_str().split_once('.');
+    parts.is_some_and(|(owner, rest)| owner == pipeline.name && suffixes.iter().any(|suffix| rest.ends_with(*suffix)))
+}
+
+pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let never_idles = pipeline.idle_after_ms.is_none();
+    for step in &pipeline.steps {
+        let name = step.state_name();
+        match &step.body {
+            Body::Aggregate { operation, .. } if never_idles && operation.emit == Some(EmitSpec::Final) => {
+                warnings.push(format!(
+                    "step {name} has `emit: final` and the pipeline has no `idle_after`, so the last window waits for a \
+                     later record"
+                ));
+            }
+            Body::Join(join) => warnings.extend(join_warnings(pipeline, name, join)),
+            _ => {}
+        }
+    }
+    if pipeline
+        .steps
+        .iter()
+        .all(|step| matches!(step.body, Body::Stateless(_)))
+    {
+        let settings = [
+            ("idle_after", !never_idles),
+            ("late_topic", pipeline.late_topic.is_some()),
+        ];
+        for (name, _) in settings.into_iter().filter(|(_, is_set)| *is_set) {
+            warnings.push(format!("`{name}` has no effect, because no step has state"));
+        }
+    }
+    warnings
+}
+
+fn join_warnings(pipeline: &Pipeline, name: &str, join: &Join) -> Vec<String> {
+    let (mut warnings, topic) = (Vec::new(), &join.topic);
+    let waits = match join.operation.join {
+        Some(JoinSpec::StreamStream { kind, .. }) => kind != JoinKind::Inner,
+        _ => join.operation.grace_ms() > 0,
+    };
+    if waits && pipeline.idle_after_ms.is_none() {
+        warnings.push(format!(
+            "step {name} holds results back and the pipeline has no `idle_after`, so the last ones wait for a later record"
+        ));
+    }
+    if join.time.is_none() && pipeline.time.is_some() {
+        warnings.push(format!(
+            "step {name} applies the pipeline's `time` to the records of {topic} too; if they lack its fields, give the \
+             step its own `time`, such as `time: timestamp`"
+        ));
+    }
+    if matches!(join.operation.join, Some(JoinSpec::StreamTable { .. })) {
+        warnings.push(format!(
+            "step {name} joins in the order of event time, so a record finds no row of {topic} that has a later time; for \
+             a table that was loaded after the records, use `lookup`"
+        ));
+    }
+    warnings
+}

@@ -1,0 +1,363 @@
+//! Reads the steps of a pipeline, and follows which variables each of them leaves to the next.
+
+use expression::Scope;
+use model::TopicName;
+use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
+use plugin::operation::WindowSpec;
+use plugin::stage::{Action, Branch, Template};
+
+use super::chain::{Aggregator, Body, Join, Located, Module, Step};
+use super::expressions::Role;
+use super::reader::{Fields, Reader};
+use super::summary::brief;
+use super::{FIELDS_MAX, FileError, ROUTES_MAX, STEPS_MAX};
+use crate::compile::SOURCE;
+use crate::yaml::{Entry, Node, Value};
+
+pub(super) const KINDS: &[&str] = &[
+    "filter",
+    "map",
+    "set",
+    "remove",
+    "key",
+    "explode",
+    "route",
+    "dedupe",
+    "aggregate",
+    "lookup",
+    "join",
+    "wasm",
+];
+pub(super) const EXPLODE_FIELDS: &[&str] = &["items", "as"];
+pub(super) const ROUTE_FIELDS: &[&str] = &["when", "to"];
+pub(super) const DEDUPE_FIELDS: &[&str] = &["name", "by", "within"];
+pub(super) const AGGREGATE_FIELDS: &[&str] = &["name", "window", "emit", "emit_interval", "fields", "module", "config"];
+pub(super) const LOOKUP_FIELDS: &[&str] = &["topic", "key", "as"];
+pub(super) const JOIN_FIELDS: &[&str] = &[
+    "name", "topic", "key", "time", "type", "kind", "before", "after", "grace", "history", "as",
+];
+pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "config"];
+
+/// The variables of a record that comes straight from a topic.
+pub(super) const TOPIC_SCOPE: Scope = Scope {
+    has_window: false,
+    has_position: true,
+};
+
+/// What a step has apart from its body.
+#[derive(Default)]
+struct Parts {
+    name: Option<Located<String>>,
+    topics: Vec<Located<TopicName>>,
+}
+
+impl Reader<'_> {
+    /// The steps that can be read. Each of the others has an error.
+    pub(super) fn steps(&mut self, node: &Node) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for item in self.items(node, "`steps`", STEPS_MAX).unwrap_or_default() {
+            let count = steps.len();
+            for entry in self.steps_of_item(item) {
+                steps.extend(self.step(entry));
+            }
+            assert!(
+                steps.len() == count + 1 || self.has_errors(),
+                "no step is lost in silence"
+            );
+        }
+        steps
+    }
+
+    /// An item has exactly one step, unless its indentation is wrong.
+    fn steps_of_item<'a>(&mut self, item: &'a Node) -> Vec<&'a Entry> {
+        let (first, others) = match &item.value {
+            Value::Map(entries) if !entries.is_empty() => (&entries[0], &entries[1..]),
+            _ => {
+                let message = "expected a step such as `- filter: value.total > 0`, with a space after the colon";
+                self.report(item.at, message);
+                return Vec::new();
+            }
+        };
+        let mut steps = vec![first];
+        for other in others {
+            if first.value.is_missing() || !KINDS.contains(&other.name.as_str()) {
+                let (name, kind) = (brief(&other.name), brief(&first.name));
+                self.report(
+                    other.at,
+                    format!("`{name}` is level with `{kind}`; indent it further if it belongs to that step"),
+                );
+                self.assume_window();
+                return Vec::new();
+            }
+            let corrected = self.split_line(other.at).and_then(|(before, rest)| {
+                let margin = before
+                    .strip_suffix("  ")
+                    .filter(|it| it.trim().is_empty() && !self.is_json)?;
+                Some(format!("{margin}- {rest}"))
+            });
+            let message = format!(
+                "`{}` is a second step in one list item; give it its own item",
+                other.name
+            );
+            self.add(FileError::new(other.at, message).corrected(corrected));
+            steps.push(other);
+        }
+        steps
+    }
+
+    /// A step that cannot be read may be an aggregate, so a later `window` is no error of its own.
+    fn assume_window(&mut self) {
+        self.scope.has_window = true;
+    }
+
+    fn step(&mut self, entry: &Entry) -> Option<Step> {
+        let Some(kind) = KINDS.iter().copied().find(|kind| *kind == entry.name) else {
+            let problem = format!("unknown step `{}`", brief(&entry.name));
+            self.unknown(entry.at, &problem, &entry.name, KINDS);
+            self.assume_window();
+            return None;
+        };
+        let (node, mut parts) = (&entry.value, Parts::default());
+        let body = match kind {
+            "dedupe" => self.dedupe(node, &mut parts),
+            "aggregate" => self.aggregate(node, &mut parts),
+            "join" => self.join(node, &mut parts),
+            "wasm" => self.wasm(node, &mut parts),
+            _ => self.action(kind, node, &mut parts).map(Body::Stateless),
+        };
+        let error_after_state = self.error_after_state.take();
+        Some(Step {
+            kind,
+            at: entry.at,
+            name: parts.name,
+            topics: parts.topics,
+            body: body?,
+            error_after_state,
+        })
+    }
+
+    fn action(&mut self, kind: &str, node: &Node, parts: &mut Parts) -> Option<Action> {
+        match kind {
+            "filter" => Some(Action::Filter(self.expression(node, Role::Computed))),
+            "map" => Some(Action::Map(self.template(node, 0))),
+            "key" => Some(Action::Key(self.template(node, 0))),
+            "set" => self.set(node),
+            "remove" => self.remove(node),
+            "explode" => self.explode(node),
+            "route" => self.route(node, parts),
+            _ => self.lookup(node, parts),
+        }
+    }
+
+    fn set(&mut self, node: &Node) -> Option<Action> {
+        let mut fields = Vec::new();
+        for member in self.members(node, "`set`")? {
+            self.check_field(member.at, &member.name, member.is_quoted);
+            fields.push((member.name.clone(), self.template(&member.value, 1)));
+        }
+        match fields.is_empty() {
+            true => self.fail(node.at, "`set` needs at least one field"),
+            false => Some(Action::Set(fields)),
+        }
+    }
+
+    fn remove(&mut self, node: &Node) -> Option<Action> {
+        let items = match node.scalar() {
+            Some(_) if !node.is_null() => std::slice::from_ref(node),
+            _ => self.items(node, "`remove`", FIELDS_MAX)?,
+        };
+        if items.is_empty() {
+            return self.fail(node.at, "`remove` needs at least one field");
+        }
+        Some(Action::Remove(items.iter().map(|item| self.field_name(item)).collect()))
+    }
+
+    fn explode(&mut self, node: &Node) -> Option<Action> {
+        if !matches!(node.value, Value::Map(_)) {
+            let items = self.expression(node, Role::Computed);
+            return Some(Action::Explode { items, field: None });
+        }
+        let fields = self.fields(node, "`explode`", EXPLODE_FIELDS)?;
+        let field = fields.get("as").map(|entry| self.field_name(&entry.value));
+        let items = self.required(&fields, "items")?;
+        let items = self.expression(&items.value, Role::Computed);
+        Some(Action::Explode { items, field })
+    }
+
+    fn route(&mut self, node: &Node, parts: &mut Parts) -> Option<Action> {
+        let items = self.items(node, "`route`", ROUTES_MAX)?;
+        if items.is_empty() {
+            return self.fail(node.at, "`route` needs at least one item with `when` and `to`");
+        }
+        let mut conditions = Vec::new();
+        for item in items {
+            let Some(fields) = self.fields(item, "a route", ROUTE_FIELDS) else {
+                continue;
+            };
+            let when = self.required(&fields, "when");
+            let when = when.map(|entry| self.expression(&entry.value, Role::Computed));
+            let topic = self.required(&fields, "to").and_then(|entry| self.topic(entry));
+            if let Some((when, topic)) = when.zip(topic) {
+                conditions.push(when);
+                parts.topics.push(topic);
+            }
+        }
+        let branches = (1_u32..).zip(conditions).map(|(output, when)| Branch { when, output });
+        Some(Action::Route(branches.collect()))
+    }
+
+    fn lookup(&mut self, node: &Node, parts: &mut Parts) -> Option<Action> {
+        let fields = self.fields(node, "`lookup`", LOOKUP_FIELDS)?;
+        let topic = self.other_topic(&fields, parts);
+        let key = self.required_template(&fields, "key");
+        let field = self.target_field(&fields);
+        Some(Action::Lookup {
+            topic: topic?,
+            key: key?,
+            field: field?,
+        })
+    }
+
+    fn dedupe(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        let fields = self.named_fields(node, "`dedupe`", DEDUPE_FIELDS, parts)?;
+        let by = self.required_template(&fields, "by");
+        let within = self.length(&fields, "within");
+        self.scope.has_position = false;
+        Some(Body::Dedupe {
+            by: by?,
+            within_ms: within?,
+        })
+    }
+
+    fn aggregate(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        self.scope.has_position = false;
+        let Some(fields) = self.named_fields(node, "`aggregate`", AGGREGATE_FIELDS, parts) else {
+            self.assume_window();
+            return None;
+        };
+        let operation = self.aggregate_operation(&fields);
+        let has_window = operation
+            .as_ref()
+            .is_none_or(|it| it.window != Some(WindowSpec::Global {}));
+        let aggregator = match (fields.get("fields"), fields.get("module").or(fields.get("config"))) {
+            (Some(_), Some(other)) => self.fail(other.at, format!("`{}` cannot be combined with `fields`", other.name)),
+            (Some(entry), None) => self.aggregate_fields(&entry.value, has_window),
+            (None, Some(_)) => self.module(&fields).map(Aggregator::Module),
+            (None, None) if fields.is_misspelt("fields") || fields.is_misspelt("module") => None,
+            (None, None) => self.fail(fields.at, "`aggregate` needs `fields` or a `module`"),
+        };
+        self.scope.has_window = has_window;
+        Some(Body::Aggregate {
+            operation: operation?,
+            aggregator: aggregator?,
+        })
+    }
+
+    fn aggregate_fields(&mut self, node: &Node, has_window: bool) -> Option<Aggregator> {
+        let mut fields = Vec::new();
+        for member in self.members(node, "`fields`")? {
+            let source = self.expression(&member.value, Role::Aggregated { has_window });
+            fields.push((member.name.clone(), source));
+        }
+        match fields.is_empty() {
+            true => self.fail(node.at, "`fields` needs at least one field, such as `orders: count()`"),
+            false => Some(Aggregator::Fields(fields)),
+        }
+    }
+
+    fn join(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        let fields = self.named_fields(node, "`join`", JOIN_FIELDS, parts)?;
+        // These expressions see the records of the other topic.
+        (self.scope, self.follows_wasm) = (TOPIC_SCOPE, false);
+        let key = fields.get("key").map(|entry| self.template(&entry.value, 0));
+        let time = fields.get("time").map(|it| self.expression(&it.value, Role::Computed));
+        self.scope = Scope::default();
+        let topic = self.other_topic(&fields, parts);
+        let field = self.target_field(&fields);
+        Some(Body::Join(Join {
+            operation: self.join_operation(&fields, topic.clone())?,
+            topic: topic?,
+            key,
+            time,
+            field: field?,
+        }))
+    }
+
+    fn wasm(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        self.follows_wasm = true;
+        let fields = self.named_fields(node, "`wasm`", WASM_FIELDS, parts)?;
+        self.module(&fields).map(Body::Wasm)
+    }
+
+    fn module(&mut self, fields: &Fields<'_>) -> Option<Module> {
+        let config = fields.get("config").map(|entry| self.texts(entry, CONFIG_ENTRIES_MAX));
+        let config = config.unwrap_or_default();
+        let bytes: usize = config.iter().map(|(name, it)| name.len() + it.value.len()).sum();
+        if bytes > CONFIG_BYTES_MAX {
+            self.report(fields.at, format!("`config` has more than {CONFIG_BYTES_MAX} bytes"));
+        }
+        let entry = self.required(fields, "module")?;
+        let path = Located {
+            value: self.text(entry)?.to_owned(),
+            at: entry.value.at,
+        };
+        Some(Module { path, config })
+    }
+
+    /// Reads the fields of a step that can have a name, and that name.
+    fn named_fields<'a>(
+        &mut self,
+        node: &'a Node,
+        what: &'static str,
+        known: &[&'static str],
+        parts: &mut Parts,
+    ) -> Option<Fields<'a>> {
+        let fields = self.fields(node, what, known)?;
+        if let Some(entry) = fields.get("name")
+            && let Some(name) = self.text(entry)
+        {
+            let (value, at) = (name.to_owned(), entry.value.at);
+            self.check_name(at, "a step", name);
+            if name == SOURCE {
+                self.report(
+                    at,
+                    format!("the name `{SOURCE}` is reserved for the processor that reads `from`"),
+                );
+            }
+            parts.name = Some(Located { value, at });
+        }
+        Some(fields)
+    }
+
+    fn other_topic(&mut self, fields: &Fields<'_>, parts: &mut Parts) -> Option<TopicName> {
+        let entry = self.required(fields, "topic")?;
+        let topic = self.topic(entry)?;
+        parts.topics.push(topic.clone());
+        Some(topic.value)
+    }
+
+    fn required_template(&mut self, fields: &Fields<'_>, name: &str) -> Option<Template> {
+        let entry = self.required(fields, name)?;
+        Some(self.template(&entry.value, 0))
+    }
+
+    fn target_field(&mut self, fields: &Fields<'_>) -> Option<String> {
+        let entry = self.required(fields, "as")?;
+        Some(self.field_name(&entry.value))
+    }
+
+    fn field_name(&mut self, node: &Node) -> String {
+        let Some(scalar) = node.scalar().filter(|_| !node.is_null()) else {
+            self.report(node.at, "expected the name of a field");
+            return String::new();
+        };
+        self.check_field(node.at, &scalar.text, !scalar.is_plain());
+        if scalar.is_plain() && scalar.text.contains(',') {
+            self.report(
+                node.at,
+                "expected the name of one field; write several as a list, such as [a, b]",
+            );
+        }
+        scalar.text.clone()
+    }
+}

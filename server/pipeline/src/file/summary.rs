@@ -1,0 +1,159 @@
+//! Short descriptions of steps and their settings, in the words of the file.
+
+use model::TopicName;
+use plugin::deployment::Guarantee;
+use plugin::operation::{JoinSpec, Operation, WindowSpec};
+use plugin::stage::{Action, Branch, Template};
+
+use super::chain::{Aggregator, Body, Step};
+use super::document::GUARANTEES;
+use super::operation::{EMIT_MODES, JOIN_KINDS, UNITS};
+use crate::duration::shown;
+
+/// The most characters of a user's text that a message repeats.
+const BRIEF_LENGTH_MAX: usize = 120;
+
+/// A user's text on one line and of bounded length.
+pub(crate) fn brief(text: &str) -> String {
+    let words = text.split(|it: char| it.is_whitespace() || it.is_control());
+    let line = Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ");
+    match line.char_indices().nth(BRIEF_LENGTH_MAX) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
+    }
+}
+
+pub(super) fn of_step(step: &Step) -> String {
+    brief(&match &step.body {
+        Body::Stateless(action) => {
+            let topics = Vec::from_iter(step.topics.iter().map(|topic| topic.value.clone()));
+            of_action(action, &topics).1
+        }
+        Body::Wasm(module) => module.path.value.clone(),
+        Body::Dedupe { by, within_ms } => format!("by {} within {}", of_template(by), shown(*within_ms)),
+        Body::Aggregate { operation, aggregator } => {
+            let results = match aggregator {
+                Aggregator::Fields(fields) => listed(fields.iter().map(|(name, _)| name.clone())),
+                Aggregator::Module(module) => module.path.value.clone(),
+            };
+            let shape = ["window type", "window", "gap", "unit"];
+            format!("{}: {results}", values(operation, &shape))
+        }
+        Body::Join(join) => {
+            let shape = values(&join.operation, &["kind", "join type"]);
+            format!("{shape} with {} as {}", join.topic, join.field)
+        }
+    })
+}
+
+/// The type of a step without state, and what it does. `routes` are the outputs from 1 on.
+pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str, String) {
+    let branch = |branch: &Branch| {
+        let topic = (1_u32..).zip(routes).find(|(output, _)| *output == branch.output);
+        format!("to {} when {}", topic.map_or("", |(_, it)| it.as_str()), branch.when)
+    };
+    match action {
+        Action::Filter(condition) => ("filter", condition.clone()),
+        Action::Map(template) => ("map", of_template(template)),
+        Action::Set(fields) => ("set", of_fields(fields)),
+        Action::Remove(names) => ("remove", names.join(", ")),
+        Action::Key(template) => ("key", of_template(template)),
+        Action::Explode { items, field } => match field {
+            Some(field) => ("explode", format!("{items} as {field}")),
+            None => ("explode", items.clone()),
+        },
+        Action::Route(branches) => ("route", listed(branches.iter().map(branch))),
+        Action::Lookup { topic, key, field } => ("lookup", format!("{topic} by {} as {field}", of_template(key))),
+        Action::Wasm { name, .. } => ("wasm", name.clone()),
+        Action::PrepareAggregate => ("aggregate", String::new()),
+        Action::PrepareDedupe(id) => ("dedupe", of_template(id)),
+        Action::PrepareJoin(key) => ("join", key.as_ref().map(of_template).unwrap_or_default()),
+    }
+}
+
+pub(crate) fn of_template(template: &Template) -> String {
+    match template {
+        Template::Expression(source) => source.clone(),
+        Template::List(items) => format!("[{}]", listed(items.iter().map(of_template))),
+        Template::Object(fields) => of_fields(fields),
+    }
+}
+
+pub(crate) fn of_guarantee(guarantee: Guarantee) -> String {
+    word(GUARANTEES, guarantee)
+}
+
+/// All settings of a window or a join that its state depends on, each with its name.
+pub(crate) fn settings(operation: &Operation) -> Vec<(&'static str, String)> {
+    let mut settings = operation.window.as_ref().map(window_settings).unwrap_or_default();
+    settings.extend(operation.join.iter().flat_map(join_settings));
+    settings.push(("grace", shown(operation.grace_ms())));
+    settings.extend(operation.emit.map(|emit| ("emit mode", word(EMIT_MODES, emit))));
+    settings
+}
+
+fn window_settings(window: &WindowSpec) -> Vec<(&'static str, String)> {
+    let (name, mut settings) = match window {
+        WindowSpec::Tumbling { size_ms, .. } => ("tumbling", vec![("window", shown(*size_ms))]),
+        WindowSpec::Hopping {
+            size_ms, advance_ms, ..
+        } => (
+            "hopping",
+            vec![("window", shown(*size_ms)), ("advance", shown(*advance_ms))],
+        ),
+        WindowSpec::Sliding { size_ms, .. } => ("sliding", vec![("window", shown(*size_ms))]),
+        WindowSpec::Session { gap_ms, .. } => ("session", vec![("gap", shown(*gap_ms))]),
+        WindowSpec::Calendar { unit, time_zone, .. } => (
+            "calendar",
+            vec![("unit", word(UNITS, *unit)), ("time zone", time_zone.clone())],
+        ),
+        WindowSpec::Global {} => ("global", Vec::new()),
+    };
+    settings.insert(0, ("window type", name.to_owned()));
+    settings
+}
+
+fn join_settings(join: &JoinSpec) -> Vec<(&'static str, String)> {
+    let (name, kind, own) = match join {
+        JoinSpec::StreamTable { kind, history_ms, .. } => {
+            let history = history_ms.map_or_else(|| "none".to_owned(), shown);
+            ("stream-table", kind, vec![("history", history)])
+        }
+        JoinSpec::StreamStream {
+            kind,
+            before_ms,
+            after_ms,
+            ..
+        } => {
+            let range = vec![("`before`", shown(*before_ms)), ("`after`", shown(*after_ms))];
+            ("stream-stream", kind, range)
+        }
+        JoinSpec::TableTable { kind, .. } => ("table-table", kind, Vec::new()),
+    };
+    let mut settings = vec![
+        ("kind", word(JOIN_KINDS, *kind)),
+        ("join type", name.to_owned()),
+        ("topic", join.with().to_string()),
+    ];
+    settings.extend(own);
+    settings
+}
+
+fn values(operation: &Operation, names: &[&str]) -> String {
+    let chosen = settings(operation).into_iter().filter(|(name, _)| names.contains(name));
+    Vec::from_iter(chosen.map(|(_, value)| value)).join(" ")
+}
+
+fn of_fields(fields: &[(String, Template)]) -> String {
+    let fields = fields.iter().map(|(name, it)| format!("{name}: {}", of_template(it)));
+    format!("{{{}}}", listed(fields))
+}
+
+fn listed(items: impl Iterator<Item = String>) -> String {
+    Vec::from_iter(items).join(", ")
+}
+
+fn word<T: PartialEq>(choices: &[(&str, T)], value: T) -> String {
+    let choice = choices.iter().find(|(_, it)| *it == value);
+    choice.map_or("", |(name, _)| *name).to_owned()
+}
