@@ -1,0 +1,295 @@
+//! Decides whether an edited pipeline can go on with the state and the positions of the running one, and says why.
+//!
+//! State fits as long as its records would have the same keys, times and windows. Steps without state may change what
+//! reaches it from now on, which is the purpose of editing them.
+
+mod outline;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+
+use plugin::operation::Operation;
+use plugin::stage::StateAction;
+use plugin::{Deployment, ProcessorName};
+use streams::TaskOptions;
+use streams::changelog::Progress;
+
+use self::outline::{Outline, State, Stateless};
+use crate::duration::shown;
+use crate::file::chain::aggregation;
+use crate::file::quoting::characters;
+use crate::file::summary::{self, brief};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Edit {
+    None,
+    /// What changes.
+    KeepsState(Vec<String>),
+    /// Why, with the step that loses its state. A replay resets all other steps too.
+    NeedsReplay(Vec<String>),
+}
+
+/// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
+/// `owner` and `first_partitions`.
+#[must_use]
+pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
+    if definitions(current) == definitions(wanted) {
+        return Edit::None;
+    }
+    let (Some(old), Some(new)) = (Outline::of(current), Outline::of(wanted)) else {
+        let reason = "the pipeline loses its state, because some of its processors are missing";
+        return Edit::NeedsReplay(vec![reason.to_owned()]);
+    };
+    let mut findings = Findings::default();
+    findings.compare_input(&old, &new);
+    findings.compare_state_names(&old, &new);
+    for state in &old.states {
+        if let Some(successor) = new.state(state.name()) {
+            findings.compare_state(state, successor);
+        }
+    }
+    if !findings.losses.is_empty() {
+        return Edit::NeedsReplay(findings.losses);
+    }
+    findings.compare_steps(&old.tail, &new.tail);
+    findings.compare_settings(&old, &new);
+    if findings.changes.is_empty() {
+        findings
+            .changes
+            .push("only the way in which the steps are written changes".to_owned());
+    }
+    Edit::KeepsState(findings.changes)
+}
+
+fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorName, Deployment> {
+    let definition = |deployment: &Deployment| Deployment {
+        version: 1,
+        paused: false,
+        previous: None,
+        owner: None,
+        first_partitions: None,
+        ..deployment.clone()
+    };
+    stages.iter().map(|(name, it)| (name, definition(it))).collect()
+}
+
+#[derive(Default)]
+struct Findings {
+    changes: Vec<String>,
+    losses: Vec<String>,
+}
+
+impl Findings {
+    fn lose(&mut self, step: &str, cause: impl Display) {
+        self.losses
+            .push(format!("step {step} loses its state, because {cause}"));
+    }
+
+    fn compare_input(&mut self, old: &Outline<'_>, new: &Outline<'_>) {
+        let from = change("`from`", old.first.input.as_str(), new.first.input.as_str());
+        let time = expression_change("`time`", old.time, new.time);
+        if old.states.is_empty() {
+            self.losses
+                .extend(from.map(|cause| format!("the pipeline loses its position, because {cause}")));
+            self.changes.extend(time);
+            return;
+        }
+        for cause in from.iter().chain(&time) {
+            for state in &old.states {
+                self.lose(state.name(), cause);
+            }
+        }
+    }
+
+    fn compare_state_names(&mut self, old: &Outline<'_>, new: &Outline<'_>) {
+        for state in old.states.iter().filter(|state| new.state(state.name()).is_none()) {
+            self.lose(state.name(), "no step with state has this name any more");
+        }
+        for state in new.states.iter().filter(|state| old.state(state.name()).is_none()) {
+            let name = state.name();
+            self.losses.push(format!(
+                "step {name} is new, and must build its state from the start of the input"
+            ));
+        }
+        let kept = old.states.iter().filter(|state| new.state(state.name()).is_some());
+        let successors = new.states.iter().filter(|state| old.state(state.name()).is_some());
+        for (state, _) in kept.zip(successors).filter(|(one, other)| one.name() != other.name()) {
+            self.lose(state.name(), "the order of the steps with state changes");
+        }
+    }
+
+    fn compare_state(&mut self, old: &State<'_>, new: &State<'_>) {
+        let name = old.name();
+        if let Some(cause) = change("its type", old.kind(), new.kind()) {
+            self.lose(name, cause);
+            return;
+        }
+        let key = expression_change("the `key` before it", &old.keys(), &new.keys());
+        let topology = match (old.is_repartitioned, new.is_repartitioned) {
+            (false, true) => Some("a step before it now makes its records move to other partitions".to_owned()),
+            (true, false) => Some("its records no longer move to other partitions before it".to_owned()),
+            _ => None,
+        };
+        // Records that wait in the repartition topic have the old id, key and time, like those in the state.
+        let causes = [
+            key.or(topology),
+            expression_change("its `by`", &old.id, &new.id),
+            expression_change("its `key`", &old.right_key, &new.right_key),
+            expression_change("the time of its topic", old.right_time, new.right_time),
+        ];
+        for cause in causes.into_iter().flatten() {
+            self.lose(name, cause);
+        }
+        self.compare_operation(name, &old.deployment.operation, &new.deployment.operation);
+        self.compare_action(old, new);
+        if self.compare_steps(&old.before, &new.before) {
+            self.changes.push(format!(
+                "step {name} keeps its state; the records that it holds or that wait for it stay as the old steps made them"
+            ));
+        }
+    }
+
+    /// As for a processor, only the interval and a longer grace period of a window fit the state.
+    fn compare_operation(&mut self, name: &str, old: &Operation, new: &Operation) {
+        let options = TaskOptions::of(old).ok().zip(TaskOptions::of(new).ok());
+        let is_extended = old.window.is_some()
+            && new.grace_ms() > old.grace_ms()
+            && options.is_some_and(|(old, new)| Progress::is_adoptable(&old, &new));
+        let wanted = BTreeMap::from_iter(summary::settings(new));
+        for (setting, value) in summary::settings(old) {
+            // A setting that only one of them has follows from another type, which both have.
+            let wanted = wanted.get(setting).unwrap_or(&value);
+            match change(&format!("its {setting}"), &value, wanted) {
+                Some(text) if is_extended => {
+                    self.changes.push(format!(
+                        "step {name} keeps its state, and {text}; closed windows stay closed"
+                    ));
+                }
+                Some(cause) => self.lose(name, cause),
+                None => {}
+            }
+        }
+        let (old, new) = (interval(old.emit_interval_ms), interval(new.emit_interval_ms));
+        self.changes
+            .extend(change(&format!("`emit_interval` of step {name}"), &old, &new));
+    }
+
+    fn compare_action(&mut self, old: &State<'_>, new: &State<'_>) {
+        let name = old.name();
+        match (&old.step.action, &new.step.action) {
+            (StateAction::Aggregate(before), StateAction::Aggregate(after)) if before != after => {
+                let (before, after) = (calls(before), calls(after));
+                for call in after.difference(&before) {
+                    self.lose(name, format_args!("it now needs {}", brief(call)));
+                }
+                for call in before.difference(&after) {
+                    self.lose(name, format_args!("it no longer computes {}", brief(call)));
+                }
+                self.changes.push(format!(
+                    "the fields of step {name} change, and use the same aggregate functions"
+                ));
+            }
+            (StateAction::Dedupe { within_ms: before }, StateAction::Dedupe { within_ms: after }) => {
+                let text = change(&format!("`within` of step {name}"), &shown(*before), &shown(*after));
+                self.changes
+                    .extend(text.map(|text| text + "; ids that it has forgotten stay forgotten"));
+            }
+            (StateAction::Join { field: before }, StateAction::Join { field: after }) => {
+                self.changes
+                    .extend(change(&format!("`as` of step {name}"), before, after));
+            }
+            _ => {}
+        }
+        // The values of a configuration may be secret.
+        let parts = [
+            ("module", old.deployment.module != new.deployment.module),
+            ("config", old.deployment.config != new.deployment.config),
+        ];
+        for (part, _) in parts.into_iter().filter(|(_, differs)| *differs) {
+            self.changes.push(format!(
+                "the {part} of step {name} changes; it goes on with the state of the old one, so replay the pipeline if \
+                 they compute or store different things"
+            ));
+        }
+    }
+
+    /// Describes the edits in a run of steps without state, and returns whether there are any.
+    fn compare_steps(&mut self, old: &[Stateless<'_>], new: &[Stateless<'_>]) -> bool {
+        if old.len() == new.len() && old.iter().zip(new).all(|(old, new)| old.is_same(new)) {
+            return false;
+        }
+        let (mut removed, mut added) = (Vec::from_iter(old), Vec::new());
+        for step in new {
+            match removed.iter().position(|other| other.is_same(step)) {
+                Some(index) => {
+                    removed.remove(index);
+                }
+                None => added.push(step),
+            }
+        }
+        if removed.is_empty() && added.is_empty() {
+            self.changes.push("the order of steps without state changes".to_owned());
+        }
+        for step in added {
+            let index = removed.iter().position(|other| other.kind == step.kind);
+            self.changes
+                .push(match index.map(|index| removed.remove(index).label()) {
+                    Some(label) if label == step.label() => format!("step {label} changes"),
+                    Some(label) => format!("step {label} becomes {}", step.label()),
+                    None => format!("step {} is added", step.label()),
+                });
+        }
+        self.changes
+            .extend(removed.iter().map(|step| format!("step {} is removed", step.label())));
+        true
+    }
+
+    fn compare_settings(&mut self, old: &Outline<'_>, new: &Outline<'_>) {
+        for ((name, old), (_, new)) in settings(old).iter().zip(&settings(new)) {
+            self.changes.extend(change(name, old, new));
+        }
+        let start = change("`start`", &old.first.from.to_string(), &new.first.from.to_string());
+        self.changes
+            .extend(start.map(|text| text + ", which has no effect without a replay"));
+    }
+}
+
+fn settings(outline: &Outline<'_>) -> [(&'static str, String); 5] {
+    let (first, last) = (outline.first, outline.last);
+    let late_topic = last.late_topic.as_ref().map_or("none", |topic| topic.as_str());
+    [
+        ("`to`", last.output.to_string()),
+        ("`guarantee`", summary::of_guarantee(last.guarantee)),
+        ("`late_topic`", late_topic.to_owned()),
+        ("`idle_after`", interval(last.operation.idle_after_ms)),
+        (
+            "`max_future`",
+            first.max_future_ms.map_or_else(|| "none".to_owned(), shown),
+        ),
+    ]
+}
+
+fn interval(millis: Option<u64>) -> String {
+    millis.map_or_else(|| "none".to_owned(), |millis| shown(millis.cast_signed()))
+}
+
+/// The aggregate function calls, which are all that an accumulator depends on.
+fn calls(fields: &[(String, String)]) -> BTreeSet<String> {
+    let of_field = |source: &String| aggregation(source).map_or_else(|| vec![source.clone()], |it| it.calls());
+    fields.iter().flat_map(|(_, source)| of_field(source)).collect()
+}
+
+fn change(what: &str, old: &str, new: &str) -> Option<String> {
+    (old != new).then(|| format!("{what} changes from {} to {}", brief(old), brief(new)))
+}
+
+/// White space outside strings is no change.
+fn expression_change(what: &str, old: &str, new: &str) -> Option<String> {
+    let compact = |text: &str| {
+        let kept = characters(text).filter(|(_, character, is_quoted)| *is_quoted || !character.is_whitespace());
+        String::from_iter(kept.map(|(_, character, _)| character))
+    };
+    change(what, old, new).filter(|_| compact(old) != compact(new))
+}

@@ -1,0 +1,157 @@
+//! Puts the stages of a pipeline back together as one chain of steps, so that two versions can be compared step by step.
+
+use plugin::stage::{Action, Source, Stage, StateAction, StateStep};
+use plugin::{Deployment, ProcessorName};
+
+use crate::file::summary::{brief, of_action, of_template};
+
+/// The time of a stage without an expression for it.
+const RECORD_TIME: &str = "timestamp";
+
+pub(super) struct Outline<'a> {
+    /// The stage that reads `from`.
+    pub(super) first: &'a Deployment,
+    /// The stage that writes to `to`.
+    pub(super) last: &'a Deployment,
+    pub(super) time: &'a str,
+    pub(super) states: Vec<State<'a>>,
+    /// The steps after the last one with state.
+    pub(super) tail: Vec<Stateless<'a>>,
+}
+
+/// A step with state.
+pub(super) struct State<'a> {
+    pub(super) step: &'a StateStep,
+    pub(super) deployment: &'a Deployment,
+    /// The steps since the previous one with state.
+    pub(super) before: Vec<Stateless<'a>>,
+    pub(super) is_repartitioned: bool,
+    /// Empty unless the step is a `dedupe`.
+    pub(super) id: String,
+    /// Both are empty unless the step is a `join`.
+    pub(super) right_key: String,
+    pub(super) right_time: &'a str,
+}
+
+/// A step without state that is in the file.
+pub(super) struct Stateless<'a> {
+    action: &'a Action,
+    pub(super) kind: &'static str,
+    text: String,
+}
+
+impl<'a> Outline<'a> {
+    /// `None` if the stages do not form a chain.
+    pub(super) fn of(stages: &'a [(ProcessorName, Deployment)]) -> Option<Self> {
+        let stages = stages.iter().map(|(_, it)| Some((it, it.stage.as_ref()?)));
+        let stages: Vec<(&'a Deployment, &'a Stage)> = stages.collect::<Option<_>>()?;
+        let is_right = |stage: &Stage| stage.writes_as == Some(1);
+        let mut all = stages.iter().copied();
+        let (first, mut stage) = all.find(|&(_, stage)| time(stage).is_some() && !is_right(stage))?;
+        let mut outline = Outline {
+            first,
+            last: first,
+            time: time(stage)?,
+            states: Vec::new(),
+            tail: Vec::new(),
+        };
+        let mut id = String::new();
+        for _ in 0..stages.len() {
+            let deployment = outline.last;
+            outline.add_steps(stage.before.iter().map(|step| &step.action), &mut id);
+            if let Some(step) = &stage.state {
+                let mut all = stages.iter().copied();
+                let right = all.find(|&(other, stage)| is_right(stage) && other.output == deployment.input);
+                let right = right.map(|(_, stage)| stage);
+                outline.states.push(State {
+                    step,
+                    deployment,
+                    before: std::mem::take(&mut outline.tail),
+                    is_repartitioned: time(stage).is_none(),
+                    id: std::mem::take(&mut id),
+                    right_key: right.map(join_key).unwrap_or_default(),
+                    right_time: right.and_then(time).unwrap_or_default(),
+                });
+            }
+            outline.add_steps(stage.after.iter().map(|step| &step.action), &mut id);
+            if stage.writes_as.is_none() {
+                return Some(outline);
+            }
+            let mut all = stages.iter().copied();
+            (outline.last, stage) = all.find(|(next, _)| next.input == deployment.output)?;
+        }
+        None
+    }
+
+    pub(super) fn state(&self, name: &str) -> Option<&State<'a>> {
+        self.states.iter().find(|state| state.name() == name)
+    }
+
+    /// Adds steps of the stage `last`. `id` receives that of a `dedupe` which they lead to.
+    fn add_steps(&mut self, actions: impl Iterator<Item = &'a Action>, id: &mut String) {
+        for action in actions {
+            let (kind, text) = of_action(action, &self.last.extra_outputs);
+            match action {
+                Action::PrepareDedupe(_) => *id = text,
+                Action::PrepareAggregate | Action::PrepareJoin(_) => {}
+                _ => self.tail.push(Stateless { action, kind, text }),
+            }
+        }
+    }
+}
+
+impl State<'_> {
+    pub(super) fn name(&self) -> &str {
+        &self.step.name
+    }
+
+    pub(super) fn kind(&self) -> &'static str {
+        match self.step.action {
+            StateAction::Aggregate(_) => "an aggregate with fields",
+            StateAction::Module if self.deployment.operation.window.is_some() => "an aggregate with a module",
+            StateAction::Module => "wasm",
+            StateAction::Dedupe { .. } => "dedupe",
+            StateAction::Join { .. } => "join",
+        }
+    }
+
+    /// The expressions of the `key` steps that lead to this step.
+    pub(super) fn keys(&self) -> String {
+        let steps = self.before.iter().filter(|step| matches!(step.action, Action::Key(_)));
+        let keys = Vec::from_iter(steps.map(|step| step.text.as_str()));
+        match keys.is_empty() {
+            true => "none".to_owned(),
+            false => keys.join(", then "),
+        }
+    }
+}
+
+impl Stateless<'_> {
+    pub(super) fn is_same(&self, other: &Stateless<'_>) -> bool {
+        match (self.action, other.action) {
+            // The number of an output depends on the other routes of its stage.
+            (Action::Route(_), Action::Route(_)) => self.text == other.text,
+            (one, other) => one == other,
+        }
+    }
+
+    pub(super) fn label(&self) -> String {
+        format!("`{}: {}`", self.kind, brief(&self.text))
+    }
+}
+
+/// The expression for the event time. `None` if the stage reads a repartition topic.
+fn time(stage: &Stage) -> Option<&str> {
+    match &stage.source {
+        Source::Topic { time } => Some(time.as_deref().unwrap_or(RECORD_TIME)),
+        Source::Repartition { .. } => None,
+    }
+}
+
+fn join_key(right: &Stage) -> String {
+    let key = right.steps().find_map(|step| match &step.action {
+        Action::PrepareJoin(key) => key.as_ref(),
+        _ => None,
+    });
+    key.map_or_else(|| "none".to_owned(), of_template)
+}
