@@ -68,10 +68,10 @@ def samples(options):
                 with running(side, options.slow_sync) as server:
                     seconds = (durations.our_warm_up if side.ours else durations.kafka_warm_up) / len(commands)
                     for client, command in commands.items():
-                        run(server, command, f"warm-up-{client}", WARM_UP_PRODUCERS, 0, seconds)
+                        run_on(side, server, command, f"warm-up-{client}", WARM_UP_PRODUCERS, 0, seconds)
                     for cell in CELLS:
                         topic, timing = f"{cell.client}-{cell.producers}", (durations.client_warm_up, durations.measured)
-                        yield cell, side, run(server, commands[cell.client], topic, cell.producers, *timing)
+                        yield cell, side, run_on(side, server, commands[cell.client], topic, cell.producers, *timing)
 
 
 @contextlib.contextmanager
@@ -83,6 +83,17 @@ def running(side, slow_sync_ms):
         finally:
             server.kill()
     os.sync()
+
+
+def run_on(side, server, command, topic, *load):
+    """Under this load, Kafka sometimes fails a Java producer with INVALID_TXN_STATE. Only Kafka gets a second attempt."""
+    for name in [topic] if side.ours else [topic, f"{topic}-again"]:
+        try:
+            return run(server, command, name, *load)
+        except ClientError as error:
+            failure = f"{side.title}: {error}"
+            print(f"failed on {failure}", file=sys.stderr)
+    raise ClientError(failure)
 
 
 def run(server, command, topic, producers, warm_up_seconds, seconds):
