@@ -246,9 +246,9 @@ pub struct StageProgress {
     pub steps: Vec<StepCounts>,
     /// The stream time at which the next window or timer closes.
     pub closes_at_ms: Option<i64>,
-    /// The writer's task that is furthest behind and not silent.
+    /// The writer's task that is furthest behind and not silent. One that still has results to give counts too.
     pub waits_for: Option<Laggard>,
-    /// Records that were read from a repartition topic, and wait for their turn.
+    /// Records that were read from a repartition topic, and wait for their turn. The task's position has not passed them.
     pub waiting_records: u64,
     /// The task reads nothing, because it is ahead and its repartition topic is full.
     pub is_held: bool,

@@ -11,7 +11,7 @@
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
 //! | module | module changed at + 1, or 0 | has closed all | has found a partner | has changed a value |
-//! | has seen all offsets | emitted panes |
+//! | has seen all offsets | emitted panes | only if there is one: the withheld time |
 //! ```
 
 mod keys;
@@ -105,6 +105,8 @@ pub struct Tally {
     pub has_seen_all_offsets: bool,
     /// In the middle of an interval's updates: how many of the changed panes, in key order, have had theirs.
     pub emitted_panes: u64,
+    /// The highest event time of a record that has not moved stream time, while that is still behind it.
+    pub withheld_time: Option<Timestamp>,
     /// Whether the task has written nothing since this commit that a reader can see. It commits again before it does.
     pub is_flushed: bool,
     /// By input: where the task first resumed after a run that ended without a flush. Empty if it never has.
@@ -296,6 +298,7 @@ impl Tally {
         numbers.extend([self.settings[MODULE], upgraded_at]);
         numbers.extend([self.has_closed_all, self.has_found_partner, self.has_changed_value].map(u64::from));
         numbers.extend([u64::from(self.has_seen_all_offsets), self.emitted_panes]);
+        numbers.extend(self.withheld_time.map(|it| it.millis().cast_unsigned()));
         numbers
     }
 
@@ -373,6 +376,7 @@ impl Tally {
         tally.has_changed_value = numbers.next() == Some(1);
         tally.has_seen_all_offsets = numbers.next() == Some(1);
         tally.emitted_panes = numbers.next().unwrap_or(0);
+        tally.withheld_time = numbers.next().and_then(|it| Timestamp::from_wire(it.cast_signed()));
         Some(tally)
     }
 
@@ -505,7 +509,7 @@ mod tests {
             first
                 .chain([8, 9, 0, 0, 0])
                 .chain([1, 2, 70, 80, 90, 95, 1, 6, 7, 2, 97, 116, 0, 0, 33, 44, 1, 0, 1])
-                .chain([1, 12]),
+                .chain([1, 12, 13]),
         );
         let tally = Tally::from_numbers(stored.iter().copied().chain([99])).unwrap();
         assert_eq!(
@@ -525,6 +529,7 @@ mod tests {
             (6, "at")
         );
         assert_eq!((tally.has_seen_all_offsets, tally.emitted_panes), (true, 12));
+        assert_eq!(tally.withheld_time, Some(Timestamp::from_millis(13)));
         assert_eq!((tally.behind_ms, &tally.numbers()), (95, &stored));
         assert!(Tally::from_numbers(stored.iter().copied().take(37)).is_some());
         assert_eq!(Tally::from_numbers(stored.into_iter().take(36)), None);

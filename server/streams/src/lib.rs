@@ -6,6 +6,7 @@
 pub mod changelog;
 pub mod definition;
 pub mod emit;
+pub mod pipeline_trial;
 mod rejections;
 pub mod store;
 pub mod task;
@@ -18,10 +19,12 @@ pub mod window_cases;
 pub use changelog::{ChangelogRecord, TaskEpoch};
 pub use definition::Definition;
 pub use emit::Emit;
+pub use pipeline_trial::PipelineTrial;
 pub use rejections::Rejections;
 pub use store::{MemoryStore, ScanLimit, Store, StoreError};
 pub use task::{
     Calls, Commit, Counters, DeadLetter, DeadLetterSource, Delivery, Effect, InvalidTimestamps, Limits, Plugin,
-    QueryError, Refusal, Refused, Restoration, RestoreError, ResultRow, Task, TaskOptions, TaskState,
+    QueryError, Refusal, Refused, Restoration, RestoreError, ResultRow, StageOptions, Task, TaskOptions, TaskState,
+    TopicEnds,
 };
 pub use window::{Calendar, Hopping, Tumbling, WindowError, Windows};

@@ -11,6 +11,8 @@
 //!                                                                 └──► Core: progress, state, commits
 //! ```
 //!
+//! The task of a pipeline's [stage] has steps before and after its operator, and takes its time from them.
+//!
 //! Results do not depend on how rows are batched, apart from what follows the clock. Invariants:
 //! - Stream time and positions never decrease, and every commit includes them.
 //! - A commit follows the output of the changes that it holds. A transactional task never repeats output that precedes a commit.
@@ -39,6 +41,7 @@ mod recent_lookups;
 mod restore;
 mod schedule;
 mod setback;
+mod stage;
 mod step;
 mod stepwise;
 mod transform;
@@ -48,9 +51,10 @@ pub use counters::{Calls, Counters};
 pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
 pub use merge::TOMBSTONE_RUN_MAX;
 pub use operator::Plugin;
-pub use options::{InvalidTimestamps, Limits, TaskOptions};
+pub use options::{InvalidTimestamps, Limits, StageOptions, TaskOptions};
 pub use restore::{Restoration, RestoreError};
 pub use setback::QueryError;
+pub use stage::{SILENT_AFTER, STAGE_HEADER, TopicEnds};
 
 use std::ops::Range;
 use std::time::Duration;
@@ -140,7 +144,7 @@ impl Task {
     /// skip offsets.
     ///
     /// # Panics
-    /// If `next` is not greater than the last row's offset, or the task has no such input.
+    /// If `next` is not greater than the last row's offset, or the task has no such input or belongs to a stage.
     pub fn on_rows(&mut self, batch: &Batch, next: Offset, effects: &mut Vec<Effect>) {
         self.on_inputs(&[(batch, next)], effects);
     }
@@ -151,6 +155,7 @@ impl Task {
     /// # Panics
     /// See [`Task::on_rows`].
     pub fn on_inputs(&mut self, inputs: &[(&Batch, Offset)], effects: &mut Vec<Effect>) {
+        assert!(self.core().stage.is_none(), "a stage takes its rows through its front");
         for (batch, next) in inputs {
             let last = batch.len().checked_sub(1).map(|last| batch.row(last).offset());
             assert!(
@@ -207,6 +212,9 @@ impl Task {
 
     /// Emits and commits what is due. Call it after a restore and after each back-off.
     pub fn resume(&mut self, effects: &mut Vec<Effect>) {
+        if self.core().stage.is_some() {
+            return self.resume_stage(effects);
+        }
         self.advance(effects, |operator, step| {
             operator.catch_up(step)?;
             operator.emit_if_due(step)
@@ -215,6 +223,9 @@ impl Task {
 
     /// Like [`Task::resume`], when all inputs have been read to their end. Call it by the [deadline](Task::deadline).
     pub fn on_idle(&mut self, effects: &mut Vec<Effect>) {
+        if self.core().stage.is_some() {
+            return self.on_stage_idle(effects);
+        }
         let mut idle = self.idle;
         self.advance(effects, |operator, step| {
             operator.catch_up(step)?;
@@ -231,6 +242,7 @@ impl Task {
             return self.on_idle(effects);
         }
         self.idle = idle::Idle::since(self.core().schedule.now());
+        self.operator.core_mut().defer_silence();
         self.resume(effects);
     }
 
@@ -280,7 +292,8 @@ impl Task {
         let core = self.core();
         let wall_timer = core.entries.next_wall_timer().map(|at| core.monotonic(at));
         let counting = (self.rejected_results > 0).then(|| core.schedule.now());
-        [core.deadline(), wall_timer, self.idle.deadline(&core.options), counting]
+        let idle = self.idle.deadline(&core.options).filter(|_| core.may_follow_clock());
+        [core.deadline(), wall_timer, idle, core.silence_deadline(), counting]
             .into_iter()
             .flatten()
             .min()
@@ -327,10 +340,10 @@ impl Task {
         self.positions()[0]
     }
 
-    /// The next row to read from each input.
+    /// The next row to read from each input. In a repartition topic, it is the first one that has not been processed.
     #[must_use]
     pub fn positions(&self) -> &[Offset] {
-        &self.core().positions
+        self.core().input_positions()
     }
 
     #[must_use]
@@ -398,6 +411,7 @@ impl Task {
             true => Err(Halt::Yield),
             false => work(self.operator.as_mut(), &mut step),
         };
+        self.operator.core_mut().update_position();
         // A failed store may have interrupted a change.
         if !matches!(outcome, Err(Halt::Store(_))) {
             let is_halting = matches!(outcome, Err(Halt::BackOff(_) | Halt::Stop(_)));

@@ -12,8 +12,8 @@ use crate::task::{Delivery, Effect, Plugin, QueryError, RestoreError, Task, Task
 /// How often one call may yield. Only a plugin that keeps its own timers due comes near it.
 const STEPS_MAX: usize = 1_000;
 /// The most results, dead letters and late rows that are held until they are taken, and the size of their keys and values.
-const HELD_MAX: usize = 1_000_000;
-const HELD_BYTES_MAX: usize = 256 << 20;
+pub(crate) const HELD_MAX: usize = 1_000_000;
+pub(crate) const HELD_BYTES_MAX: usize = 256 << 20;
 
 /// The task cannot go on. A deployed task would stop or back off.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

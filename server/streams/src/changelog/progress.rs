@@ -1,6 +1,7 @@
 //! The value of the progress record.
 //!
-//! Tumbling and hopping windows use versions 1 and 2, and all other operators version 3. Numbers are big-endian.
+//! Tumbling and hopping windows use versions 1 and 2, and all other operators version 3. The stage of a pipeline wraps that
+//! in version 4. Numbers are big-endian.
 //!
 //! ```text
 //! version 1   | 1 | task epoch u32 | position i64 | stream time i64, -1 for none
@@ -10,6 +11,7 @@
 //! version 2   as 1, then | future rows u64 | consecutive rejections u64 | last reason: text | revision u64 |
 //! version 3   | 3 | task epoch u32 | inputs u8 | a position i64 for each | stream time i64
 //!             | definition: text | emitted below i64 | the counters and all that follows them in version 2 |
+//! version 4   | 4 | length u32 | the cursor and the counts of a stage … | a value of another version |
 //! text        | length u32 | UTF-8 … |
 //! ```
 //!
@@ -29,6 +31,7 @@ use crate::window::{Hopping, check_grace};
 /// The version once a row has been rejected.
 const VERSION_WITH_REJECTIONS: u8 = 2;
 const VERSION_DESCRIBED: u8 = 3;
+const VERSION_OF_STAGE: u8 = 4;
 const TUMBLING: u8 = 1;
 const HOPPING: u8 = 2;
 const UPDATE: u8 = 1;
@@ -52,7 +55,7 @@ pub enum Layout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
     pub epoch: TaskEpoch,
-    /// The next row to read from each input.
+    /// The next row to read from each input. With `stage`, they are sequence numbers.
     pub positions: Vec<Offset>,
     pub stream_time: Option<Timestamp>,
     pub layout: Layout,
@@ -64,6 +67,8 @@ pub struct Progress {
     pub revision: u64,
     /// Release 0.2.0 writes none.
     pub tally: Option<Tally>,
+    /// What only the task of a stage has. It is absent until that task commits for the first time.
+    pub stage: Option<Bytes>,
 }
 
 impl Progress {
@@ -88,6 +93,7 @@ impl Progress {
             counters: Counters::default(),
             rejections: Rejections::default(),
             revision: options.revision,
+            stage: None,
         }
     }
 
@@ -97,6 +103,10 @@ impl Progress {
     /// With processing time, that would move the next rows ahead too.
     #[must_use]
     pub fn adopted_by(self, options: &TaskOptions) -> Option<Self> {
+        let has_run = self.stage.is_some() || self.counters.processed > 0;
+        if has_run && self.stage.is_some() != options.stage.is_some() {
+            return None;
+        }
         let definition = &options.definition;
         let layout = definition.layout();
         let gain_ms = match layout == self.layout {
@@ -132,6 +142,11 @@ impl Progress {
             _ => VERSION,
         };
         let mut bytes = BytesMut::with_capacity(512);
+        if let Some(stage) = &self.stage {
+            bytes.put_u8(VERSION_OF_STAGE);
+            bytes.put_u32(u32::try_from(stage.len()).expect("a stage has a bounded number of sources"));
+            bytes.put_slice(stage);
+        }
         bytes.put_u8(version);
         bytes.put_u32(self.epoch.get());
         if version == VERSION_DESCRIBED {
@@ -172,7 +187,7 @@ impl Progress {
     #[must_use]
     pub fn split_off_tally(value: &mut Bytes) -> Option<Bytes> {
         let mut rest = value.clone();
-        Self::read(version(&mut rest, VERSION_DESCRIBED).ok()?, &mut rest).ok()?;
+        Self::read(&mut rest).ok()?;
         value.truncate(value.len() - rest.len());
         Some(rest).filter(|rest| !rest.is_empty())
     }
@@ -181,8 +196,7 @@ impl Progress {
     /// If the bytes are malformed or use an unsupported format.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
-        let version = version(&mut bytes, VERSION_DESCRIBED)?;
-        match Self::read(version, &mut bytes) {
+        match Self::read(&mut bytes) {
             Ok(progress) if bytes.is_empty() => Ok(progress),
             Ok(progress) if let Some(tally) = Tally::from_numbers(std::iter::from_fn(|| bytes.try_get_u64().ok())) => {
                 Ok(Progress {
@@ -195,7 +209,11 @@ impl Progress {
         }
     }
 
-    fn read(version: u8, bytes: &mut Bytes) -> Result<Self, ChangelogError> {
+    fn read(bytes: &mut Bytes) -> Result<Self, ChangelogError> {
+        let (stage, version) = match version(bytes, VERSION_OF_STAGE)? {
+            VERSION_OF_STAGE => (Some(counted(bytes)?), version(bytes, VERSION_DESCRIBED)?),
+            other => (None, other),
+        };
         let epoch = TaskEpoch::new(bytes.try_get_u32()?);
         let inputs = if version == VERSION_DESCRIBED {
             bytes.try_get_u8()?
@@ -235,6 +253,7 @@ impl Progress {
             rejections: Rejections::default(),
             revision: 0,
             tally: None,
+            stage,
         };
         if version > VERSION {
             progress.counters.future_rows = bytes.try_get_u64()?;
@@ -330,10 +349,14 @@ fn put_text(bytes: &mut BytesMut, text: &str) {
 }
 
 fn text(bytes: &mut Bytes) -> Result<String, ChangelogError> {
-    let length = bytes.try_get_u32()? as usize;
-    let text = String::from_utf8_lossy(bytes.get(..length).ok_or(ChangelogError::Length(bytes.len()))?).into_owned();
-    bytes.advance(length);
-    Ok(text)
+    Ok(String::from_utf8_lossy(&counted(bytes)?).into_owned())
+}
+
+fn counted(bytes: &mut Bytes) -> Result<Bytes, ChangelogError> {
+    match bytes.try_get_u32()? as usize {
+        length if length <= bytes.len() => Ok(bytes.split_to(length)),
+        _ => Err(ChangelogError::Length(bytes.len())),
+    }
 }
 
 #[cfg(test)]
@@ -385,6 +408,7 @@ mod tests {
                 },
                 revision: future_rows ^ consecutive,
                 tally: None,
+                stage: (processed % 2 == 0).then(|| late.to_be_bytes()[..(late % 8) as usize].to_vec().into()),
                 rejections: Rejections {
                     consecutive,
                     last_reason,
@@ -443,6 +467,7 @@ mod tests {
             rejections: Rejections::default(),
             revision: 0,
             tally: None,
+            stage: None,
         };
         let number = |value: i64| value.to_be_bytes().to_vec();
         let expected = [
@@ -461,6 +486,14 @@ mod tests {
             number(5),
         ];
         assert_eq!(progress.encode().as_ref(), expected.concat());
+        let of_stage = Progress {
+            stage: Some(Bytes::from_static(b"c")),
+            ..progress.clone()
+        };
+        assert_eq!(
+            of_stage.encode(),
+            [b"\x04\0\0\0\x01c".to_vec(), expected.concat()].concat()
+        );
         let by_interval = Progress {
             layout: layout(Emit::Interval),
             emitted_below: Offset::new(4),

@@ -132,6 +132,6 @@ impl Operator for Aggregation {
     }
 
     fn render(&mut self, page: &mut StatePage) -> Result<(), CallError> {
-        render(self.aggregator.as_mut(), self.core.options.outputs, page)
+        render(self.aggregator.as_mut(), &self.core.options, page)
     }
 }

@@ -11,6 +11,7 @@ use model::{Monotonic, Offset, Timestamp};
 
 use super::operator::Core;
 use super::schedule::Action;
+use super::stage::Staging;
 use super::step::Step;
 use super::{Commit, Effect};
 use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
@@ -51,7 +52,7 @@ impl Core {
     pub(super) fn checkpoint(&mut self, changelog_end: Offset) -> Result<(), StoreError> {
         assert!(self.is_committed(), "a store holds only committed state");
         let progress = self.progress_record(self.tally.is_flushed);
-        self.stored_time = self.stream_time;
+        self.stored_time = self.latest_time();
         let cache_bytes = self.options.cache_bytes;
         // Freeing a quarter spreads the cost of a checkpoint over many rows.
         let kept_bytes = cache_bytes / 4 * 3;
@@ -77,11 +78,7 @@ impl Core {
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         let (schedule, options) = (&self.schedule, &self.options);
         let actions = [
-            (
-                self.cache.owes_updates() || self.has_unemitted_entries,
-                Action::Emit,
-                options.emit_interval,
-            ),
+            (self.owes_updates(), Action::Emit, options.emit_interval),
             (!self.is_committed(), Action::Commit, options.commit_interval),
             (self.uncommitted.has_output, Action::Commit, self.output_interval()),
             (
@@ -171,6 +168,7 @@ impl Core {
             emitted_below: self.emitted_below,
             counters: self.counters,
             rejections: self.rejections.clone(),
+            stage: self.stage.as_deref().map(Staging::encode),
             ..Progress::initial(&self.options, self.positions.clone())
         };
         ChangelogRecord {
@@ -197,7 +195,7 @@ impl Core {
         self.tally.is_flushed = is_flushed;
         self.reopening = (is_flushed && !self.options.is_transactional).then(|| Commit {
             changelog: vec![self.progress_record(false)],
-            position: self.positions[0],
+            position: self.input_positions()[0],
         });
     }
 
@@ -212,10 +210,8 @@ impl Core {
     }
 
     fn count_gaps(&mut self) {
-        for (_, gap) in self
-            .gaps
-            .extract_if(.., |(input, gap)| gap.end <= self.positions[*input])
-        {
+        let positions = self.stage.as_deref().map_or(&self.positions[..], Staging::positions);
+        for (_, gap) in self.gaps.extract_if(.., |(input, gap)| gap.end <= positions[*input]) {
             self.tally.counts.deleted_unread += gap.end.since(gap.start).unsigned_abs();
             self.tally.deleted_at_ms = Some(self.wall_clock.map_or(0, Timestamp::millis));
         }
@@ -228,6 +224,10 @@ impl Core {
         }
         // After a crash, no reader sees the output that followed the last commit of a transactional task.
         let is_flush = is_flush || self.options.is_transactional;
+        if let Some(stage) = &mut self.stage {
+            stage.update_position();
+            stage.announce(step);
+        }
         self.count_gaps();
         self.set_flushed(is_flush);
         let mut changelog = vec![self.progress_record(is_flush)];
@@ -237,7 +237,7 @@ impl Core {
         self.schedule.is_store_behind = true;
         step.commit(Commit {
             changelog,
-            position: self.positions[0],
+            position: self.input_positions()[0],
         });
     }
 }

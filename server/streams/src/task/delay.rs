@@ -48,11 +48,14 @@ impl Core {
     pub(super) fn note_delay(&mut self, row: &Row<'_>, time: i64) {
         let input = row.input();
         let has_clock = self.has_event_time(row) && self.options.time != TimeSource::Processing;
-        let Some(arrival) = self.arrival_at(input, row.offset()).filter(|_| has_clock) else {
+        let arrival = self.arrival_at(input, row.offset());
+        if !has_clock || (arrival.is_none() && self.stage.is_none()) {
             return;
-        };
+        }
         let own = &mut self.delays[input as usize];
-        own.note(time, arrival.millis());
+        if let Some(arrival) = arrival {
+            own.note(time, arrival.millis());
+        }
         // A table does not move stream time, so nothing else measures its disorder.
         own.latest_time = own.latest_time.max(time);
         if let behind_ms @ ..DISORDER_MS_MAX = own.latest_time.abs_diff(time) {

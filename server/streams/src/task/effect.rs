@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp};
-use plugin::{Header, Window};
+use plugin::{Header, OutputRow, Window};
 
 use crate::changelog::ChangelogRecord;
 
@@ -43,13 +43,15 @@ pub struct Delivery {
     pub late: Vec<DeadLetter>,
     /// Rows skipped for some or all of their windows, for logging. The counters already include them.
     pub refusals: Vec<Refusal>,
+    /// Write a record with only this header to every partition of output 0, after the results.
+    pub progress: Option<Header>,
 }
 
 impl Delivery {
     /// Whether there is anything to write.
     #[must_use]
     pub fn has_records(&self) -> bool {
-        !(self.results.is_empty() && self.dead_letters.is_empty() && self.late.is_empty())
+        !(self.results.is_empty() && self.dead_letters.is_empty() && self.late.is_empty() && self.progress.is_none())
     }
 }
 
@@ -80,6 +82,27 @@ pub struct ResultRow {
     pub input: u32,
     /// The row that led to the result. `None` if the clock did, or a row from before a restore.
     pub cause: Option<Offset>,
+    /// In a stage: when the timer was due that led to the result.
+    pub due: Option<Timestamp>,
+}
+
+impl ResultRow {
+    /// `timestamp` is for a row that has none of its own.
+    #[inline]
+    pub(super) fn of(row: OutputRow, timestamp: Timestamp) -> Self {
+        ResultRow {
+            output: row.output,
+            partition: row.partition,
+            timestamp: row.timestamp.unwrap_or(timestamp),
+            key: row.key,
+            value: row.value,
+            window: None,
+            headers: row.headers,
+            input: 0,
+            cause: None,
+            due: None,
+        }
+    }
 }
 
 /// A row or result that the plugin rejected or trapped on.

@@ -157,6 +157,13 @@ impl Entries {
         from: &[u8],
         to: &[u8],
     ) -> Result<Option<(Bytes, Stored)>, StoreError> {
+        let Some((key, value)) = self.last_bytes(layers, from, to)? else {
+            return Ok(None);
+        };
+        Ok(Some((key, Stored::decode(value)?)))
+    }
+
+    fn last_bytes(&self, layers: Layers, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
         let mut removed: Option<Bytes> = None;
         loop {
             let to = removed.as_deref().unwrap_or(to);
@@ -171,8 +178,7 @@ impl Entries {
                 true,
             );
             if let Some((key, value)) = overlay(changes, items(stored.as_slice()), true).find_map(present) {
-                let value = Stored::decode(Bytes::copy_from_slice(value))?;
-                return Ok(Some((Bytes::copy_from_slice(key), value)));
+                return Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))));
             }
             // The store's last entry has been removed since.
             let Some((key, _)) = stored else { return Ok(None) };
@@ -264,6 +270,14 @@ impl Entries {
     pub(super) fn next_event_timer(&mut self) -> Result<Option<Timestamp>, StoreError> {
         let first = self.first_timer(Clock::EventTime, Timestamp::from_millis(i64::MAX))?;
         Ok(first.map(|(due, _)| due))
+    }
+
+    pub(super) fn last_event_timer(&self) -> Result<Option<Timestamp>, StoreError> {
+        let kind = timer_kind(Clock::EventTime);
+        let Some((key, _)) = self.last_bytes(Layers::All, &[kind], &[kind + 1])? else {
+            return Ok(None);
+        };
+        Ok(Some(read_timer_key(&key)?.0))
     }
 
     /// No wall-clock timer is due before this time.

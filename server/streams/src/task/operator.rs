@@ -18,6 +18,7 @@ use super::late_keys::LateKeys;
 use super::recent_lookups::RecentLookups;
 use super::schedule::Schedule;
 use super::setback::{Halt, Setback};
+use super::stage::Staging;
 use super::step::Step;
 use super::{Calls, Commit, Counters, QueryError, TaskOptions};
 use crate::definition::Definition;
@@ -120,9 +121,11 @@ pub(super) struct Core {
     /// The memory of the pane tombstones that the store has buffered since the last checkpoint.
     pub buffered_tombstone_bytes: usize,
     pub stream_time: Option<Timestamp>,
-    /// The stream time when the local store was last written.
+    /// No row in the local store has a later event time.
     pub stored_time: Option<Timestamp>,
-    /// By input.
+    /// Whether the event times of rows leave stream time as it is.
+    pub withholds_time: bool,
+    /// By input. In a stage, they are the sequence number of the operator's next row.
     pub positions: Vec<Offset>,
     /// The input and offset of the row that was processed last. `None` after a restore and while idle.
     pub last_row: Option<(u32, Offset)>,
@@ -144,9 +147,32 @@ pub(super) struct Core {
     pub calls: Calls,
     /// The rows for the next call. It shrinks when an operator takes only some of them, and then grows again.
     pub call_rows: usize,
+    pub stage: Option<Box<Staging>>,
 }
 
 impl Core {
+    /// By topic that the task reads.
+    pub(super) fn input_positions(&self) -> &[Offset] {
+        self.stage.as_deref().map_or(&self.positions[..], Staging::positions)
+    }
+
+    /// The operator of a stage moves only its own positions.
+    pub(super) fn update_position(&mut self) {
+        if let Some(stage) = &mut self.stage {
+            stage.update_position();
+        }
+    }
+
+    /// The highest event time that the operator has seen, or stream time if that is ahead.
+    pub(super) fn latest_time(&self) -> Option<Timestamp> {
+        self.stream_time.max(self.tally.withheld_time)
+    }
+
+    /// Whether a window waits for its next interval.
+    pub(super) fn owes_updates(&self) -> bool {
+        self.cache.owes_updates() || self.has_unemitted_entries
+    }
+
     /// The monotonic time at which the wall clock will show `at`.
     pub(super) fn monotonic(&self, at: Timestamp) -> Monotonic {
         /// Keeps the sum in range. The deadline is computed again long before.

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use model::{Offset, PartitionIndex};
+use plugin::Deployment;
 use plugin::operation::{FieldError, Operation, TimeSource};
+use plugin::stage::{Source, Stage, StateAction};
 
 use crate::changelog::TaskEpoch;
 use crate::definition::Definition;
@@ -48,6 +50,9 @@ pub struct Limits {
     /// Plugin calls after which a step yields. A plugin can keep its timers due for ever, and the task must still commit
     /// and obey commands.
     pub step_calls: u64,
+    /// The memory for the records of a repartition topic that wait for their turn. Beyond it, each source still gets an equal share
+    /// of as much again.
+    pub waiting_bytes: usize,
     /// Maximum traps per step while isolating bad rows. The task then backs off, or stops if no call succeeded.
     pub traps_per_step: u32,
     /// How often a task backs off without progress before it stops.
@@ -71,6 +76,7 @@ impl Default for Limits {
             step_bytes: 4 << 20,
             step_results: 16_384,
             step_calls: 1_024,
+            waiting_bytes: 8 << 20,
             traps_per_step: 128,
             retries: 5,
             back_off_min: Duration::from_millis(100),
@@ -120,7 +126,7 @@ pub struct TaskOptions {
     pub cache_bytes: usize,
     /// Keys the hash tables, so that producers cannot choose keys that collide. Results do not depend on it.
     pub hash_key: [u64; 2],
-    /// How many outputs the processor has.
+    /// How many outputs the plugin has.
     pub outputs: u32,
     pub invalid_timestamps: InvalidTimestamps,
     /// How far an event time may be ahead of its row's [arrival](plugin::Batch::arrivals); `None` for no limit.
@@ -133,6 +139,15 @@ pub struct TaskOptions {
     /// See [`plugin::tally::Tally::set_settings`].
     pub settings: [u64; 2],
     pub limits: Limits,
+    pub stage: Option<StageOptions>,
+}
+
+/// The part of a pipeline that a task runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StageOptions {
+    pub stage: Stage,
+    /// How many outputs its steps without state have.
+    pub outputs: u32,
 }
 
 impl TaskOptions {
@@ -155,6 +170,31 @@ impl TaskOptions {
             emit_interval: Duration::from_millis(operation.emit_interval_ms.unwrap_or(0)),
             ..Self::for_definition(Definition::of(operation)?)
         })
+    }
+
+    /// Options with all settings of a deployment that are the same for its tasks.
+    ///
+    /// # Errors
+    /// If the operation is invalid, or does not fit the stage.
+    pub fn for_deployment(deployment: &Deployment) -> Result<Self, FieldError> {
+        let (outputs, state) = (deployment.outputs().count(), deployment.state);
+        let mut options = TaskOptions {
+            outputs: u32::try_from(outputs).unwrap_or(u32::MAX),
+            keeps_late_rows: deployment.late_topic.is_some(),
+            max_future_ms: deployment.max_future_ms,
+            commit_interval: Duration::from_millis(state.commit_interval_ms),
+            commit_after_bytes: usize::try_from(state.commit_bytes).unwrap_or(usize::MAX),
+            cache_bytes: usize::try_from(state.cache_bytes).unwrap_or(usize::MAX),
+            ..Self::of(&deployment.operation)?
+        };
+        if let Some(stage) = &deployment.stage {
+            options.check_stage(stage)?;
+            options.stage = Some(StageOptions {
+                stage: stage.clone(),
+                outputs: std::mem::replace(&mut options.outputs, 1),
+            });
+        }
+        Ok(options)
     }
 
     /// From the first row, with one output, the default limits and a commit after every step.
@@ -181,6 +221,32 @@ impl TaskOptions {
             revision: 0,
             settings: [0; 2],
             limits: Limits::default(),
+            stage: None,
+        }
+    }
+
+    /// What the step with state does, if the task belongs to a stage that has one.
+    #[must_use]
+    pub fn state_action(&self) -> Option<&StateAction> {
+        Some(&self.stage.as_ref()?.stage.state.as_ref()?.action)
+    }
+
+    fn check_stage(&self, stage: &Stage) -> Result<(), FieldError> {
+        let (inputs, has_front) = match &stage.source {
+            Source::Topic { .. } => (1, true),
+            Source::Repartition { writers, .. } => (writers.len(), false),
+        };
+        let fits_operation = match stage.state.as_ref().map(|state| &state.action) {
+            None => has_front && stage.after.is_empty() && self.definition == Definition::Transform,
+            Some(StateAction::Aggregate(_)) => self.definition.emit().is_some(),
+            Some(StateAction::Module) => self.definition.emit().is_some() || self.definition == Definition::Transform,
+            Some(StateAction::Dedupe { .. }) => self.definition == Definition::Transform,
+            Some(StateAction::Join { .. }) => inputs == 2,
+        };
+        let fits_source = inputs == self.definition.inputs() && (has_front || stage.before.is_empty());
+        match fits_operation && fits_source && self.time == TimeSource::Record {
+            true => Ok(()),
+            false => Err(FieldError::new("stage", "does not fit the processor's operation")),
         }
     }
 }

@@ -15,6 +15,7 @@ use plugin::{Batch, Header, Keys, Rejection, Row};
 
 use super::operator::Core;
 use super::setback::Setback;
+use super::stage::ResultCounts;
 use super::step::Step;
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, TaskOptions};
 use crate::definition::Definition;
@@ -30,7 +31,10 @@ pub(super) const DISORDER_MS_MAX: u64 = 30 * 365 * 86_400_000;
 #[derive(Clone, Default)]
 pub(super) struct Outcome {
     pub stream_time: Option<Timestamp>,
-    /// The task's very first stream time, if this call has set it.
+    /// See [`Core::withholds_time`] and [`plugin::tally::Tally::withheld_time`].
+    withholds_time: bool,
+    withheld_time: Option<Timestamp>,
+    /// The task's very first event time, if this call has seen it.
     first_time: Option<Timestamp>,
     /// See [`plugin::tally::Tally::behind_ms`].
     behind_ms: u64,
@@ -39,11 +43,12 @@ pub(super) struct Outcome {
     pub has_changed_value: bool,
     unused_time: Option<TimeField>,
     pub results: Vec<ResultRow>,
-    /// Set by [`Outcome::check_results`].
-    result_bytes: usize,
+    /// Set by [`Core::finish_results`].
+    pub result_bytes: usize,
+    pub of_results: ResultCounts,
     pub dead_letters: Vec<DeadLetter>,
-    late: Vec<DeadLetter>,
-    refusals: Vec<Refusal>,
+    pub late: Vec<DeadLetter>,
+    pub refusals: Vec<Refusal>,
     /// The rows that count as late, in order.
     late_offsets: Vec<Offset>,
     pub counters: Counters,
@@ -87,18 +92,27 @@ impl Outcome {
     /// Records an event time. Returns whether stream time advanced.
     #[inline]
     pub(super) fn observe(&mut self, event_time: Timestamp) -> bool {
-        let moves = self.stream_time < Some(event_time);
-        if moves {
-            if self.stream_time.is_none() {
+        let is_ahead = self.stream_time < Some(event_time);
+        if is_ahead {
+            if self.stream_time.is_none() && self.withheld_time.is_none() {
                 self.first_time = Some(event_time);
             }
-            self.stream_time = Some(event_time);
+            match self.withholds_time {
+                true => self.withheld_time = self.withheld_time.max(Some(event_time)),
+                false => self.stream_time = Some(event_time),
+            }
         } else if let Some(now) = self.stream_time
             && let behind_ms @ ..DISORDER_MS_MAX = now.millis().abs_diff(event_time.millis())
         {
             self.behind_ms = self.behind_ms.max(behind_ms);
         }
-        moves
+        is_ahead && !self.withholds_time
+    }
+
+    /// See [`Core::latest_time`].
+    #[inline]
+    pub(super) fn latest_time(&self) -> Option<Timestamp> {
+        self.stream_time.max(self.withheld_time)
     }
 
     /// The row goes to the dead-letter topic.
@@ -170,6 +184,8 @@ impl Core {
     pub(super) fn outcome(&self) -> Outcome {
         Outcome {
             stream_time: self.stream_time,
+            withholds_time: self.withholds_time,
+            withheld_time: self.tally.withheld_time,
             ..Outcome::default()
         }
     }
@@ -187,7 +203,7 @@ impl Core {
             None => self.event_time(row, assigned.time(row)),
         };
         if let Ok(time) = time {
-            self.check_time_unit(row, time, outcome.stream_time)?;
+            self.check_time_unit(row, time, outcome.latest_time())?;
             let number = self.rows_since_start[row.input() as usize] + row.index() as u64;
             if number < FIRST_INSPECTED_ROWS || number.is_multiple_of(INSPECTION_INTERVAL_ROWS) {
                 self.look_for_time_field(row, time, outcome);
@@ -195,8 +211,7 @@ impl Core {
         }
         let reason = match time {
             Err(reason) => reason,
-            Ok(time) if !(0..=self.time_ms_max()).contains(&time.millis()) => {
-                let reason = format!("the event time {time} is not between 0 and {}", self.time_ms_max());
+            Ok(time) if let Some(reason) = self.range_rejection(time) => {
                 if self.options.invalid_timestamps == InvalidTimestamps::Stop {
                     return Err(Setback::Invalid(format!("offset {}: {reason}", row.offset())));
                 }
@@ -230,7 +245,8 @@ impl Core {
             Definition::StreamTable(_) => true,
             other => other.closes_by_time(),
         };
-        let uses_timestamp = self.options.time == TimeSource::Record && time == row.timestamp();
+        // The rows of a stage get their timestamps from its front.
+        let uses_timestamp = self.options.time == TimeSource::Record && time == row.timestamp() && self.stage.is_none();
         if needs_time
             && uses_timestamp
             && self.tally.unused_times[row.input() as usize].is_none()
@@ -291,7 +307,11 @@ impl Core {
     /// A tombstone has no time field. Its timestamp stands in, but may be that of a load of old rows, so it moves no clock.
     #[inline]
     pub(super) fn has_event_time(&self, row: &Row<'_>) -> bool {
-        !matches!(self.options.time, TimeSource::Field(_)) || row.value().is_some()
+        row.value().is_some()
+            || match &self.stage {
+                Some(stage) => stage.has_time(row.offset()),
+                None => !matches!(self.options.time, TimeSource::Field(_)),
+            }
     }
 
     /// `assigned` is the time from the record or the plugin. Fails with the reason to reject the row.
@@ -308,11 +328,25 @@ impl Core {
         }
     }
 
+    /// The reason to reject an event time that has no window.
+    #[inline]
+    pub(super) fn range_rejection(&self, event_time: Timestamp) -> Option<String> {
+        let max_ms = self.time_ms_max();
+        (!(0..=max_ms).contains(&event_time.millis()))
+            .then(|| format!("the event time {event_time} is not between 0 and {max_ms}"))
+    }
+
     /// The reason to reject an event time that would close the windows of all rows with a correct clock.
     #[inline]
     pub(super) fn future_rejection(&self, row: &Row<'_>, event_time: Timestamp) -> Option<String> {
+        let arrival = self.options.max_future_ms.and_then(|_| self.arrival(row))?;
+        self.rejection_by_arrival(event_time, arrival)
+    }
+
+    #[inline]
+    pub(super) fn rejection_by_arrival(&self, event_time: Timestamp, arrival: Timestamp) -> Option<String> {
         let limit_ms = self.options.max_future_ms?;
-        let ahead_ms = event_time.millis().saturating_sub(self.arrival(row)?.millis());
+        let ahead_ms = event_time.millis().saturating_sub(arrival.millis());
         (ahead_ms > limit_ms && self.options.time != TimeSource::Processing)
             .then(|| format!("event time {event_time} is {ahead_ms} ms in the future; max_future_ms is {limit_ms}"))
     }
@@ -320,20 +354,15 @@ impl Core {
     /// When the row, or the original that a rekey has copied, arrived at its broker.
     #[inline]
     pub(super) fn arrival(&self, row: &Row<'_>) -> Option<Timestamp> {
-        let copied = row.headers().find(|(name, _)| *name == REKEY_ARRIVAL.as_bytes());
-        let original = copied.and_then(|(_, value)| {
-            let (time, arrival) = std::str::from_utf8(value?).ok()?.split_once(',')?;
-            // Later processors pass the header on, also to results with another time.
-            Timestamp::from_wire(arrival.parse().ok()?).filter(|_| time.parse() == Ok(row.timestamp().millis()))
-        });
-        let own = self.arrival_at(row.input(), row.offset());
-        own.min(original.or(own))
+        first_arrival(row, self.arrival_at(row.input(), row.offset()))
     }
 
-    /// The node's clock would give a row another verdict in a backlog or a replay, so it only stands in.
+    /// The node's clock would give a row another verdict in a backlog or a replay, so it only stands in. The operator of a stage
+    /// knows no arrivals, because the first stage has judged them.
     #[inline]
     pub(super) fn arrival_at(&self, input: u32, offset: Offset) -> Option<Timestamp> {
-        self.arrivals[input as usize].time_of(offset).or(self.wall_clock)
+        let arrival = self.arrivals[input as usize].time_of(offset).or(self.wall_clock);
+        arrival.filter(|_| self.stage.is_none())
     }
 
     /// The local store takes keys below 64 KiB. An entry's key can be twice as long as the row's.
@@ -344,7 +373,8 @@ impl Core {
         }
     }
 
-    fn time_ms_max(&self) -> i64 {
+    #[inline]
+    pub(super) fn time_ms_max(&self) -> i64 {
         match &self.options.definition {
             Definition::Aligned(aligned) => aligned.windows.time_ms_max(),
             _ => TIME_MS_MAX,
@@ -360,22 +390,27 @@ impl Core {
         end: Offset,
         step: &mut Step<'_>,
     ) {
-        if outcome.first_time.is_some()
-            && !self.tally.has_seen_all_offsets
-            && rows.row(0).offset().get().unsigned_abs() > self.counters.processed
-        {
-            self.tally.joined_at_ms = outcome.first_time.map(Timestamp::millis);
+        let last = rows.row(count - 1).offset();
+        if self.stage.is_some() {
+            self.pass_released(last, &mut outcome, step);
+        } else {
+            if outcome.first_time.is_some()
+                && !self.tally.has_seen_all_offsets
+                && rows.row(0).offset().get().unsigned_abs() > self.counters.processed
+            {
+                self.tally.joined_at_ms = outcome.first_time.map(Timestamp::millis);
+            }
+            self.positions[rows.input() as usize] = if count < rows.len() {
+                rows.row(count).offset()
+            } else {
+                end
+            };
         }
         self.track_rejections(&outcome, rows, count);
         self.track_late_keys(&mut outcome, rows, count);
         self.counters.processed += count as u64;
         self.rows_since_start[rows.input() as usize] += count as u64;
-        self.positions[rows.input() as usize] = if count < rows.len() {
-            rows.row(count).offset()
-        } else {
-            end
-        };
-        self.last_row = Some((rows.input(), rows.row(count - 1).offset()));
+        self.last_row = Some((rows.input(), last));
         if let Some(field) = outcome.unused_time.take() {
             self.tally.unused_times[rows.input() as usize] = Some(field);
         }
@@ -391,12 +426,22 @@ impl Core {
 
     fn settle_counted(&mut self, mut outcome: Outcome, rows: u64, step: &mut Step<'_>) {
         self.mark_partial(&mut outcome.results);
+        if let Some(stage) = &mut self.stage {
+            stage.account(&mut outcome, rows, &self.options.definition);
+        }
+        self.apply(outcome, rows, step);
+    }
+
+    /// Applies an outcome whose offsets are those of the input.
+    pub(super) fn apply(&mut self, outcome: Outcome, rows: u64, step: &mut Step<'_>) {
         self.tally.add(rows, outcome.released, outcome.unused, self.wall_clock);
         self.tally.behind_ms = self.tally.behind_ms.max(outcome.behind_ms);
         self.tally.had_harmful_disorder |= outcome.had_harmful_disorder;
         self.tally.has_found_partner |= outcome.has_found_partner;
         self.tally.has_changed_value |= outcome.has_changed_value;
         self.stream_time = outcome.stream_time;
+        self.tally.withheld_time = outcome.withheld_time.filter(|it| Some(*it) > outcome.stream_time);
+        step.result_traps += outcome.of_results.traps;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;
         self.uncommitted.is_changed = true;
@@ -465,6 +510,18 @@ impl Core {
             }
         }
     }
+}
+
+/// When a row that reached this topic at `own` arrived, or the original that a rekey has copied.
+#[inline]
+pub(super) fn first_arrival(row: &Row<'_>, own: Option<Timestamp>) -> Option<Timestamp> {
+    let copied = row.headers().find(|(name, _)| *name == REKEY_ARRIVAL.as_bytes());
+    let original = copied.and_then(|(_, value)| {
+        let (time, arrival) = std::str::from_utf8(value?).ok()?.split_once(',')?;
+        // Later processors pass the header on, also to results with another time.
+        Timestamp::from_wire(arrival.parse().ok()?).filter(|_| time.parse() == Ok(row.timestamp().millis()))
+    });
+    own.min(original.or(own))
 }
 
 fn is_read_as_seconds(row: &Row<'_>, field: &str, time: Timestamp) -> bool {

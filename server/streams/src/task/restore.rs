@@ -4,6 +4,7 @@
 //! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
 use model::Offset;
+use plugin::stage::StageSteps;
 use plugin::tally::{Tally, TaskPartition};
 
 use super::aligned::Aggregation;
@@ -15,6 +16,7 @@ use super::entry_format::Stored;
 use super::idle::Idle;
 use super::operator::{Core, Operator, Plugin};
 use super::schedule::Schedule;
+use super::stage::{NoState, Staging};
 use super::stepwise::Stepwise;
 use super::transform::Transforming;
 use super::{Calls, Task, TaskOptions, TaskState};
@@ -133,6 +135,14 @@ impl Restoration {
     /// # Errors
     /// If the changelog has a different definition or a later epoch, or the plugin does not fit.
     pub fn finish(self, plugin: Plugin) -> Result<Task, RestoreError> {
+        self.finish_with(plugin, StageSteps::default())
+    }
+
+    /// Like [`Restoration::finish`], with the steps of the task's stage.
+    ///
+    /// # Errors
+    /// Also if the stage has steps that are missing here.
+    pub fn finish_with(self, plugin: Plugin, steps: StageSteps) -> Result<Task, RestoreError> {
         let Restoration {
             options,
             store,
@@ -149,7 +159,13 @@ impl Restoration {
                 theirs: progress.epoch,
             });
         }
-        let mut tally = restored_tally(&mut progress, is_new);
+        let cursor = (progress.positions[0], progress.stage.as_deref());
+        let stage = options
+            .stage
+            .as_ref()
+            .map(|it| Staging::restore(&options, it, steps, cursor));
+        let stage = stage.transpose()?.map(Box::new);
+        let mut tally = restored_tally(&mut progress, stage.as_deref(), is_new);
         tally.set_revision(options.revision);
         tally.set_settings(options.settings, progress.stream_time);
         if progress.revision != options.revision {
@@ -170,10 +186,11 @@ impl Restoration {
             emitted_below: progress.emitted_below,
             has_unemitted_entries: false,
             counters: progress.counters,
+            stored_time: progress.stream_time.max(tally.withheld_time),
+            withholds_time: stage.is_some(),
             tally,
             gaps: Vec::new(),
             arrivals: Default::default(),
-            stored_time: progress.stream_time,
             recent_lookups: Default::default(),
             delays: Default::default(),
             rows_since_start: [0; 2],
@@ -188,18 +205,12 @@ impl Restoration {
             wall_clock: None,
             calls: Calls::default(),
             call_rows: usize::MAX,
+            stage,
             options,
         };
         core.set_flushed(core.tally.is_flushed);
-        let operator: Box<dyn Operator> = match (&core.options.definition, plugin) {
-            (&Definition::Aligned(rules), Plugin::Aggregator(plugin)) => {
-                Box::new(Aggregation::new(core, rules, plugin))
-            }
-            (Definition::Transform, Plugin::Transform(plugin)) => Box::new(Transforming { core, plugin }),
-            (_, plugin) => Box::new(Stepwise::new(core, plugin).ok_or(RestoreError::OtherPlugin)?),
-        };
         Ok(Task {
-            operator,
+            operator: operator(core, plugin).ok_or(RestoreError::OtherPlugin)?,
             is_inherited,
             idle: Idle::default(),
             rejected_results: 0,
@@ -209,14 +220,30 @@ impl Restoration {
     }
 }
 
-fn restored_tally(progress: &mut Progress, is_new: bool) -> Tally {
+/// `None` if the plugin does not fit.
+fn operator(core: Core, plugin: Plugin) -> Option<Box<dyn Operator>> {
+    let has_no_state = core.stage.as_deref().is_some_and(|stage| !stage.has_state());
+    let plugin = match plugin {
+        Plugin::None if has_no_state => Plugin::Transform(Box::new(NoState)),
+        other => other,
+    };
+    let operator: Box<dyn Operator> = match (&core.options.definition, plugin) {
+        (&Definition::Aligned(rules), Plugin::Aggregator(plugin)) => Box::new(Aggregation::new(core, rules, plugin)),
+        (Definition::Transform, Plugin::Transform(plugin)) => Box::new(Transforming { core, plugin }),
+        (_, plugin) => Box::new(Stepwise::new(core, plugin)?),
+    };
+    Some(operator)
+}
+
+fn restored_tally(progress: &mut Progress, stage: Option<&Staging>, is_new: bool) -> Tally {
     let Some(mut tally) = progress.tally.take() else {
         let it = progress.counters;
         return Tally::estimate(it.processed, it.late_rows, it.null_keys, it.rejected);
     };
     // The repeats of an earlier crash are still in the output.
     if !tally.is_flushed && !is_new && tally.repeated_from.is_empty() {
-        tally.repeated_from = progress.positions.iter().map(|it| it.get()).collect();
+        let positions = stage.map_or(&progress.positions[..], Staging::positions);
+        tally.repeated_from = positions.iter().map(|it| it.get()).collect();
     }
     tally
 }

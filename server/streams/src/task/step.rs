@@ -12,6 +12,8 @@ pub(super) struct Step<'a> {
     results: usize,
     /// The number of traps that are still allowed.
     pub traps_left: u32,
+    /// The traps on results that have become dead letters. They end the step, but never the task.
+    pub result_traps: u32,
     /// Whether any plugin call has succeeded.
     pub any_succeeded: bool,
     /// Whether any row or timer has been handled.
@@ -30,6 +32,7 @@ impl<'a> Step<'a> {
             size_bytes: 0,
             results: 0,
             traps_left: limits.traps_per_step,
+            result_traps: 0,
             any_succeeded: false,
             has_progressed: false,
             calls_before,
@@ -64,6 +67,8 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn is_full(&self, limits: &Limits) -> bool {
-        self.size_bytes > limits.step_bytes || self.results >= limits.step_results
+        self.size_bytes > limits.step_bytes
+            || self.results >= limits.step_results
+            || self.result_traps > limits.traps_per_step / 2
     }
 }

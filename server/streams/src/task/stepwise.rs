@@ -197,6 +197,7 @@ fn fire_timers(pattern: &dyn Pattern, call: &mut Call<'_>, limit: usize) -> Resu
         call.entries().cancel_timer(Clock::EventTime, due.millis(), &entry);
         // A timer that fails is counted, so that the one before it is not blamed.
         (left, call.handled, call.due) = (left - 1, call.handled + 1, due.millis());
+        call.timer = call.core.stage.is_some().then_some(due);
         match pattern.due_at(&entry)?.filter(|later| *later > call.due) {
             Some(later) => call.set_timer_again(later, &entry),
             None => pattern.on_timer(&entry, call)?,
@@ -224,7 +225,7 @@ impl Operator for Stepwise {
         let (count, outcome) = self.attempt(step, |pattern, call| {
             let (assigned, accumulators) = call.prepare(rows)?;
             for row in rows.rows() {
-                call.cause = Some((row.input(), row.offset()));
+                (call.cause, call.timer) = (Some((row.input(), row.offset())), None);
                 if let Some((key, time)) = call.core.admit(&row, &assigned, &mut call.outcome)? {
                     let accumulator = accumulators.get(row.index()).cloned().unwrap_or_default();
                     pattern.on_row(
@@ -237,6 +238,11 @@ impl Operator for Stepwise {
                         },
                         call,
                     )?;
+                }
+                // In a stage, the timers that the next row makes due fire before it.
+                if let Some(stage) = call.core.stage.as_deref().filter(|_| row.index() + 1 < rows.len()) {
+                    let time = stage.time_of(rows.row(row.index() + 1).offset());
+                    call.outcome.stream_time = call.outcome.stream_time.max(time);
                 }
                 if !fire_timers(pattern, call, timers_max)? || call.is_full() {
                     return Ok(row.index() + 1);
@@ -334,7 +340,7 @@ impl Operator for Stepwise {
 
     fn render(&mut self, page: &mut StatePage) -> Result<(), CallError> {
         match &mut self.plugin {
-            Plugin::Aggregator(aggregator) => super::fire::render(aggregator.as_mut(), self.core.options.outputs, page),
+            Plugin::Aggregator(aggregator) => super::fire::render(aggregator.as_mut(), &self.core.options, page),
             _ => Ok(()),
         }
     }

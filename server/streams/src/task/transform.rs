@@ -2,7 +2,7 @@
 //!
 //! An event-time timer fires right after the row that makes it due. A call that turns out to have gone past such a row
 //! is taken back and repeated up to it, so results do not depend on how rows are batched. The same is done for a rejected
-//! row if the call has changed the state.
+//! row if the call has changed the state. In a stage, the timer fires right before that row.
 
 mod stores;
 
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use model::{Offset, Timestamp};
 use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::state::{Clock, SharedState, StatePage, StateQuery, Timer};
-use plugin::{Batch, CallError, Output, OutputBounds, OutputRow, Row, Transform};
+use plugin::{Batch, CallError, Output, OutputBounds, Row, Transform};
 
 use super::operator::{Core, Operator};
 use super::outcome::{Outcome, header_bytes, headers, reasons};
@@ -48,6 +48,9 @@ impl Transforming {
     /// the same.
     fn counted_time(&self, row: &Row<'_>) -> Option<Timestamp> {
         let (time, core) = (row.timestamp(), &self.core);
+        if let Some(stage) = &core.stage {
+            return stage.time_of(row.offset());
+        }
         let is_valid = (0..=TIME_MS_MAX).contains(&time.millis()) && core.future_rejection(row, time).is_none();
         (is_valid && core.has_event_time(row)).then_some(time)
     }
@@ -76,9 +79,11 @@ impl Transforming {
             self.core.check_time_unit(&row, row.timestamp(), reached)?;
             reached = reached.max(*time);
         }
+        let fires_after_row = self.core.stage.is_none();
         let rows_until = |due: Option<Timestamp>| {
             let due = Some(due?);
-            let count = counted.iter().position(|time| before.max(*time) >= due)? + 1;
+            let first = counted.iter().position(|time| before.max(*time) >= due)?;
+            let count = if fires_after_row { first + 1 } else { first.max(1) };
             (count < rows.len()).then_some(count)
         };
         if let Some(count) = rows_until(self.core.entries.next_event_timer()?) {
@@ -112,7 +117,7 @@ impl Transforming {
             if origin.is_some_and(|origin| rejected.contains_key(&origin.index())) {
                 continue;
             }
-            let mut result = result(row, origin.map_or(latest, |origin| origin.timestamp()));
+            let mut result = ResultRow::of(row, origin.map_or(latest, |origin| origin.timestamp()));
             result.cause = origin.map(|origin| origin.offset());
             result.headers.splice(
                 ..0,
@@ -138,7 +143,7 @@ impl Transforming {
         for (row, reason) in rejected {
             outcome.give_up(&rows.row(row), reason);
         }
-        outcome.check_results(&self.core.options)?;
+        self.core.finish_results(&mut outcome)?;
         Ok(Ok(outcome))
     }
 
@@ -170,8 +175,9 @@ impl Transforming {
             origins: 0,
         });
         self.call(|plugin, state| plugin.on_timers(timers, state, &mut output))?;
-        outcome.results = output.into_rows().into_iter().map(|row| result(row, last.at)).collect();
-        outcome.check_results(&self.core.options)?;
+        let rows = output.into_rows().into_iter();
+        outcome.results = rows.map(|row| ResultRow::of(row, last.at)).collect();
+        self.core.finish_results(&mut outcome)?;
         Ok(outcome)
     }
 
@@ -261,19 +267,5 @@ impl Operator for Transforming {
 
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         stores::page(&self.core, query)
-    }
-}
-
-fn result(row: OutputRow, timestamp: Timestamp) -> ResultRow {
-    ResultRow {
-        output: row.output,
-        partition: row.partition,
-        timestamp: row.timestamp.unwrap_or(timestamp),
-        key: row.key,
-        value: row.value,
-        window: None,
-        headers: row.headers,
-        input: 0,
-        cause: None,
     }
 }

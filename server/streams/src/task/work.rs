@@ -11,6 +11,7 @@ use plugin::{Batch, Trap, TrapKind};
 
 use super::operator::{Core, Operator};
 use super::setback::{Halt, Setback};
+use super::stage::advance_time;
 use super::step::Step;
 
 /// What to do after a setback.
@@ -76,6 +77,10 @@ pub(super) fn work(
         if operator.core().is_step_full(step) {
             operator.emit_if_due(step)?;
             return Err(Halt::Yield);
+        }
+        if let Some(stage) = &operator.core().stage {
+            let time = stage.time_of(batch.row(start).offset());
+            advance_time(operator, time, step)?;
         }
         let end = end.min(start + operator.rows_per_call().min(operator.core().call_rows));
         let position = if end < batch.len() {

@@ -29,4 +29,12 @@ mod rejecting;
 #[cfg(test)]
 mod restoring;
 #[cfg(test)]
+mod stage_doubles;
+#[cfg(test)]
+mod stage_examples;
+#[cfg(test)]
+mod stage_models;
+#[cfg(test)]
+mod stage_properties;
+#[cfg(test)]
 mod worked_examples;

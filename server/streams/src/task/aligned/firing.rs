@@ -2,20 +2,19 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use model::{Offset, Timestamp};
-use plugin::{CallError, Firing, FiringReason, TrapKind};
+use plugin::{Firing, FiringReason, Trap, TrapKind};
 
 use super::Aggregation;
 use super::stored::StoredPane;
 use crate::changelog::{PaneState, pane_record_bytes};
 use crate::emit::{Emit, update_reason};
 use crate::task::cache::{CachedPane, Flag};
-use crate::task::fire::fire;
-use crate::task::outcome::result_size_bytes;
-use crate::task::setback::Halt;
+use crate::task::fire::{fire, letter};
+use crate::task::outcome::{Outcome, result_size_bytes};
+use crate::task::setback::{Halt, Setback};
 use crate::task::step::Step;
-use crate::task::{DeadLetter, DeadLetterSource, Limits, ResultRow, TaskOptions};
+use crate::task::{Limits, ResultRow, TaskOptions};
 use crate::window::Windows;
 
 /// A pane that is to be closed or to emit an update.
@@ -113,18 +112,19 @@ impl Aggregation {
                 finish(self, due, panes, step)?;
                 continue;
             }
-            self.core.calls.guest_calls += 1;
-            let trap = match fire(self.aggregator.as_mut(), self.core.options.outputs, &firings, |at| {
-                causes[at]
-            }) {
-                Ok((results, origins)) => {
+            let trap = match self.results_of(&firings, &causes) {
+                Ok((outcome, origins)) => {
                     step.any_succeeded = true;
                     finish(self, due, panes, step)?;
-                    self.take_results(results, origins.into_iter().map(|at| &firings[at]), step);
+                    match self.core.stage.is_some() {
+                        true => self.core.settle(outcome, step),
+                        false => self.take_results(outcome.results, origins.into_iter().map(|at| &firings[at]), step),
+                    }
                     continue;
                 }
-                Err(CallError::Failure(failure)) => return Err(failure.into()),
-                Err(CallError::Trap(trap)) => trap,
+                Err(Setback::Halt(halt)) => return Err(halt),
+                Err(Setback::Trap(trap)) => trap,
+                Err(Setback::TooLarge(reason) | Setback::Invalid(reason)) => Trap::new(TrapKind::BadReply, reason),
             };
             self.core.count_trap(&trap, step)?;
             if range.len() > 1 {
@@ -138,6 +138,23 @@ impl Aggregation {
             }
         }
         Ok(())
+    }
+
+    /// Also returns the index of the firing of each result, which the steps of a stage make void.
+    fn results_of(
+        &mut self,
+        firings: &[Firing<'_>],
+        causes: &[Option<Offset>],
+    ) -> Result<(Outcome, Vec<usize>), Setback> {
+        let (core, aggregator) = (&mut self.core, self.aggregator.as_mut());
+        let mut outcome = core.outcome();
+        core.calls.guest_calls += 1;
+        let (results, origins) = fire(aggregator, &core.options, firings, |at| causes[at], &mut outcome)?;
+        outcome.results = results;
+        if core.stage.is_some() {
+            core.finish_results(&mut outcome)?;
+        }
+        Ok((outcome, origins))
     }
 
     /// Returns the firing and the row that caused it.
@@ -192,16 +209,8 @@ impl Aggregation {
     }
 
     fn give_up_window(&mut self, firing: &Firing<'_>, reason: String, step: &mut Step<'_>) {
-        self.core.counters.rejected += 1;
-        self.core.uncommitted.is_changed = true;
-        step.delivery.dead_letters.push(DeadLetter {
-            input: 0,
-            source: DeadLetterSource::Window(firing.window),
-            key: Some(Bytes::copy_from_slice(firing.key)),
-            value: Some(Bytes::copy_from_slice(firing.accumulator)),
-            headers: Vec::new(),
-            timestamp: firing.timestamp,
-            reason,
-        });
+        let mut outcome = self.core.outcome();
+        outcome.bury(letter(firing, reason));
+        self.core.settle(outcome, step);
     }
 }

@@ -64,6 +64,10 @@ impl Aggregation {
         let outcome = &mut folded.outcome;
         let skips_tombstones = self.rules.windows == Windows::Global;
         for row in batch.rows() {
+            // The windows that this closes take no more rows, and emit after the call.
+            if let Some(stage) = &self.core.stage {
+                outcome.stream_time = outcome.stream_time.max(stage.time_of(row.offset()));
+            }
             let Some((key, event_time)) = self.core.admit(&row, assigned, outcome)? else {
                 continue;
             };
@@ -147,16 +151,16 @@ impl Aggregation {
         let (changes, firings, causes) = panes.settle(batch, &reply.accumulators, &core.cache, is_rejected);
         if !firings.is_empty() {
             core.calls.guest_calls += 1;
-            (outcome.results, _) = fire(self.aggregator.as_mut(), core.options.outputs, &firings, |at| {
-                Some(causes[at])
-            })?;
+            let cause = |at: usize| Some(causes[at]);
+            let (results, _) = fire(self.aggregator.as_mut(), &core.options, &firings, cause, outcome)?;
+            outcome.results = results;
         }
         (folded.changes, folded.accumulators) = (changes, reply.accumulators);
         Ok(())
     }
 
     /// State must fit into a commit and each result into a record.
-    fn check_sizes(&self, folded: &mut Folded) -> Result<(), Setback> {
+    fn check_sizes(&mut self, folded: &mut Folded) -> Result<(), Setback> {
         let (core, mut largest) = (&self.core, 0);
         for change in &folded.changes {
             let size = pane_record_bytes(
@@ -172,6 +176,6 @@ impl Aggregation {
                 "the record's window state needs {size} bytes, the limit is {limit}"
             )));
         }
-        folded.outcome.check_results(&core.options)
+        self.core.finish_results(&mut folded.outcome)
     }
 }

@@ -31,6 +31,8 @@ pub(super) struct Call<'a> {
     pub handled: usize,
     /// The time of the timer that is firing.
     pub due: i64,
+    /// See [`ResultRow::due`](crate::ResultRow::due).
+    pub timer: Option<Timestamp>,
     /// Saves a rekey from reading its only entry for each row.
     pub seen_keys: Option<SeenKeys>,
     /// The results of this call become dead letters.
@@ -49,6 +51,7 @@ impl<'a> Call<'a> {
             pending: Pending::default(),
             handled: 0,
             due: 0,
+            timer: None,
             seen_keys: None,
             is_giving_up: false,
             busy_keys: BTreeMap::new(),
@@ -103,7 +106,7 @@ impl<'a> Call<'a> {
     pub(super) fn finish(mut self) -> Result<Outcome, Setback> {
         self.core.entries.check_call(&self.core.options.limits)?;
         self.compute_results()?;
-        self.outcome.check_results(&self.core.options)?;
+        self.core.finish_results(&mut self.outcome)?;
         for (key, busy) in self.busy_keys {
             self.core.busy_keys.put_back(key, busy, self.core.options.cache_bytes);
         }
@@ -210,6 +213,11 @@ impl<'a> Call<'a> {
 
     pub(super) fn stream_time(&self) -> i64 {
         self.outcome.stream_time.map_or(-1, Timestamp::millis)
+    }
+
+    /// See [`Core::latest_time`].
+    pub(super) fn latest_time(&self) -> i64 {
+        self.outcome.latest_time().map_or(-1, Timestamp::millis)
     }
 
     /// The event's key. A row without one is counted.

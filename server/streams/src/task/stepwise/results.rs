@@ -61,6 +61,7 @@ impl Call<'_> {
             headers: Vec::new(),
             input: self.cause.map_or(0, |(input, _)| input),
             cause: self.cause.map(|(_, offset)| offset),
+            due: self.timer,
         })
     }
 
@@ -174,7 +175,13 @@ impl Call<'_> {
         let firings: Vec<_> = due.iter().map(firing).collect();
         self.core.calls.guest_calls += 1;
         let cause = |origin: usize| rows[due[origin].0].cause;
-        let (results, origins) = fire(aggregator.as_mut(), self.core.options.outputs, &firings, cause)?;
+        let (results, origins) = fire(
+            aggregator.as_mut(),
+            &self.core.options,
+            &firings,
+            cause,
+            &mut self.outcome,
+        )?;
         Ok(origins.into_iter().map(|origin| due[origin].0).zip(results).collect())
     }
 

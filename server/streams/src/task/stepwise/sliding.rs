@@ -239,7 +239,7 @@ impl Pattern for Sliding {
     }
 }
 
-/// The layers that can hold rows from `time` on. Each row advances stream time to its own.
+/// The layers that can hold rows from `time` on.
 fn layers_from(time: i64, call: &Call<'_>) -> Layers {
     match call.core.stored_time < Some(Timestamp::from_millis(time)) {
         true => Layers::InMemory,

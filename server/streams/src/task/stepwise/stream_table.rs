@@ -138,7 +138,8 @@ impl Pattern for StreamTable {
             headers: headers(&event.row),
         };
         let (due, offset) = (event.time + self.grace_ms, event.row.offset());
-        if call.observe(event) >= due || row.key.is_none() {
+        // Without a grace period, a row does not wait for a stream time that is held back.
+        if call.observe(event).max(event.time) >= due || row.key.is_none() {
             return self.look_up(row, event.time, offset, call);
         }
         let entry = Key::new(Table::Waiting).number(offset.get());

@@ -24,10 +24,10 @@ pub(super) struct TableTable {
 impl Pattern for TableTable {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback> {
         let Some(key) = call.key(event) else { return Ok(()) };
-        let now = call.observe(event);
-        let input = event.row.input();
+        call.observe(event);
+        let (input, latest) = (event.row.input(), call.latest_time());
         let entry = Key::new(side_table(input)).bytes(key);
-        call.outcome.unused.misordered += u64::from(call.replaces_later(&entry, event, now)?);
+        call.outcome.unused.misordered += u64::from(call.replaces_later(&entry, event, latest)?);
         let other = call.entries().get(&Key::new(side_table(1 - input)).bytes(key))?;
         let other = other.and_then(|other| {
             Some(Side {

@@ -30,7 +30,7 @@ impl Versions {
         let entry = versions.clone().number(event.time);
         // A load of old rows has deleted the key and now writes it again.
         while event.has_time
-            && matches!(call.core.options.time, TimeSource::Field(_))
+            && (matches!(call.core.options.time, TimeSource::Field(_)) || call.core.stage.is_some())
             && let Some((later, version)) = call.entries().last(&entry, &versions.clone().end())?
             && event.follows_tombstone(&version)
         {

@@ -1,0 +1,284 @@
+//! Runs a stage of a pipeline, so that its results do not depend on the pace of its input.
+//!
+//! ```text
+//!  topic_front: steps, carried time ─┐                                  ┌─► the outputs
+//!                                    ├─► released ─► operator ─► results ┤
+//!  sequencer: order, silence ────────┘                                  └─► outlet: envelopes, progress
+//! ```
+//! Invariants:
+//! - The operator's offsets and positions are sequence numbers. All that leaves the task has the offsets of the input.
+//! - Event times do not move stream time. It moves to a row's carried time before that row is handled, and all timers that are due by
+//!   then fire first. It therefore makes no difference whether a progress record has brought that time earlier.
+//! - Each commit holds the cursor of the front at the operator's position, and the counts of the steps.
+
+mod counts;
+mod envelope;
+mod outlet;
+mod released;
+mod results;
+mod running;
+mod sequencer;
+mod silence;
+mod source;
+mod steps;
+mod topic_front;
+
+pub use envelope::STAGE_HEADER;
+pub(super) use results::ResultCounts;
+pub(super) use running::advance_time;
+pub use silence::SILENT_AFTER;
+
+use std::collections::BTreeMap;
+
+use bytes::{Bytes, BytesMut};
+use model::{Offset, Timestamp, TopicName};
+use plugin::operation::JoinKind;
+use plugin::stage::{Source, StageProgress, StageSteps};
+use plugin::state::SharedState;
+use plugin::{Batch, CallError, Output, Rejection, Transform};
+
+use super::operator::Core;
+use super::outcome::Outcome;
+use super::step::Step;
+use super::{DeadLetter, DeadLetterSource, RestoreError, StageOptions, TaskOptions};
+use crate::changelog::ChangelogError;
+use crate::definition::Definition;
+use counts::Counts;
+use outlet::{Outlet, Sealer};
+use released::Released;
+use sequencer::Sequencer;
+use steps::StepList;
+use topic_front::TopicFront;
+
+/// The high watermarks of topics, by partition. `None` where a lookup has failed.
+pub type TopicEnds = BTreeMap<TopicName, Vec<Option<Offset>>>;
+
+/// What the task of a stage has in addition to its operator.
+pub(super) struct Staging {
+    front: Front,
+    released: Released,
+    after: StepList,
+    outlet: Option<Outlet>,
+    counts: Counts,
+    /// The first offset of the input that a restore must read.
+    position: Offset,
+    /// The lowest stream time at which something closes.
+    closes_at: Option<Timestamp>,
+    /// See [`Task::end_input`](super::Task::end_input).
+    is_ending: bool,
+    /// The stream time at which all is closed, once the input has ended.
+    last_time: Option<Timestamp>,
+}
+
+enum Front {
+    Topic(TopicFront),
+    Repartition(Sequencer),
+}
+
+/// The plugin of a stage without state. Its front releases no rows.
+pub(super) struct NoState;
+
+impl Transform for NoState {
+    fn transform(&mut self, _: &Batch, _: &SharedState, _: &mut Output) -> Result<Vec<Rejection>, CallError> {
+        Ok(Vec::new())
+    }
+}
+
+impl Staging {
+    /// Without a `cursor`, the task is new and begins at `start`.
+    pub(super) fn restore(
+        options: &TaskOptions,
+        StageOptions { stage, outputs }: &StageOptions,
+        StageSteps { before, after }: StageSteps,
+        (start, cursor): (Offset, Option<&[u8]>),
+    ) -> Result<Self, RestoreError> {
+        let has_time_expression = matches!(stage.source, Source::Topic { time: Some(_) });
+        let needs_before = has_time_expression || !stage.before.is_empty();
+        if (needs_before && before.is_none()) || (!stage.after.is_empty() && after.is_none()) {
+            return Err(RestoreError::OtherPlugin);
+        }
+        let front = match &stage.source {
+            Source::Topic { .. } => {
+                let steps = StepList::new(before, &stage.before, *outputs);
+                Front::Topic(TopicFront::new(steps, has_time_expression, start))
+            }
+            Source::Repartition { writers, order } => {
+                let follows_left = matches!(options.definition, Definition::StreamTable(_));
+                Front::Repartition(Sequencer::new(writers, *order, follows_left, start))
+            }
+        };
+        let outlet = |writer| Outlet::new(writer, options.partition, &options.definition);
+        let mut staging = Staging {
+            front,
+            released: Released::default(),
+            after: StepList::new(after, &stage.after, *outputs),
+            outlet: stage.writes_as.map(outlet),
+            counts: Counts::new(stage),
+            position: start,
+            closes_at: None,
+            is_ending: false,
+            last_time: None,
+        };
+        if let Some(cursor) = cursor {
+            staging.read(cursor).ok_or(ChangelogError::Length(cursor.len()))?;
+        }
+        staging.update_position();
+        Ok(staging)
+    }
+
+    /// The part of a progress record that only a stage has: the cursor of its front, then its counts.
+    pub(super) fn encode(&self) -> Bytes {
+        let mut bytes = BytesMut::new();
+        match &self.front {
+            Front::Topic(front) => front.put(&mut bytes),
+            Front::Repartition(sequencer) => sequencer.put(self.released.done, &mut bytes),
+        }
+        self.counts.put(&mut bytes);
+        bytes.freeze()
+    }
+
+    pub(super) fn has_state(&self) -> bool {
+        self.counts.state.is_some()
+    }
+
+    /// As of the last [`Staging::update_position`].
+    pub(super) fn positions(&self) -> &[Offset] {
+        std::slice::from_ref(&self.position)
+    }
+
+    pub(super) fn update_position(&mut self) {
+        self.position = match &self.front {
+            Front::Topic(front) => front.position,
+            Front::Repartition(sequencer) => sequencer.position(self.released.done),
+        };
+    }
+
+    /// The stream time at which the operator handles a row.
+    #[inline]
+    pub(super) fn time_of(&self, sequence: Offset) -> Option<Timestamp> {
+        self.released.row(sequence)?.time
+    }
+
+    pub(super) fn has_time(&self, sequence: Offset) -> bool {
+        self.released.row(sequence).is_none_or(|row| row.has_time)
+    }
+
+    /// Adds a progress record to the output before a commit, if there is news.
+    pub(super) fn announce(&mut self, step: &mut Step<'_>) {
+        if let Some(header) = self.outlet.as_mut().and_then(Outlet::announce) {
+            step.delivery.progress = Some(header);
+        }
+    }
+
+    /// Counts the outcome of a call of the operator with `rows` rows, and gives it the offsets of the input.
+    pub(super) fn account(&mut self, outcome: &mut Outcome, rows: u64, definition: &Definition) {
+        let (unused, of_results) = (outcome.unused, &outcome.of_results);
+        let drops_unmatched = match *definition {
+            Definition::StreamTable(join) => join.kind == JoinKind::Inner,
+            Definition::StreamStream(join) => join.kind == JoinKind::Inner,
+            _ => false,
+        };
+        if let Some(state) = &mut self.counts.state {
+            state.received += rows;
+            state.passed += of_results.emitted;
+            state.dropped += unused.filtered + unused.without_key + if drops_unmatched { unused.unmatched } else { 0 };
+            state.rejected += unused.rejected + unused.rejected_results - of_results.rejected;
+            state.late += unused.late;
+        }
+        self.counts.after.entered += of_results.emitted;
+        of_results.changes.iter().for_each(|it| self.counts.after.note(*it));
+        for letter in &mut outcome.dead_letters {
+            let source = letter.source;
+            self.locate(letter);
+            if let (Front::Topic(front), DeadLetterSource::Row(sequence)) = (&self.front, source)
+                && let Some(index) = self.released.index(sequence)
+            {
+                front.restore_original(index, letter);
+            }
+        }
+        outcome.late.iter_mut().for_each(|letter| self.locate(letter));
+        for refusal in &mut outcome.refusals {
+            (refusal.input, refusal.offset) = (0, self.offset_of(refusal.offset).unwrap_or(self.position));
+        }
+        for result in &mut outcome.results {
+            (result.input, result.cause) = (0, result.cause.and_then(|cause| self.offset_of(cause)));
+        }
+        // A result ends the claim at its reader, which then needs a new one.
+        if let Some(outlet) = self.outlet.as_mut().filter(|_| !outcome.results.is_empty()) {
+            outlet.claim = None;
+        }
+    }
+
+    pub(super) fn progress(&self) -> StageProgress {
+        let sequencer = self.sequencer();
+        StageProgress {
+            steps: self.counts.show(),
+            closes_at_ms: self.closes_at.map(Timestamp::millis),
+            waits_for: sequencer.and_then(Sequencer::laggard),
+            waiting_records: sequencer.map_or(0, Sequencer::waiting_records) as u64,
+            is_held: false,
+        }
+    }
+
+    fn read(&mut self, mut bytes: &[u8]) -> Option<()> {
+        match &mut self.front {
+            Front::Topic(front) => front.restore(&mut bytes)?,
+            Front::Repartition(sequencer) => sequencer.restore(&mut bytes)?,
+        }
+        self.counts.restore(bytes)
+    }
+
+    fn sequencer(&self) -> Option<&Sequencer> {
+        match &self.front {
+            Front::Topic(_) => None,
+            Front::Repartition(sequencer) => Some(sequencer),
+        }
+    }
+
+    /// `None` for a row that has waited in the state.
+    fn offset_of(&self, sequence: Offset) -> Option<Offset> {
+        Some(self.released.row(sequence)?.offset)
+    }
+
+    fn locate(&self, letter: &mut DeadLetter) {
+        letter.input = 0;
+        letter.source = match letter.source {
+            DeadLetterSource::Row(sequence) => self
+                .offset_of(sequence)
+                .map_or(DeadLetterSource::Result(None), DeadLetterSource::Row),
+            DeadLetterSource::Result(cause) => DeadLetterSource::Result(cause.and_then(|it| self.offset_of(it))),
+            window @ DeadLetterSource::Window(_) => window,
+        };
+    }
+}
+
+impl Core {
+    /// Moves the front behind the operator's row `last`, which belongs to `outcome`.
+    pub(super) fn pass_released(&mut self, last: Offset, outcome: &mut Outcome, step: &mut Step<'_>) {
+        let stage = self.staging_mut();
+        let done = 1 + stage.released.index(last).expect("the operator has only released rows");
+        stage.released.done = done;
+        outcome.stream_time = outcome.stream_time.max(stage.time_of(last));
+        self.positions.fill(last.plus(1));
+        self.pass_rows(Some(done), step);
+    }
+
+    fn staging(&self) -> &Staging {
+        self.stage.as_deref().expect("the task belongs to a stage")
+    }
+
+    fn staging_mut(&mut self) -> &mut Staging {
+        self.stage.as_deref_mut().expect("the task belongs to a stage")
+    }
+
+    fn sealer(&self) -> Option<Sealer> {
+        Some(self.staging().outlet.as_ref()?.sealer(self.wall_clock))
+    }
+
+    fn sequencer_mut(&mut self) -> Option<&mut Sequencer> {
+        match &mut self.stage.as_deref_mut()?.front {
+            Front::Topic(_) => None,
+            Front::Repartition(sequencer) => Some(sequencer),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! What a stage passes on to the readers of its repartition topic: a carried time with each result, its progress, and its silence.
+//!
+//! The time lags behind stream time by the longest that a result can, so no result is late in the next stage. A progress record goes
+//! out with a commit, and only if it says something new.
+
+use bytes::BytesMut;
+use model::{Monotonic, PartitionIndex, Timestamp};
+use plugin::Header;
+use plugin::operation::CalendarUnit;
+
+use super::envelope::{Claim, Content, Envelope, RECORD_BYTES, SourceId};
+use crate::definition::Definition;
+use crate::emit::Emit;
+use crate::task::ResultRow;
+use crate::window::Windows;
+
+/// The envelopes that share an allocation.
+const BUFFER_BYTES: usize = 256 * RECORD_BYTES;
+
+pub(super) struct Outlet {
+    source: SourceId,
+    delay_ms: i64,
+    /// All results with a lower carried time have been emitted.
+    pub time: Option<Timestamp>,
+    sent_time: Option<Timestamp>,
+    pub claim: Option<Claim>,
+    is_claim_sent: bool,
+    /// The task may claim to be silent from then on.
+    pub claims_at: Option<Monotonic>,
+}
+
+/// What a result carries to the next stage.
+#[derive(Clone, Copy)]
+pub(super) struct Passed {
+    pub time: Option<Timestamp>,
+    pub has_time: bool,
+}
+
+/// Puts envelopes on the results of one call. It changes nothing in the task, because the call may still fail.
+pub(super) struct Sealer {
+    source: SourceId,
+    now: Option<Timestamp>,
+    buffer: BytesMut,
+}
+
+impl Outlet {
+    pub(super) fn new(writer: u8, partition: PartitionIndex, definition: &Definition) -> Self {
+        Outlet {
+            source: SourceId::new(writer, partition.get()),
+            delay_ms: delay_ms(definition),
+            time: None,
+            sent_time: None,
+            claim: None,
+            is_claim_sent: false,
+            claims_at: None,
+        }
+    }
+
+    /// The time that is passed on at a stream time.
+    pub(super) fn delayed(&self, stream_time: Option<Timestamp>) -> Option<Timestamp> {
+        Timestamp::from_wire(stream_time?.millis().saturating_sub(self.delay_ms))
+    }
+
+    pub(super) fn set_claim(&mut self, claim: Claim) {
+        self.is_claim_sent &= self.claim.as_ref() == Some(&claim);
+        self.claim = Some(claim);
+    }
+
+    /// A claim that no longer holds needs no record. The readers find that out from the end of the input, or from the next result.
+    pub(super) fn has_news(&self) -> bool {
+        self.time > self.sent_time || (self.claim.is_some() && !self.is_claim_sent)
+    }
+
+    /// The header of the progress record for the next commit.
+    pub(super) fn announce(&mut self) -> Option<Header> {
+        if !self.has_news() {
+            return None;
+        }
+        (self.sent_time, self.is_claim_sent) = (self.time, true);
+        let envelope = Envelope {
+            source: self.source,
+            time: self.time,
+            content: Content::Progress(self.claim.clone()),
+        };
+        Some(envelope.header(&mut BytesMut::new()))
+    }
+
+    pub(super) fn sealer(&self, now: Option<Timestamp>) -> Sealer {
+        Sealer {
+            source: self.source,
+            now,
+            buffer: BytesMut::new(),
+        }
+    }
+}
+
+impl Sealer {
+    /// Leaves a routed record as it is.
+    pub(super) fn seal(&mut self, result: &mut ResultRow, Passed { time, has_time }: Passed) {
+        if result.output != 0 {
+            return;
+        }
+        if self.buffer.capacity() < RECORD_BYTES {
+            self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
+        }
+        let timestamp = result.timestamp;
+        let envelope = Envelope {
+            source: self.source,
+            time,
+            content: Content::Record { timestamp, has_time },
+        };
+        result.headers.push(envelope.header(&mut self.buffer));
+        // A topic refuses a timestamp that is far ahead of its clock.
+        result.timestamp = self.now.map_or(timestamp, |now| now.min(timestamp));
+        // A producer would spread the records without a key by its pace.
+        result.partition = result.key.is_none().then_some(PartitionIndex::new(0));
+    }
+}
+
+/// How far the event time of a result can be behind the stream time at which it arises.
+///
+/// A transform, a running total and a table join answer each row at once. Their results are no later than that row is.
+fn delay_ms(definition: &Definition) -> i64 {
+    match *definition {
+        Definition::Aligned(it) if it.emit == Emit::Final => it.grace_ms,
+        Definition::Aligned(it) => longest_ms(it.windows) + it.grace_ms,
+        Definition::Sliding(it) if it.emit == Emit::Final => it.grace_ms,
+        Definition::Sliding(it) => it.size_ms + it.grace_ms,
+        Definition::Session(it) => it.gap_ms + it.grace_ms,
+        Definition::StreamStream(it) => it.before_ms.max(it.after_ms) + it.grace_ms + 1,
+        Definition::StreamTable(it) => it.grace_ms,
+        Definition::Transform | Definition::Rekey { .. } | Definition::Table(_) | Definition::TableTable(_) => 0,
+    }
+}
+
+fn longest_ms(windows: Windows) -> i64 {
+    const HOUR_MS: i64 = 3_600_000;
+    /// No time zone sets its clocks back by more.
+    const SHIFT_MS_MAX: i64 = 3 * HOUR_MS;
+    match windows {
+        Windows::Tumbling(it) => it.size_ms(),
+        Windows::Hopping(it) => it.size_ms(),
+        Windows::Calendar(it) => {
+            let days = match it.unit {
+                CalendarUnit::Day => 1,
+                CalendarUnit::Week => 7,
+                CalendarUnit::Month => 31,
+            };
+            days * 24 * HOUR_MS + SHIFT_MS_MAX
+        }
+        Windows::Global => 0,
+    }
+}

@@ -1,0 +1,224 @@
+//! The calls into the task of a stage, and how each feeds the operator.
+
+use std::ops::Range;
+
+use model::{Offset, Timestamp, TopicName};
+use plugin::Batch;
+use plugin::stage::StageProgress;
+
+use super::released::Releasing;
+use super::sequencer::{Phase, Sequencer};
+use super::{Front, Staging};
+use crate::definition::Definition;
+use crate::task::idle::Idle;
+use crate::task::operator::{Core, Operator};
+use crate::task::setback::Halt;
+use crate::task::step::Step;
+use crate::task::{Effect, Task, work};
+use crate::window::TIME_MS_MAX;
+
+impl Task {
+    /// Like [`Task::on_rows`], for the task of a stage. The batch holds all records that the input has at `offsets`, which must
+    /// include the [`read_position`](Task::read_position).
+    ///
+    /// # Panics
+    /// If the task belongs to no stage.
+    pub fn on_stage_rows(&mut self, batch: &Batch, offsets: Range<Offset>, effects: &mut Vec<Effect>) {
+        let mut is_active = false;
+        self.advance(effects, |operator, step| {
+            operator.catch_up(step)?;
+            let core = operator.core_mut();
+            core.end_silence(batch);
+            if core.sequencer_mut().is_some() {
+                is_active = core.queue_rows(batch, offsets, step);
+                drain(operator, step)?;
+            } else {
+                is_active = true;
+                take_rows(operator, batch, offsets.end, step)?;
+            }
+            conclude(operator, step)
+        });
+        if is_active {
+            self.idle = Idle::since(self.core().schedule.now());
+        }
+    }
+
+    /// Where to read the first input next. In a repartition topic that is at or above the position, and can jump in both directions.
+    #[must_use]
+    pub fn read_position(&self) -> Offset {
+        let sequencer = self.core().stage.as_deref().and_then(Staging::sequencer);
+        sequencer.map_or(self.position(), Sequencer::read_position)
+    }
+
+    /// Tells the reader of a repartition topic how many partitions the input of a writer has. It releases nothing until it knows all.
+    pub fn set_writer_partitions(&mut self, input: &TopicName, count: u32) {
+        if let Some(sequencer) = self.operator.core_mut().sequencer_mut() {
+            sequencer.set_partition_count(input, count);
+        }
+    }
+
+    /// `None` unless the task belongs to a stage.
+    #[must_use]
+    pub fn stage_progress(&self) -> Option<StageProgress> {
+        self.core().stage.as_deref().map(Staging::progress)
+    }
+
+    /// Declares that the input will get no further record. Once it has been read, [`Task::on_idle`] closes all windows.
+    pub(crate) fn end_input(&mut self) {
+        let core = self.operator.core_mut();
+        core.staging_mut().is_ending = true;
+        if let Some(sequencer) = core.sequencer_mut().filter(|it| it.phase == Phase::Endless) {
+            sequencer.phase = Phase::Ending;
+        }
+    }
+
+    pub(in crate::task) fn resume_stage(&mut self, effects: &mut Vec<Effect>) {
+        self.advance(effects, |operator, step| {
+            operator.catch_up(step)?;
+            drain(operator, step)?;
+            conclude(operator, step)
+        });
+    }
+
+    pub(in crate::task) fn on_stage_idle(&mut self, effects: &mut Vec<Effect>) {
+        let mut idle = self.idle;
+        self.advance(effects, |operator, step| {
+            let sequencer = operator.core_mut().sequencer_mut();
+            if let Some(sequencer) = sequencer.filter(|it| it.phase == Phase::Ending) {
+                sequencer.phase = Phase::Ended;
+            }
+            operator.catch_up(step)?;
+            drain(operator, step)?;
+            if operator.core().staging().is_ending {
+                close_all(operator, step)?;
+            } else if operator.core().may_follow_clock() {
+                idle.follow_clock(operator, step)?;
+            }
+            conclude(operator, step)?;
+            operator.core_mut().claim_silence();
+            Ok(())
+        });
+        self.idle = idle;
+    }
+}
+
+impl Core {
+    /// Returns whether a writer has been active.
+    fn queue_rows(&mut self, batch: &Batch, offsets: Range<Offset>, step: &mut Step<'_>) -> bool {
+        let mut outcome = self.outcome();
+        let Some(Front::Repartition(sequencer)) = self.stage.as_deref_mut().map(|stage| &mut stage.front) else {
+            return false;
+        };
+        let news = sequencer.read(batch, offsets, &self.options.limits);
+        for index in &news.foreign {
+            let reason = "the record does not come from this pipeline; only its steps may write to a repartition topic";
+            self.rejections.reject(reason);
+            outcome.give_up(&batch.row(*index), reason.to_owned());
+        }
+        let count = news.foreign.len() as u64;
+        self.counters.processed += count;
+        self.apply(outcome, count, step);
+        news.is_active
+    }
+
+    /// Returns false if no record can be released.
+    fn release_rows(&mut self) -> bool {
+        let mut releasing = Releasing::new(self);
+        let Some(stage) = self.stage.as_deref_mut() else {
+            return false;
+        };
+        let Front::Repartition(sequencer) = &mut stage.front else {
+            return false;
+        };
+        sequencer.release(&mut releasing, &self.options.limits);
+        let has_rows = releasing.len() > 0;
+        stage.released = releasing.finish();
+        has_rows
+    }
+}
+
+/// Moves stream time, and fires all timers on the way.
+pub(in crate::task) fn advance_time(
+    operator: &mut dyn Operator,
+    to: Option<Timestamp>,
+    step: &mut Step<'_>,
+) -> Result<(), Halt> {
+    let to = to.min(Some(Timestamp::from_millis(operator.core().time_ms_max())));
+    while operator.core().stream_time < to {
+        // A module can read stream time, so each of its timers fires at its own time.
+        let timer = match operator.core().options.definition == Definition::Transform {
+            true => operator.next_close()?,
+            false => None,
+        };
+        let core = operator.core_mut();
+        let next = timer.filter(|due| Some(*due) > core.stream_time).min(to).or(to);
+        (core.stream_time, core.last_row, core.uncommitted.is_changed) = (next, None, true);
+        operator.catch_up(step)?;
+    }
+    Ok(())
+}
+
+/// Takes the rows of a user's topic through the steps and the operator.
+fn take_rows(operator: &mut dyn Operator, batch: &Batch, next: Offset, step: &mut Step<'_>) -> Result<(), Halt> {
+    // Each round takes at least one row.
+    loop {
+        drain(operator, step)?;
+        match operator.core_mut().prepare_rows(batch, next, step) {
+            Ok(true) => {}
+            Ok(false) => return Ok(()),
+            Err(Halt::Yield) => return operator.emit_if_due(step).and(Err(Halt::Yield)),
+            Err(halt) => return Err(halt),
+        }
+    }
+}
+
+/// Processes all rows that the front can release without further input, and moves stream time as far as it allows.
+fn drain(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
+    loop {
+        while let Some(run) = operator.core().staging().released.next_run() {
+            // The front sets the positions, so the one after the batch does not matter.
+            work::work(operator, (&run.batches[run.input], Offset::ZERO), run.indexes, step)?;
+        }
+        if operator.core_mut().sequencer_mut().is_none() || !operator.core_mut().release_rows() {
+            break;
+        }
+    }
+    let time = match &operator.core().staging().front {
+        Front::Topic(front) => front.prepared_time(),
+        Front::Repartition(sequencer) => Some(sequencer.time()),
+    };
+    let Some(time) = time else { return Ok(()) };
+    advance_time(operator, time, step)?;
+    if operator.core().staging().sequencer().is_none() {
+        operator.core_mut().pass_rows(None, step);
+        step.has_progressed = true;
+    }
+    Ok(())
+}
+
+/// Ends a call in which all that was due has fired.
+fn conclude(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
+    operator.emit_if_due(step)?;
+    // The global window ends beyond all times.
+    let closes_at = operator.next_close()?.filter(|time| time.millis() <= TIME_MS_MAX);
+    let core = operator.core_mut();
+    core.staging_mut().closes_at = closes_at;
+    core.pass_time_on();
+    Ok(())
+}
+
+/// Closes all windows once the last record has been processed. A module may set its timer again for ever, so only the timers fire
+/// that are due by the last one which is set now.
+fn close_all(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
+    let core = operator.core_mut();
+    if !core.staging().sequencer().is_none_or(Sequencer::is_exhausted) {
+        return Ok(());
+    }
+    let last_time = match core.staging().last_time {
+        None if core.options.definition == Definition::Transform => core.entries.last_event_timer()?,
+        None => Some(Timestamp::from_millis(TIME_MS_MAX)),
+        known => known,
+    };
+    core.staging_mut().last_time = last_time;
+    advance_time(operator, last_time, step)
+}

@@ -1,0 +1,95 @@
+//! Calls a list of steps without state, and checks its reply.
+
+use std::collections::BTreeMap;
+
+use model::Timestamp;
+use plugin::stage::{Action, CountChange, Fate, Step, Steps};
+use plugin::{Batch, CallError, Output, OutputRow, Row, Trap, TrapKind};
+
+use crate::task::outcome::{headers, reasons};
+
+pub(super) struct StepList {
+    /// `None` passes each row on.
+    steps: Option<Box<dyn Steps>>,
+    outputs: u32,
+    /// The step that a trap counts against. Only a module traps, apart from a list whose output is too large.
+    suspect: Option<u16>,
+}
+
+/// What the steps have made of some rows.
+#[derive(Default)]
+pub(super) struct Reply {
+    /// Each has an origin, and they are in ascending order.
+    pub rows: Vec<OutputRow>,
+    /// See [`plugin::stage::Stepped::times`].
+    pub times: Vec<Option<Timestamp>>,
+    pub rejected: BTreeMap<usize, String>,
+    pub changes: Vec<CountChange>,
+}
+
+impl StepList {
+    pub(super) fn new(steps: Option<Box<dyn Steps>>, described: &[Step], outputs: u32) -> Self {
+        let module = described.iter().find(|it| matches!(it.action, Action::Wasm { .. }));
+        StepList {
+            steps,
+            outputs,
+            suspect: module.or(described.last()).map(|it| it.index),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.steps.is_none()
+    }
+
+    pub(super) fn run(&mut self, rows: &Batch) -> Result<Reply, CallError> {
+        let Some(steps) = &mut self.steps else {
+            return Ok(Reply {
+                rows: (0..).zip(rows.rows()).map(unchanged).collect(),
+                ..Reply::default()
+            });
+        };
+        let mut output = Output::of_rows(self.outputs, rows);
+        let mut stepped = steps.run(rows, &mut output)?;
+        plugin::keying::check_rejections(&stepped.rejections, rows.len())?;
+        stepped.changes.sort_by_key(|it| it.row);
+        let written = output.into_rows();
+        let is_ordered =
+            written.first().is_none_or(|it| it.origin.is_some()) && written.is_sorted_by_key(|it| it.origin);
+        if !is_ordered || ![0, rows.len()].contains(&stepped.times.len()) {
+            let reason = "the reply of the steps is not in the order of their records";
+            return Err(Trap::new(TrapKind::BadReply, reason).into());
+        }
+        Ok(Reply {
+            rows: written,
+            times: stepped.times,
+            rejected: reasons(&stepped.rejections),
+            changes: stepped.changes,
+        })
+    }
+
+    /// The reply for a single row on which the steps trap.
+    pub(super) fn given_up(&self, reason: String) -> Reply {
+        let mut rejected = BTreeMap::new();
+        rejected.insert(0, reason);
+        Reply {
+            rows: Vec::new(),
+            times: vec![None],
+            rejected,
+            changes: vec![CountChange {
+                row: 0,
+                step: self.suspect,
+                fate: Fate::Rejected,
+            }],
+        }
+    }
+}
+
+fn unchanged((origin, row): (u32, Row<'_>)) -> OutputRow {
+    OutputRow {
+        origin: Some(origin),
+        key: row.shared_key(),
+        value: row.shared_value(),
+        headers: headers(&row),
+        ..OutputRow::default()
+    }
+}
