@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::deployment::{ProcessorName, decode_value, encode_value};
 use crate::running::{TaskPhase, TaskStatus};
+use crate::stage::StageProgress;
 use crate::tally::Tally;
 
 /// The topic of task reports. It exists only in a cluster of several brokers.
@@ -63,6 +64,8 @@ struct Stored {
     traps: u64,
     /// Release 0.2.0 writes none.
     tally: Option<Vec<u64>>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    stage: Option<StageProgress>,
     phase: TaskPhase,
 }
 
@@ -108,6 +111,7 @@ impl TaskReport {
             guest_calls: status.guest_calls,
             traps: status.traps,
             tally: Some(status.tally.numbers()),
+            stage: status.stage,
             phase: status.phase,
         })
     }
@@ -145,6 +149,7 @@ impl TaskReport {
                 .tally
                 .and_then(|it| Tally::from_numbers(it.into_iter()))
                 .unwrap_or_else(|| Tally::estimate(stored.processed, stored.late, stored.null_keys, stored.rejected)),
+            stage: stored.stage,
             phase: stored.phase,
         };
         Some(TaskReport { assignment, status })

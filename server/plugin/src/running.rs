@@ -10,6 +10,7 @@ use crate::deployment::{Deployment, ProcessorName};
 use crate::host::{Digest, ModuleError};
 use crate::operation::FieldError;
 use crate::repeats::OutputHistory;
+use crate::stage::StageProgress;
 use crate::tally::Tally;
 
 /// A named deployment and the time of its record.
@@ -44,7 +45,8 @@ pub enum TaskPhase {
 pub struct TaskStatus {
     pub partition: PartitionIndex,
     pub broker: BrokerId,
-    /// The next row of the input to read; `None` before the state is restored.
+    /// The next row of the input to read; `None` before the state is restored. In a repartition topic, it is the first record that
+    /// waits for its turn.
     pub position: Option<Offset>,
     /// The last known end offset of the input partition.
     pub end_offset: Option<Offset>,
@@ -77,6 +79,8 @@ pub struct TaskStatus {
     /// Module calls that trapped (crashed or exceeded a limit) since the task started.
     pub traps: u64,
     pub tally: Tally,
+    /// Set for the task of a pipeline once its state is restored.
+    pub stage: Option<StageProgress>,
     pub phase: TaskPhase,
 }
 
@@ -105,6 +109,7 @@ impl TaskStatus {
             guest_calls: 0,
             traps: 0,
             tally: Tally::default(),
+            stage: None,
             phase,
         }
     }

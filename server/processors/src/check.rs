@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::checksum::crc32c;
 use model::{PartitionIndex, TopicName, spelling};
@@ -12,6 +11,7 @@ use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
 use plugin::operation::FieldError;
 use plugin::running::{Deployed, DeploymentError};
+use plugin::stage::StateAction;
 use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
 use streams::TaskOptions;
 use streams::changelog::Progress;
@@ -25,11 +25,16 @@ pub(crate) fn check(
     module: Option<&ModuleInfo>,
     deployed: &[Deployed],
 ) -> Result<(), DeploymentError> {
-    deployment
-        .operation
-        .kind()
-        .check_module(module.map(|module| module.world))?;
-    options(deployment)?;
+    let options = options(deployment);
+    // The other steps of a pipeline are built in, or name their modules themselves.
+    let is_built_in = options
+        .as_ref()
+        .is_ok_and(|it| it.stage.is_some() && it.state_action() != Some(&StateAction::Module));
+    if !is_built_in {
+        let kind = deployment.operation.kind();
+        kind.check_module(module.map(|module| module.world))?;
+    }
+    options?;
     match module {
         Some(module) => check_config(deployment, &module.descriptor.parameters)?,
         None if deployment.config.is_empty() => {}
@@ -77,16 +82,10 @@ fn check_no_loop(name: &ProcessorName, deployment: &Deployment, deployed: &[Depl
 
 /// Returns the options for the deployment's tasks.
 pub(crate) fn options(deployment: &Deployment) -> Result<TaskOptions, FieldError> {
-    let mut options = TaskOptions::of(&deployment.operation)?;
-    options.outputs = u32::try_from(deployment.outputs().count()).unwrap_or(u32::MAX);
-    options.keeps_late_rows = deployment.late_topic.is_some();
-    options.max_future_ms = deployment.max_future_ms;
-    options.settings = [settings_hash(deployment), deployment.module.map_or(0, module_hash)];
-    let state = deployment.state;
-    options.commit_interval = Duration::from_millis(state.commit_interval_ms);
-    options.commit_after_bytes = usize::try_from(state.commit_bytes).unwrap_or(usize::MAX);
-    options.cache_bytes = usize::try_from(state.cache_bytes).unwrap_or(usize::MAX);
-    Ok(options)
+    Ok(TaskOptions {
+        settings: [settings_hash(deployment), deployment.module.map_or(0, module_hash)],
+        ..TaskOptions::for_deployment(deployment)?
+    })
 }
 
 /// Returns the settings for an instance of a processor's module.
@@ -97,6 +96,8 @@ pub(crate) fn instance_settings(
     logs: Arc<Logs>,
     measurements: Arc<Measurements>,
 ) -> InstanceSettings {
+    // The further outputs of a stage belong to its routes.
+    let outputs = if deployment.stage.is_some() { 1 } else { usize::MAX };
     InstanceSettings {
         task: Task {
             application: "millstream".to_owned(),
@@ -104,7 +105,7 @@ pub(crate) fn instance_settings(
             version: deployment.version.to_string(),
             partition,
             inputs: deployment.inputs().map(ToString::to_string).collect(),
-            outputs: deployment.outputs().map(ToString::to_string).collect(),
+            outputs: deployment.outputs().take(outputs).map(ToString::to_string).collect(),
             stores: Vec::new(),
             attempt: 0,
             replaying: false,
@@ -253,6 +254,11 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
             "kind",
             encode_value(&old.kind().name()),
             encode_value(&new.kind().name()),
+        ),
+        (
+            "pipeline",
+            encode_value(&known.stage.as_ref().map(|it| &it.pipeline)),
+            encode_value(&deployment.stage.as_ref().map(|it| &it.pipeline)),
         ),
         ("window", encode_value(old_window), encode_value(&new.window)),
         ("emit", encode_value(&old.emit), encode_value(&new.emit)),

@@ -17,7 +17,7 @@ use plugin::deployment::{
 };
 use plugin::placement::{NextChange, Placement};
 use plugin::repeats::StoredHistory;
-use plugin::running::{Deployed, ModuleUser};
+use plugin::running::{Deployed, ModuleUser, TaskStatus};
 use plugin::validator::{Binding, WriteRules};
 use plugin::{Digest, Logs, Measurements};
 use tokio::sync::watch;
@@ -140,6 +140,12 @@ impl Deployments {
     pub(crate) fn redrive_progress(&self, name: &ProcessorName) -> Option<RedriveProgress> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         state.redrives.get(name).cloned()
+    }
+
+    /// The status of a processor's tasks on all nodes.
+    pub(crate) fn tasks(&self, deployed: &Deployed) -> Vec<TaskStatus> {
+        let (layout, local) = (self.placement.layout(), self.board.of(&deployed.name));
+        self.reports.all_tasks(&*layout, deployed, self.placement.node(), local)
     }
 
     /// Lists each use of a module. Topic plugins are included only if `is_bound` returns true.

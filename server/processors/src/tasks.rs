@@ -24,8 +24,10 @@ mod queries;
 mod restore;
 mod rows;
 mod run;
+mod stage;
 mod step_size;
 mod supervisor;
+mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transactions;

@@ -7,6 +7,7 @@ use model::{BrokerId, Offset, PartitionIndex, TopicPartition};
 use plugin::ProcessorName;
 use plugin::report::{ReportKey, TaskAssignment, TaskReport};
 use plugin::running::{TaskPhase, TaskStatus};
+use plugin::stage::StageProgress;
 use plugin::state::{QueryError, StatePage, StateQuery};
 use streams::{Refusal, Refused, Rejections, Task};
 use tokio::sync::watch;
@@ -41,7 +42,19 @@ impl TaskEntry {
         self.lock().clone()
     }
 
+    /// The position of the last commit.
+    pub(super) fn position(&self) -> Option<Offset> {
+        self.lock().position
+    }
+
+    pub(super) fn set_held(&self, is_held: bool) {
+        if let Some(stage) = &mut self.lock().stage {
+            stage.is_held = is_held;
+        }
+    }
+
     pub(super) fn set_phase(&self, phase: TaskPhase) {
+        self.set_held(false);
         self.lock().phase = phase;
         self.changes.send_modify(|changes| *changes += 1);
     }
@@ -124,6 +137,8 @@ impl TaskEntry {
         status.guest_calls = calls.guest_calls;
         status.traps = calls.traps;
         status.tally.clone_from(task.tally());
+        let is_held = status.stage.as_ref().is_some_and(|stage| stage.is_held);
+        status.stage = task.stage_progress().map(|stage| StageProgress { is_held, ..stage });
     }
 }
 

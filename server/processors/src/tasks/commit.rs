@@ -12,11 +12,12 @@ use client::{Outcome, ProduceRecord, RecordError};
 use model::causes::describe;
 use model::record_batch::RecordHeader;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
-use plugin::Window;
 use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
 use plugin::running::TaskPhase;
+use plugin::{Header, Window};
 use streams::emit::window_headers;
+use streams::task::STAGE_HEADER;
 use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
 use tracing::warn;
 
@@ -44,7 +45,9 @@ impl Job {
             dead_letters,
             late,
             refusals,
+            progress,
         } = delivery;
+        self.stage.sample(&results);
         let sender = self.sender();
         let mut letters: Vec<ProduceRecord> = dead_letters.iter().map(|letter| sender.letter(letter)).collect();
         for letter in &dead_letters {
@@ -64,6 +67,9 @@ impl Job {
         let before = letters.len();
         for (output, results) in self.by_output(results) {
             self.deliver_results(output, results, emit, &mut letters).await?;
+        }
+        if let Some(header) = progress {
+            self.deliver_progress(header).await?;
         }
         let refused = (letters.len() - before) as u64;
         self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
@@ -175,7 +181,27 @@ impl Job {
         Ok(())
     }
 
-    fn refuse(&self, result: &ResultRow, record: ProduceRecord, output: &TopicName, reason: &str) -> ProduceRecord {
+    /// Writes a stage's progress record to every partition of its repartition topic.
+    async fn deliver_progress(&self, header: Header) -> Result<(), Halt> {
+        let (output, headers) = (&self.deployment.output, own_headers(&[header]));
+        let mut records = Vec::new();
+        for partition in 0..self.partitions(output).await? {
+            records.push(ProduceRecord {
+                partition: Some(PartitionIndex::new(partition)),
+                headers: headers.clone(),
+                ..ProduceRecord::default()
+            });
+        }
+        let outcomes = self.send(output, records).await?;
+        match outcomes.into_iter().find_map(Result::err) {
+            Some(error) => Err(cannot_write(output, error.code, error)),
+            None => Ok(()),
+        }
+    }
+
+    fn refuse(&self, result: &ResultRow, mut record: ProduceRecord, output: &TopicName, reason: &str) -> ProduceRecord {
+        let is_sealed = result.output == 0 && self.deployment.stage.as_ref().is_some_and(|it| it.writes_as.is_some());
+        record.headers.pop_if(|header| is_sealed && header.key == STAGE_HEADER);
         self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
         self.entry.results().reject(reason);
         self.sender().refused_result(result, record, output, reason)

@@ -1,4 +1,5 @@
-//! Keeps the lag true for tasks that do not fetch: paused and stopped ones, and those that wait for an output.
+//! Looks up where inputs end. That keeps the lag true for tasks that do not fetch: paused and stopped ones, and those that wait
+//! for an output.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -7,7 +8,8 @@ use std::time::Duration;
 
 use client::Isolation;
 use client::admin::OffsetSpec;
-use model::Gather;
+use model::{Gather, PartitionIndex, TopicName, TopicPartition};
+use streams::TopicEnds;
 
 use super::board::TaskEntry;
 use super::supervisor::TaskParts;
@@ -19,6 +21,31 @@ pub(super) async fn keep_ends_current(parts: &TaskParts) -> Infallible {
         tokio::time::sleep(REFRESH_INTERVAL).await;
         refresh_ends(parts, &parts.board.all()).await;
     }
+}
+
+/// A topic that does not exist has no partitions.
+pub(super) async fn high_watermarks(parts: &TaskParts, topics: Vec<TopicName>) -> TopicEnds {
+    let mut partitions: BTreeMap<TopicName, Vec<TopicPartition>> = BTreeMap::new();
+    for topic in topics {
+        let count = parts.placement.layout().topic(topic.as_str());
+        let indexes = (0..).take(count.map_or(0, |it| it.partitions));
+        let all = Vec::from_iter(indexes.map(|index| topic.partition(PartitionIndex::new(index))));
+        partitions.insert(topic, all);
+    }
+    let mut specs = BTreeMap::new();
+    for partition in partitions.values().flatten() {
+        specs.insert(partition.clone(), OffsetSpec::Latest);
+    }
+    let listed = parts
+        .client
+        .list_available_offsets(&parts.context, &specs, Isolation::ReadUncommitted)
+        .await;
+    let end = |partition: &TopicPartition| Some(listed.get(partition)?.as_ref().ok()?.as_ref()?.offset);
+    let mut ends = TopicEnds::new();
+    for (topic, all) in partitions {
+        ends.insert(topic, all.iter().map(end).collect());
+    }
+    ends
 }
 
 /// Looks up the end offsets of the tasks' inputs.

@@ -109,6 +109,15 @@ impl Inputs {
         }
     }
 
+    /// Goes to where the reader of a repartition topic needs records.
+    pub(super) fn follow(&mut self, task: &Task) {
+        let (reader, wanted) = (&mut self.0[0], task.read_position());
+        reader.step.take_if(|step| !(step.start..step.next).contains(&wanted));
+        if reader.step.is_none() && reader.steps.start() != wanted {
+            (reader.steps, reader.stop) = (Steps::new(0, task.options().partition, wanted), None);
+        }
+    }
+
     /// Keeps the steps that the task has not finished.
     pub(super) fn put_back(&mut self, steps: Vec<Step>, task: &Task) {
         for step in steps {

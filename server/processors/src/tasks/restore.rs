@@ -18,6 +18,7 @@ use plugin::Deployment;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
 use plugin::logs::Level;
 use plugin::running::DeploymentError;
+use plugin::stage::StageSteps;
 use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::{
@@ -29,6 +30,7 @@ use tracing::warn;
 use super::changelog;
 use super::local_store::LocalStore;
 use super::run::{Halt, Job};
+use super::stage::{start_plugins, writers};
 use crate::check::{instance_settings, options as task_options};
 
 /// The maximum wait for a task's module to become available before the task backs off.
@@ -88,8 +90,10 @@ impl Job {
             restoration.committed(end).map_err(halt)?;
         }
         // The module comes last, so that compiling it does not delay the choice of the start offset.
-        let plugin = self.plugin(&options).await?;
-        let task = self.on_pool(move || restoration.finish(plugin)).await?.map_err(halt)?;
+        self.load_tables().await?;
+        let (plugin, steps) = self.plugins(&options).await?;
+        let finished = self.on_pool(move || restoration.finish_with(plugin, steps)).await?;
+        let task = finished.map_err(halt)?;
         // The commit that had fenced this task is gone, as after an unclean election.
         if options.is_transactional && self.transactions.is_none() {
             return Err(Halt::Again(format!(
@@ -170,9 +174,8 @@ impl Job {
         Ok(())
     }
 
-    async fn plugin(&self, options: &TaskOptions) -> Result<Plugin, Halt> {
+    async fn plugins(&self, options: &TaskOptions) -> Result<(Plugin, StageSteps), Halt> {
         let modules = self.parts.modules.clone();
-        let digest = self.deployment.module;
         let settings = instance_settings(
             &self.name,
             &self.deployment,
@@ -184,12 +187,10 @@ impl Job {
         let until = Instant::now() + MODULE_WAIT_MAX;
         loop {
             let (modules, settings, definition) = (modules.clone(), settings.clone(), options.definition.clone());
-            let made = self.on_pool(move || {
-                let module = digest.map(|digest| modules.load(&digest)).transpose()?;
-                Ok::<_, DeploymentError>(Plugin::start(&definition, module.as_deref(), settings)?)
-            });
+            let (deployment, tables) = (self.deployment.clone(), self.stage.tables.clone());
+            let made = self.on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, settings));
             match made.await? {
-                Ok(plugin) => return Ok(plugin),
+                Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.
                 Err(error @ DeploymentError::UnknownModule(_)) => {
                     let changed = timeout_at(until, changes.changed()).await;
@@ -384,7 +385,11 @@ impl Job {
     /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end
     /// offset.
     async fn begin(&mut self, options: &TaskOptions) -> Result<(ChangelogRecord, Offset), Halt> {
-        let from = self.deployment.start_of(self.partition());
+        // The writers of a repartition topic have chosen the start, and may have begun.
+        let from = match writers(&self.deployment) {
+            [] => self.deployment.start_of(self.partition()),
+            _ => From::Earliest,
+        };
         let (position, epoch) = self.start(&self.inputs[0], from).await?;
         let mut positions = vec![position];
         self.input_epochs = [epoch, None];
@@ -398,6 +403,8 @@ impl Job {
             positions.push(position);
             self.input_epochs[1] = epoch;
         }
+        // The join of a stage gets both sides from one topic.
+        positions.resize(options.definition.inputs(), position);
         self.check_still_deployed().await?;
         let mut progress = Progress::initial(options, positions);
         let tally = progress.tally.get_or_insert_default();

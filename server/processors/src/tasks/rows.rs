@@ -12,10 +12,11 @@ use tracing::warn;
 /// How far the tombstones at the end of a step may exceed its size.
 const TOMBSTONE_BYTES_MAX: usize = 16 << 20;
 
-/// Rows of one step, and the position after them.
+/// Rows of one step, and the positions before and after them.
 #[derive(Debug)]
 pub(super) struct Step {
     pub(super) batch: Batch,
+    pub(super) start: Offset,
     pub(super) next: Offset,
 }
 
@@ -55,6 +56,11 @@ impl Steps {
     /// Lets a step go on until the row after its last tombstones, by which a join orders them.
     pub(super) fn look_past_tombstones(&mut self) {
         self.tombstones = Some(0);
+    }
+
+    /// Where the next step begins.
+    pub(super) fn start(&self) -> Offset {
+        self.start
     }
 
     /// Where to fetch once [`Steps::next`] has returned `None`.
@@ -109,7 +115,8 @@ impl Steps {
     }
 
     fn finish(&mut self) -> Step {
-        (self.start, self.tombstones) = (self.position, self.tombstones.map(|_| 0));
+        let start = std::mem::replace(&mut self.start, self.position);
+        self.tombstones = self.tombstones.map(|_| 0);
         let empty = BatchBuilder::new(self.input, self.partition, self.position);
         let arrivals = self.arrivals.clone();
         self.arrivals.forget_below(self.position);
@@ -117,6 +124,7 @@ impl Steps {
             batch: std::mem::replace(&mut self.builder, empty)
                 .finish()
                 .with_arrivals(arrivals),
+            start,
             next: self.position,
         }
     }

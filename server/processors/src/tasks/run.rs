@@ -19,6 +19,7 @@ use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
 use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;
+use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 use super::board::TaskEntry;
@@ -28,6 +29,7 @@ use super::inputs::{Inputs, Read};
 use super::local_store::ChangelogEpoch;
 use super::queries::Query;
 use super::rows::Step;
+use super::stage::{HOLD_INTERVAL, StageRun, writers};
 use super::step_size::StepSize;
 use super::supervisor::TaskParts;
 use super::transactions::Transactions;
@@ -108,6 +110,7 @@ pub(super) struct Job {
     pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
+    pub(super) stage: StageRun,
 }
 
 impl Job {
@@ -224,25 +227,61 @@ impl Job {
                 task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
             }
-            let read = self.read(&mut inputs, task.deadline(), &size).await?;
-            self.input_epochs = inputs.epochs();
-            inputs.report_gaps(&mut task);
-            match read {
-                Read::Rows(steps) => {
-                    let steps = Arc::new(steps);
-                    task = self.advance(task, Call::Rows(steps.clone()), &mut size).await?;
-                    inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
-                }
-                Read::Idle => task = self.advance(task, Call::Idle, &mut size).await?,
-                Read::HeldBack => task = self.advance(task, Call::HeldBack, &mut size).await?,
-                Read::Query(query) => task = self.commit_and_answer(task, query, &mut size).await?,
-                Read::Interrupted => {}
-            }
+            task = match self.is_ahead() {
+                true => self.hold(task, &mut size).await?,
+                false => self.read_and_process(task, &mut inputs, &mut size).await?,
+            };
             // With a backlog, a read never waits. Steps and queries then take turns.
             if let Some(query) = self.entry.queries.waiting() {
                 task = self.commit_and_answer(task, query, &mut size).await?;
             }
+            self.trim_input().await;
         }
+    }
+
+    async fn read_and_process(
+        &mut self,
+        mut task: Task,
+        inputs: &mut Inputs,
+        size: &mut StepSize,
+    ) -> Result<Task, Halt> {
+        if !writers(&self.deployment).is_empty() {
+            inputs.follow(&task);
+        }
+        let deadline = task.deadline();
+        let read = self.read(inputs, deadline, size).await?;
+        self.input_epochs = inputs.epochs();
+        inputs.report_gaps(&mut task);
+        if let Err(halt) = self.check_tables() {
+            self.flush(task, size).await?;
+            return Err(halt);
+        }
+        let call = match read {
+            Read::Rows(steps) => {
+                let steps = Arc::new(steps);
+                task = self.advance(task, Call::Rows(steps.clone()), size).await?;
+                inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
+                None
+            }
+            Read::Idle => Some(Call::Idle),
+            Read::HeldBack => Some(Call::HeldBack),
+            Read::Query(query) => return self.commit_and_answer(task, query, size).await,
+            Read::Interrupted => return Ok(task),
+        };
+        let has_ends = self.look_up_ends(&mut task).await;
+        match call.or(has_ends.then_some(Call::Resume)) {
+            Some(call) => self.advance(task, call, size).await,
+            None => Ok(task),
+        }
+    }
+
+    /// Waits a little for the readers of the task's repartition topic. They must get all that it has written.
+    async fn hold(&mut self, mut task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+        if !task.is_committed() {
+            task = self.advance(task, Call::Commit, size).await?;
+        }
+        sleep(HOLD_INTERVAL).await;
+        Ok(task)
     }
 
     /// With `exactly_once`, an answer shows nothing that an abort could take back.
@@ -338,10 +377,15 @@ impl Job {
         task.set_wall_clock(crate::clock::now());
         task.set_clock(crate::clock::monotonic());
         task.set_partition_count(self.partition_count());
+        self.set_writer_partitions(&mut task);
         let (before, traps) = (task.counters().processed, task.calls().traps);
         let called = self.on_pool(move || {
             let (mut effects, start) = (Vec::new(), Instant::now());
             match &call {
+                Call::Rows(steps) if task.options().stage.is_some() => {
+                    let Step { batch, start, next } = &steps[0];
+                    task.on_stage_rows(batch, *start..*next, &mut effects);
+                }
                 Call::Rows(steps) => {
                     let inputs: Vec<_> = steps.iter().map(|step| (&step.batch, step.next)).collect();
                     task.on_inputs(&inputs, &mut effects);

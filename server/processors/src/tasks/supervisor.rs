@@ -22,6 +22,8 @@ use super::changelog::{Ids, input_id};
 use super::ends::keep_ends_current;
 use super::local_store::{ChangelogEpoch, Stores};
 use super::run::{Command, Job, panic_text};
+use super::stage::StageRun;
+use super::tables::Tables;
 use crate::committer::Committer;
 use crate::deployments::{Deployments, Processor};
 use crate::modules::Modules;
@@ -50,6 +52,7 @@ pub(crate) struct TaskParts {
     pub(super) deployments: Arc<Deployments>,
     pub(super) board: Arc<TaskBoard>,
     pub(super) stores: Arc<Stores>,
+    pub(super) tables: Tables,
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
 }
@@ -76,6 +79,7 @@ impl TaskParts {
             deployments,
             board,
             stores,
+            tables: Tables::default(),
             cores: Arc::new(Semaphore::new(cores)),
         }
     }
@@ -326,6 +330,7 @@ impl Supervision {
             result_bytes: wanted.identity.result_bytes,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
+            stage: StageRun::default(),
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

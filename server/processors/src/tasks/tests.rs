@@ -4,6 +4,7 @@
 mod exactly_once;
 mod fencing;
 pub(crate) mod node;
+mod pipelines;
 
 use std::collections::BTreeMap;
 use std::future::Future;

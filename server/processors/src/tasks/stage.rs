@@ -1,0 +1,246 @@
+//! What a run does for the stage of a pipeline: it starts the steps, looks up the ends that silence depends on, trims the repartition
+//! topic that it reads, and waits while the one that it writes is full.
+//!
+//! A writer waits only while the readers name another source as the one that they wait for. Readers go on meanwhile, and name it as soon
+//! as it is the furthest behind. So some task always runs, however old a report is.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::causes::describe;
+use model::{Monotonic, Offset, Timestamp, TopicName};
+use pipeline::run::Resources;
+use plugin::logs::Level;
+use plugin::running::{DeploymentError, TaskStatus};
+use plugin::stage::{LookupTable, Source, StageSteps, Writer};
+use plugin::{Deployment, Digest, InstanceSettings, Module, ModuleError, Transform};
+use streams::{Definition, Plugin, ResultRow, Task};
+use tokio::time::timeout;
+
+use super::ends::high_watermarks;
+use super::run::Job;
+use super::tables::Table;
+use crate::modules::Modules;
+
+const TRIM_INTERVAL: Duration = Duration::from_secs(5);
+/// The task has records to process. The next attempt deletes these too.
+const TRIM_WAIT_MAX: Duration = Duration::from_secs(2);
+/// A writer that is ahead waits while the unprocessed records of its repartition topic have about this size.
+const BACKLOG_BYTES_MAX: u64 = 256 << 20;
+/// How often a writer finds out whether it must wait.
+pub(super) const HOLD_INTERVAL: Duration = Duration::from_millis(500);
+/// The size of a record in a log, apart from its key and value.
+const RECORD_OVERHEAD_BYTES: u64 = 40;
+/// The results of each delivery from which the mean size of a record is taken.
+const SAMPLED_RESULTS_MAX: usize = 16;
+
+#[derive(Default)]
+pub(super) struct StageRun {
+    pub(super) tables: Vec<Arc<Table>>,
+    /// The input has no records below this offset.
+    trimmed: Offset,
+    trims_at: Monotonic,
+    has_warned_of_trimming: bool,
+    is_held: bool,
+    judges_at: Monotonic,
+    /// The number and the size of sampled results.
+    sampled: (u64, u64),
+}
+
+impl StageRun {
+    pub(super) fn sample(&mut self, results: &[ResultRow]) {
+        for result in results.iter().take(SAMPLED_RESULTS_MAX).filter(|it| it.output == 0) {
+            let parts = [&result.key, &result.value].into_iter().flatten();
+            self.sampled.0 += 1;
+            self.sampled.1 += parts.map(|part| part.len() as u64).sum::<u64>();
+        }
+    }
+}
+
+/// The writers of the deployment's input. Empty unless that is a repartition topic.
+pub(super) fn writers(deployment: &Deployment) -> &[Writer] {
+    match deployment.stage.as_ref().map(|stage| &stage.source) {
+        Some(Source::Repartition { writers, .. }) => writers,
+        _ => &[],
+    }
+}
+
+/// Starts the plugin of any processor, and the steps if it is a stage. It may compile modules.
+pub(super) fn start_plugins(
+    deployment: &Deployment,
+    definition: &Definition,
+    modules: &Modules,
+    tables: &[Arc<Table>],
+    settings: InstanceSettings,
+) -> Result<(Plugin, StageSteps), DeploymentError> {
+    let module = deployment.module.map(|digest| modules.load(&digest)).transpose()?;
+    let Some(stage) = &deployment.stage else {
+        let plugin = Plugin::start(definition, module.as_deref(), settings)?;
+        return Ok((plugin, StageSteps::default()));
+    };
+    let mut resources = TaskResources {
+        modules: BTreeMap::new(),
+        tables,
+        settings: &settings,
+    };
+    for digest in stage.modules() {
+        resources.modules.insert(digest, modules.load(&digest)?);
+    }
+    let steps = pipeline::run::steps(stage, &mut resources).map_err(ModuleError::Start)?;
+    let plugin = match pipeline::run::state_plugin(deployment).map_err(ModuleError::Start)? {
+        Some(plugin) => plugin,
+        None if stage.state.is_none() => Plugin::None,
+        None => Plugin::start(definition, module.as_deref(), settings.clone())?,
+    };
+    Ok((plugin, steps))
+}
+
+struct TaskResources<'a> {
+    modules: BTreeMap<Digest, Arc<dyn Module>>,
+    tables: &'a [Arc<Table>],
+    settings: &'a InstanceSettings,
+}
+
+impl Resources for TaskResources<'_> {
+    fn transform(
+        &mut self,
+        _step: &str,
+        module: Digest,
+        config: &BTreeMap<String, String>,
+    ) -> Result<Box<dyn Transform>, String> {
+        let loaded = self.modules.get(&module);
+        let loaded = loaded.ok_or_else(|| format!("module {module} is not loaded"))?;
+        let settings = InstanceSettings {
+            config: Arc::new(config.clone()),
+            ..self.settings.clone()
+        };
+        loaded.transform(settings).map_err(|error| describe(&error))
+    }
+
+    fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String> {
+        let table = self.tables.iter().find(|table| table.topic == *topic);
+        let table: Arc<Table> = table
+            .ok_or_else(|| format!("the table of topic {topic} is not loaded"))?
+            .clone();
+        Ok(table)
+    }
+
+    fn clock(&self) -> Option<fn() -> Timestamp> {
+        Some(crate::clock::now)
+    }
+}
+
+impl Job {
+    pub(super) fn set_writer_partitions(&self, task: &mut Task) {
+        for Writer { input, .. } in writers(&self.deployment) {
+            let count = self.parts.placement.layout().topic(input.as_str());
+            let count = count.map_or(0, |topic| u32::try_from(topic.partitions).unwrap_or(0));
+            task.set_writer_partitions(input, count);
+        }
+    }
+
+    /// Returns whether the task has wanted any.
+    pub(super) async fn look_up_ends(&self, task: &mut Task) -> bool {
+        let topics = task.wanted_ends();
+        if topics.is_empty() {
+            return false;
+        }
+        let ends = high_watermarks(&self.parts, topics).await;
+        task.note_ends(&ends);
+        true
+    }
+
+    /// Deletes the records of a repartition topic that no restore needs. Only the run does that, so it never outlives a replay.
+    pub(super) async fn trim_input(&mut self) {
+        if writers(&self.deployment).is_empty() || crate::clock::monotonic() < self.stage.trims_at {
+            return;
+        }
+        // The status has the position of the last commit.
+        let Some(position) = self.entry.position().filter(|it| *it > self.stage.trimmed) else {
+            return;
+        };
+        let (parts, input) = (&self.parts, &self.inputs[0]);
+        let topic = parts.placement.layout().topic(input.topic.as_str());
+        if topic.is_none_or(|topic| topic.id != self.ids.input) {
+            return;
+        }
+        let deleting = parts.client.delete_records(&parts.context, input, Some(position));
+        let deleted = timeout(TRIM_WAIT_MAX, deleting).await;
+        match deleted {
+            Ok(Ok(_)) => self.stage.trimmed = position,
+            Ok(Err(error)) if !self.stage.has_warned_of_trimming => {
+                self.stage.has_warned_of_trimming = true;
+                let message = format!("cannot delete the processed records of {input}: {}", describe(&error));
+                self.log(Level::Warn, message, Vec::new());
+            }
+            Ok(Err(_)) | Err(_) => {}
+        }
+        self.stage.trims_at = crate::clock::monotonic().plus(TRIM_INTERVAL);
+    }
+
+    /// Whether the task must wait for the other writers of its repartition topic.
+    pub(super) fn is_ahead(&mut self) -> bool {
+        let Some(writer) = self.deployment.stage.as_ref().and_then(|stage| stage.writes_as) else {
+            return false;
+        };
+        let now = crate::clock::monotonic();
+        if now >= self.stage.judges_at {
+            let (deployments, output) = (&self.parts.deployments, &self.deployment.output);
+            let mut processors = deployments.processors().into_iter().map(|it| it.deployed);
+            let reader = processors.find(|it| it.deployment.input == *output && !writers(&it.deployment).is_empty());
+            let readers = reader.map(|it| deployments.tasks(&it)).unwrap_or_default();
+            let (count, size_bytes) = self.stage.sampled;
+            let record_bytes = RECORD_OVERHEAD_BYTES + size_bytes.checked_div(count).unwrap_or(0);
+            self.stage.is_held = is_held(&readers, (writer, self.partition().get()), record_bytes);
+            self.stage.judges_at = now.plus(HOLD_INTERVAL);
+            self.entry.set_held(self.stage.is_held);
+        }
+        self.stage.is_held
+    }
+}
+
+/// `source` is the index of the writer and its partition.
+fn is_held(readers: &[TaskStatus], source: (u8, i32), record_bytes: u64) -> bool {
+    let lag = |task: &TaskStatus| u64::try_from(task.end_offset?.since(task.position?)).ok();
+    let records = readers.iter().filter_map(lag).fold(0, u64::saturating_add);
+    let laggards = readers.iter().filter_map(|task| task.stage.as_ref()?.waits_for);
+    let laggards = Vec::from_iter(laggards.map(|it| (it.writer, it.partition)));
+    records.saturating_mul(record_bytes) > BACKLOG_BYTES_MAX && !laggards.is_empty() && !laggards.contains(&source)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{BrokerId, PartitionIndex};
+    use plugin::running::TaskPhase;
+    use plugin::stage::{Laggard, StageProgress};
+
+    use super::*;
+
+    fn reader(lag: i64, waits_for: Option<(u8, i32)>) -> TaskStatus {
+        let laggard = |(writer, partition)| Laggard {
+            writer,
+            partition,
+            time_ms: None,
+        };
+        TaskStatus {
+            position: Some(Offset::new(7)),
+            end_offset: Some(Offset::new(7 + lag)),
+            stage: Some(StageProgress {
+                waits_for: waits_for.map(laggard),
+                ..StageProgress::default()
+            }),
+            ..TaskStatus::new(PartitionIndex::new(0), BrokerId::new(1), TaskPhase::Running)
+        }
+    }
+
+    #[test]
+    fn a_writer_waits_only_at_a_full_topic_whose_readers_all_wait_for_others() {
+        let held = |readers: &[TaskStatus]| [(0, 0), (0, 1), (1, 0)].map(|source| is_held(readers, source, 1 << 20));
+        let (left, right) = (Some((0, 0)), Some((1, 0)));
+        assert_eq!(held(&[reader(128, left), reader(128, left)]), [false; 3]);
+        assert_eq!(held(&[reader(128, left), reader(129, left)]), [false, true, true]);
+        assert_eq!(held(&[reader(300, left), reader(0, right)]), [false, true, false]);
+        assert_eq!(held(&[reader(300, None)]), [false; 3]);
+    }
+}

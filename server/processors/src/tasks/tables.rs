@@ -1,0 +1,359 @@
+//! The tables of `lookup` steps. A node holds each topic's table once, for as long as one of its tasks uses it.
+//!
+//! The last record of a key in a partition counts. If several partitions have the key, as after they were added or with different
+//! partitioners, the one with the latest timestamp does. The order in which the partitions are read therefore makes no difference.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{CallContext, Client, FetchLimits, Isolation, Start};
+use model::causes::describe;
+use model::record_batch::Record;
+use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use plugin::placement::{Layout, Placement, TopicLayout};
+use plugin::stage::LookupTable;
+use security::Operation;
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+
+use super::run::{Halt, Job};
+use super::supervisor::TaskParts;
+use crate::follower::await_layout;
+
+/// The memory for one table. A task that needs a larger one stops.
+const TABLE_BYTES_MAX: usize = 256 << 20;
+/// The memory of an entry, apart from its key and value.
+const ENTRY_OVERHEAD_BYTES: usize = 160;
+const FETCH_WAIT: Duration = Duration::from_secs(5);
+const FETCH_BYTES_MAX: usize = 256 << 10;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How often a task that waits for a table looks for a command.
+const COMMAND_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct Tables(Mutex<BTreeMap<TopicName, Weak<Table>>>);
+
+/// The table of one topic with one number of partitions. It is read again if either changes.
+pub(super) struct Table {
+    pub(super) topic: TopicName,
+    layout: TopicLayout,
+    contents: Arc<Contents>,
+    follower: AbortHandle,
+}
+
+struct Contents {
+    entries: RwLock<Entries>,
+    progress: watch::Sender<Progress>,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The next offset of each partition that has been fetched.
+    positions: BTreeMap<PartitionIndex, Offset>,
+    /// Why partitions cannot be read at the moment.
+    failures: BTreeMap<PartitionIndex, String>,
+    /// Why the table is no longer followed.
+    end: Option<End>,
+}
+
+enum End {
+    Outdated(String),
+    TooLarge,
+}
+
+#[derive(Default)]
+struct Entries {
+    /// The last record of the key in each partition that has it.
+    keys: HashMap<Box<[u8]>, Vec<Version>>,
+    size_bytes: usize,
+    /// The partitions that have not been read to their end yet. They may have an older value for a key that is deleted.
+    loading: usize,
+}
+
+struct Version {
+    timestamp: Timestamp,
+    partition: PartitionIndex,
+    value: Option<Bytes>,
+}
+
+impl Job {
+    /// Returns when the stage's tables have all records that their topics have now.
+    pub(super) async fn load_tables(&mut self) -> Result<(), Halt> {
+        let (parts, mut tables) = (self.parts.clone(), Vec::new());
+        for topic in self.deployment.stage.iter().flat_map(|stage| stage.lookup_topics()) {
+            let allowed = parts.client.authorize(&self.owner, Operation::Read, topic);
+            allowed.map_err(|error| unreadable(topic, &describe(&error)))?;
+            let table = parts.tables.get(&parts, topic);
+            tables.push(table.ok_or_else(|| unreadable(topic, "the topic does not exist"))?);
+        }
+        // The task keeps them while it backs off, so that they are not read again.
+        self.stage.tables.clone_from(&tables);
+        for table in tables {
+            let mut progress = table.contents.progress.subscribe();
+            for partition in partitions(&table.topic, table.layout) {
+                let end = parts
+                    .client
+                    .position(&parts.context, &partition, Start::Latest, Isolation::ReadUncommitted);
+                let end = end.await.map_err(|error| unreadable(&table.topic, &describe(&error)))?;
+                while !table.has_reached(partition.partition, end) {
+                    self.check_commands()?;
+                    table.check()?;
+                    drop(timeout(COMMAND_INTERVAL, progress.changed()).await);
+                }
+            }
+        }
+        self.check_tables()
+    }
+
+    /// # Errors
+    /// If a table does not follow its topic.
+    pub(super) fn check_tables(&self) -> Result<(), Halt> {
+        self.stage.tables.iter().try_for_each(|table| table.check())
+    }
+}
+
+impl Tables {
+    /// `None` if the topic does not exist.
+    fn get(&self, parts: &TaskParts, topic: &TopicName) -> Option<Arc<Table>> {
+        let layout = parts.placement.layout().topic(topic.as_str())?;
+        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        tables.retain(|_, table| table.strong_count() > 0);
+        let known = tables.get(topic).and_then(Weak::upgrade);
+        if let Some(table) = known.filter(|it| it.layout == layout && it.contents.progress.borrow().end.is_none()) {
+            return Some(table);
+        }
+        let contents = Arc::new(Contents {
+            entries: RwLock::new(Entries {
+                loading: layout.partitions,
+                ..Entries::default()
+            }),
+            progress: watch::Sender::new(Progress::default()),
+        });
+        let reader = Reader {
+            client: parts.client.clone(),
+            context: parts.context.clone(),
+            contents: contents.clone(),
+        };
+        let follower = tokio::spawn(reader.follow(parts.placement.clone(), topic.clone(), layout));
+        let table = Arc::new(Table {
+            topic: topic.clone(),
+            layout,
+            contents,
+            follower: follower.abort_handle(),
+        });
+        tables.insert(topic.clone(), Arc::downgrade(&table));
+        Some(table)
+    }
+}
+
+impl Table {
+    fn has_reached(&self, partition: PartitionIndex, end: Offset) -> bool {
+        let progress = self.contents.progress.borrow();
+        progress.positions.get(&partition).is_some_and(|next| *next >= end)
+    }
+
+    fn check(&self) -> Result<(), Halt> {
+        let progress = self.contents.progress.borrow();
+        match (&progress.end, progress.failures.values().next()) {
+            (Some(End::TooLarge), _) => Err(Halt::Stop(format!(
+                "the lookup table of topic {} needs more than {TABLE_BYTES_MAX} bytes of memory; make it smaller, or use a join \
+                 step, which keeps its table on disk",
+                self.topic
+            ))),
+            (Some(End::Outdated(cause)), _) | (None, Some(cause)) => Err(unreadable(&self.topic, cause)),
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+impl LookupTable for Table {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
+        entries.get(key)
+    }
+}
+
+impl Drop for Table {
+    fn drop(&mut self) {
+        self.follower.abort();
+    }
+}
+
+#[derive(Clone)]
+struct Reader {
+    client: Client,
+    context: CallContext,
+    contents: Arc<Contents>,
+}
+
+impl Reader {
+    async fn follow(self, placement: Arc<dyn Placement>, topic: TopicName, layout: TopicLayout) {
+        let mut readers = JoinSet::new();
+        for partition in partitions(&topic, layout) {
+            readers.spawn(self.clone().read(partition));
+        }
+        let has_changed = |it: &dyn Layout| (it.topic(topic.as_str()) != Some(layout)).then_some(());
+        let end = tokio::select! {
+            () = await_layout(&*placement, has_changed) => End::Outdated("it was deleted, or has new partitions".to_owned()),
+            Some(ended) = readers.join_next() => ended.unwrap_or_else(|error| End::Outdated(error.to_string())),
+        };
+        self.contents.progress.send_modify(|progress| progress.end = Some(end));
+    }
+
+    async fn read(self, partition: TopicPartition) -> End {
+        let (index, mut start, mut is_loading) = (partition.partition, Start::Earliest, true);
+        let mut limits = FetchLimits {
+            records_max: usize::MAX,
+            bytes_max: FETCH_BYTES_MAX,
+            ..FetchLimits::default()
+        };
+        loop {
+            let fetched = self.client.fetch_step(&self.context, &partition, start, &limits).await;
+            let fetched = match fetched {
+                Ok(fetched) => fetched,
+                Err(error @ client::Error::OutOfRange { .. }) => return End::Outdated(describe(&error)),
+                Err(error) => {
+                    let cause = describe(&error);
+                    self.contents
+                        .progress
+                        .send_modify(|progress| drop(progress.failures.insert(index, cause)));
+                    limits.wait = Duration::ZERO;
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+            };
+            let is_loaded = is_loading && fetched.next >= fetched.high_watermark;
+            is_loading &= !is_loaded;
+            if self.apply(index, &fetched.records, is_loaded) > TABLE_BYTES_MAX {
+                return End::TooLarge;
+            }
+            (start, limits.wait) = (Start::Resume(fetched.next, fetched.epoch), FETCH_WAIT);
+            self.contents.progress.send_modify(|progress| {
+                progress.positions.insert(index, fetched.next);
+                progress.failures.remove(&index);
+            });
+        }
+    }
+
+    /// Returns the size of the table.
+    fn apply(&self, partition: PartitionIndex, records: &[Record], is_loaded: bool) -> usize {
+        let mut entries = self.contents.entries.write().unwrap_or_else(PoisonError::into_inner);
+        for record in records {
+            entries.put(partition, record);
+        }
+        if is_loaded {
+            entries.note_loaded();
+        }
+        entries.size_bytes
+    }
+}
+
+impl Entries {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        let versions = self.keys.get(key)?.iter();
+        versions.max_by_key(|it| (it.timestamp, it.partition))?.value.clone()
+    }
+
+    /// It copies the record, which shares its memory with a whole fetch.
+    fn put(&mut self, partition: PartitionIndex, record: &Record) {
+        let Some(key) = record.key.as_deref() else { return };
+        let new = || (Box::from(key), Vec::with_capacity(1));
+        let (key, mut versions) = self.keys.remove_entry(key).unwrap_or_else(new);
+        self.size_bytes -= size_bytes(&key, &versions);
+        versions.retain(|it| it.partition != partition);
+        versions.push(Version {
+            timestamp: record.timestamp,
+            partition,
+            value: record.value.as_deref().map(Bytes::copy_from_slice),
+        });
+        if self.loading > 0 || has_value(&versions) {
+            self.size_bytes += size_bytes(&key, &versions);
+            self.keys.insert(key, versions);
+        }
+    }
+
+    fn note_loaded(&mut self) {
+        self.loading -= 1;
+        if self.loading == 0 {
+            self.keys.retain(|_, versions| has_value(versions));
+            self.size_bytes = self.keys.iter().map(|(key, versions)| size_bytes(key, versions)).sum();
+        }
+    }
+}
+
+fn has_value(versions: &[Version]) -> bool {
+    versions.iter().any(|it| it.value.is_some())
+}
+
+fn size_bytes(key: &[u8], versions: &[Version]) -> usize {
+    let size = |it: &Version| ENTRY_OVERHEAD_BYTES + key.len() + it.value.as_ref().map_or(0, Bytes::len);
+    versions.iter().map(size).sum()
+}
+
+fn partitions(topic: &TopicName, layout: TopicLayout) -> Vec<TopicPartition> {
+    let indexes = (0..).take(layout.partitions).map(PartitionIndex::new);
+    indexes.map(|index| topic.partition(index)).collect()
+}
+
+fn unreadable(topic: &TopicName, cause: &str) -> Halt {
+    Halt::Again(format!("cannot read the lookup table of topic {topic}: {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A partition, a key, a timestamp and a value.
+    type Change = (i32, &'static str, i64, Option<&'static str>);
+
+    fn put(entries: &mut Entries, (partition, key, time, value): Change) {
+        let record = Record {
+            offset: Offset::ZERO,
+            timestamp: Timestamp::from_millis(time),
+            key: Some(key.into()),
+            value: value.map(Bytes::from),
+            headers: Vec::new(),
+        };
+        entries.put(PartitionIndex::new(partition), &record);
+    }
+
+    #[test]
+    fn the_order_in_which_partitions_are_read_makes_no_difference() {
+        let first: &[Change] = &[
+            (0, "moved", 1, Some("old")),
+            (0, "deleted", 1, Some("old")),
+            (0, "corrected", 9, Some("wrong")),
+            (0, "corrected", 2, Some("right")),
+        ];
+        let second: &[Change] = &[(1, "moved", 5, Some("new")), (1, "deleted", 5, None)];
+        for partitions in [[first, second], [second, first]] {
+            let mut entries = Entries {
+                loading: 2,
+                ..Entries::default()
+            };
+            for changes in partitions {
+                changes.iter().for_each(|change| put(&mut entries, *change));
+                entries.note_loaded();
+            }
+            let found = ["moved", "deleted", "corrected"].map(|key| entries.get(key.as_bytes()));
+            assert_eq!(found, [Some(Bytes::from("new")), None, Some(Bytes::from("right"))]);
+        }
+    }
+
+    #[test]
+    fn deleted_keys_take_no_memory_once_the_table_is_loaded() {
+        let mut entries = Entries {
+            loading: 1,
+            ..Entries::default()
+        };
+        put(&mut entries, (0, "early", 1, None));
+        entries.note_loaded();
+        put(&mut entries, (0, "k", 2, Some("value")));
+        assert_eq!(entries.size_bytes, ENTRY_OVERHEAD_BYTES + 6);
+        put(&mut entries, (0, "k", 3, None));
+        assert_eq!((entries.size_bytes, entries.keys.len()), (0, 0));
+    }
+}

@@ -1,0 +1,99 @@
+//! The stages of a pipeline on a node. Their results at any pace are tested in `streams`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{CallContext, Isolation, Start};
+use model::Offset;
+use pipeline::compile::compile;
+use pipeline::file::Pipeline;
+use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use plugin::running::{TaskPhase, TaskStatus};
+
+use super::node::{TestNode, partition_of};
+use super::{await_status, deploy, run};
+
+const REVENUE: &str = "
+from: orders
+time: value.at
+steps:
+  - filter: value.total > 0
+  - key: value.country
+  - aggregate:
+      window: { type: tumbling, size: 1m }
+      emit: final
+      fields:
+        total: sum(value.total)
+  - lookup: { topic: countries, key: key, as: name }
+to: revenue
+";
+const READER: &str = "p.aggregate";
+
+/// Creates all topics but that of the lookup.
+async fn deploy_revenue(node: &TestNode) {
+    node.broker.enable_transactions();
+    node.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, "orders", "revenue"]);
+    let pipeline = Pipeline::parse("p", REVENUE.as_bytes()).unwrap();
+    for (name, deployment) in compile(&pipeline, &|_| None).unwrap().stages {
+        let topics = [
+            name.changelog_topic(),
+            name.dead_letter_topic(),
+            deployment.output.clone(),
+        ];
+        node.topics(&topics.each_ref().map(|it| it.as_str()));
+        deploy(node, name.as_str(), &deployment).await;
+    }
+}
+
+async fn order(node: &TestNode, at_ms: i64, total: i64) {
+    let value = format!(
+        r#"{{"at":{},"country":"fr","total":{total}}}"#,
+        1_500_000_000_000 + at_ms
+    );
+    node.send("orders", "any", Some(value.into())).await;
+}
+
+#[test]
+fn a_pipeline_waits_for_its_table_and_goes_on_after_its_topic_was_trimmed() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        deploy_revenue(&node).await;
+        let lacks_table = |task: &TaskStatus| matches!(&task.phase, TaskPhase::BackingOff { reason } if reason.contains("table of topic countries"));
+        await_status(&node, READER, lacks_table).await;
+        node.topics(&["countries"]);
+        node.send("countries", "fr", Some(Bytes::from_static(br#""France""#)))
+            .await;
+        // A running task could get the orders before its table has that record.
+        let client = node.client.clone();
+        let node = node.crash(folder.path(), client.clone()).await;
+        for (at_ms, total) in [(1, 3), (2, 4), (60_000, 5)] {
+            order(&node, at_ms, total).await;
+        }
+        let first = r#"{"total":7,"name":"France"}"#;
+        node.await_values("revenue", &[first]).await;
+
+        let is_done = |task: &TaskStatus| task.processed == 3 && task.position == task.end_offset;
+        let progress = await_status(&node, READER, is_done).await.stage.unwrap();
+        assert_eq!(progress.closes_at_ms, Some(1_500_000_120_000));
+        let (context, repartition) = (CallContext::anonymous(), partition_of("p.aggregate.repartition", 0));
+        loop {
+            let start = node
+                .client
+                .position(&context, &repartition, Start::Earliest, Isolation::ReadUncommitted);
+            if start.await.unwrap() > Offset::ZERO {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+
+        let node = node.crash(folder.path(), client).await;
+        // Only a progress record tells the reader of this time.
+        order(&node, 120_000, 0).await;
+        node.await_values("revenue", &[first, r#"{"total":5,"name":"France"}"#])
+            .await;
+        let task = await_status(&node, READER, is_done).await;
+        assert_eq!((task.tally.counts.read(), task.tally.counts.deleted_unread), (3, 0));
+        node.stop().await;
+    });
+}
