@@ -103,6 +103,7 @@ impl ProcessorStatus {
     #[must_use]
     pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
         let signs = [
+            (Allowance::Idle, self.halted_upstream()),
             (Allowance::Late, self.split_sessions()),
             (Allowance::Misordered, self.outdated_output()),
             (Allowance::EventTime, self.unused_time_field()),
@@ -244,7 +245,10 @@ impl ProcessorStatus {
             let counts = task.tally.counts;
             let holds_results = counts.waiting > 0 || (self.operation().window.is_some() && counts.used > 0);
             let is_quiet = quiet_ms(task).is_some_and(|it| range_ms.contains(&it));
+            // Behind a repartition topic, time goes on for as long as any writer has records.
+            let stage = task.stage.as_ref();
             holds_results
+                && stage.is_none_or(|it| it.closes_at_ms.is_some() && it.waits_for.is_none())
                 && !task.tally.has_closed_all
                 && is_quiet
                 && task.phase == TaskPhase::Running

@@ -19,11 +19,14 @@ impl ProcessorStatus {
         };
         let misplaced = Vec::from_iter((0..inputs.len()).filter(is_misplaced));
         let other_side = || match misplaced[..] {
-            [side] if self.placed(1 - side, Partitioner::Java).0 >= PLACED_KEYS_MIN => Some(format!(
-                "{} partitions keys as Kafka's Java client does, and {} uses other partitions.",
-                inputs[1 - side],
-                inputs[side]
-            )),
+            // The join of a pipeline has only one input.
+            [side] if inputs.len() == 2 && self.placed(1 - side, Partitioner::Java).0 >= PLACED_KEYS_MIN => {
+                Some(format!(
+                    "{} partitions keys as Kafka's Java client does, and {} uses other partitions.",
+                    inputs[1 - side],
+                    inputs[side]
+                ))
+            }
             _ => None,
         };
         let mixed = || (0..inputs.len()).find_map(|side| self.mixed_partitioners(side, inputs[side]));

@@ -169,9 +169,9 @@ impl ProcessorStatus {
             .filter(|_| is_few)
     }
 
-    /// Only a transform filters on purpose.
+    /// Only a transform and the steps of a pipeline filter on purpose.
     fn valueless(&self, share: &str) -> Option<Fault> {
-        (self.operation().kind() != Kind::Transform).then(|| {
+        (self.operation().kind() != Kind::Transform && self.deployed.deployment.stage.is_none()).then(|| {
             incomplete(
                 "valueless_records",
                 "gets records without a value",
@@ -217,6 +217,9 @@ impl ProcessorStatus {
 
     fn late(&self) -> Rule {
         let cause = match self.operation().time {
+            _ if self.deployed.deployment.stage.is_some() => {
+                "Records that are out of order in their partition, or that come after it was silent, can cause this."
+            }
             TimeSource::Field(_) => "A rekey, a redrive, a slow producer or a wrong time field can cause this.",
             _ => "A rekey, a redrive, a slow producer, or a clock that is slow or fast can cause this.",
         };

@@ -6,6 +6,7 @@ use super::*;
 use crate::builtin::partition_for_key;
 use crate::deployment::{ProcessorName, decode_value};
 use crate::running::{Deployed, TaskStatus};
+use crate::stage::{Laggard, StageProgress};
 use crate::tally::TaskPartition;
 
 fn join(partitions: i32, allow: &str) -> ProcessorStatus {
@@ -370,6 +371,58 @@ fn no_result_waits_once_the_clock_has_closed_all_windows() {
     assert!(!warns(&status));
     read(&mut status, 0, 1, "{}");
     assert!(warns(&status));
+}
+
+/// A stage whose one writer is the processor `p`.
+fn stage(operation: &str) -> ProcessorStatus {
+    let source = r#"{"type":"repartition","order":"strict","writers":[{"processor":"p","input":"orders"}]}"#;
+    let mut status = processor(
+        2,
+        &format!(r#"{operation},"stage":{{"pipeline":"x","source":{source}}}"#),
+    );
+    for task in &mut status.tasks {
+        task.stage = Some(StageProgress::default());
+    }
+    status
+}
+
+fn warning_codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
+    let warnings = status.warnings(Timestamp::from_millis(now_ms));
+    warnings.iter().map(|it| it.code).collect()
+}
+
+#[test]
+fn a_stage_warns_only_of_what_its_windows_wait_for() {
+    let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
+    status.upstream.push(processor(2, r#""config":{}"#));
+    read(&mut status, 0, 100, r#"{"filtered":99}"#);
+    assert!(codes(&status, 60_000).is_empty() && warning_codes(&status, 60_000).is_empty());
+
+    let mut progress = StageProgress {
+        closes_at_ms: Some(600_000),
+        ..StageProgress::default()
+    };
+    status.tasks[0].stage = Some(progress.clone());
+    assert_eq!(warning_codes(&status, 60_000), ["overdue_results"]);
+
+    progress.waits_for = Some(Laggard {
+        writer: 0,
+        partition: 1,
+        time_ms: None,
+    });
+    status.tasks[0].stage = Some(progress);
+    status.upstream[0].tasks[0].phase = TaskPhase::Paused;
+    assert!(warning_codes(&status, 60_000).is_empty());
+    status.upstream[0].tasks[1].phase = TaskPhase::Paused;
+    assert_eq!(warning_codes(&status, 60_000), ["waits_for_upstream"]);
+}
+
+#[test]
+fn the_join_of_a_stage_has_no_second_input_to_compare_its_keys_with() {
+    let mut status = stage(r#""join":{"type":"table-table","kind":"inner","with":"customers"}"#);
+    write(&mut status, 0, 0..100, 1);
+    write(&mut status, 1, 0..100, 0);
+    assert!(codes(&status, 0).is_empty());
 }
 
 #[test]

@@ -23,7 +23,12 @@ impl ProcessorStatus {
             let mut times = self.tasks.iter().filter_map(|task| task.stream_time);
             times.any(|time| range.contains(&time.millis()))
         };
+        let is_stage = self.deployed.deployment.stage.is_some();
         let (detail, remedy) = match &self.operation().time {
+            _ if is_stage && self.operation().window.is_some() && is_in(RECENT_SECONDS) => (
+                "The event times are in early 1970. They are probably seconds, and must be milliseconds.".to_owned(),
+                "Correct the pipeline's `time`, then replay it.".to_owned(),
+            ),
             TimeSource::Record if self.operation().window.is_some() && is_in(RECENT_SECONDS) => (
                 "The records' timestamps are in early 1970. They are probably seconds, and must be milliseconds.".to_owned(),
                 "Correct the producer, or take the time from a field with `--time field:NAME`. Then replay the processor.".to_owned(),

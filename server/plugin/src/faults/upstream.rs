@@ -4,7 +4,8 @@ use model::Timestamp;
 
 use super::{Fault, Impact, incomplete};
 use crate::operation::{EmitSpec, Kind};
-use crate::running::ProcessorStatus;
+use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
+use crate::stage::Source;
 
 /// The warnings that say that results are wrong or missing, and that do not reach a reader in another way.
 const INHERITED_WARNINGS: [&str; 3] = ["mixed_output", "repeated_after_crash", "abandoned_input"];
@@ -30,6 +31,46 @@ impl ProcessorStatus {
             detail,
             &remedy,
         ))
+    }
+
+    /// Its time stands still while a task upstream does, so that the records of that task are not late.
+    pub(super) fn halted_upstream(&self) -> Option<Fault> {
+        let (name, partition, state) = self.upstream.iter().find_map(|source| {
+            source.tasks.iter().find_map(|task| {
+                let state = match task.phase {
+                    TaskPhase::Paused => "is paused",
+                    TaskPhase::Stopped { .. } => "has stopped",
+                    TaskPhase::BackingOff { .. } => "is retrying",
+                    TaskPhase::Restoring | TaskPhase::Running => return None,
+                };
+                (!self.deployed.deployment.paused && self.waits_for(source, task)).then_some((
+                    &source.deployed.name,
+                    task.partition,
+                    state,
+                ))
+            })
+        })?;
+        let detail =
+            format!("The task of {name} for partition {partition} {state}. No window closes until it goes on.");
+        let remedy = format!("Resume {name}, or remove the cause that its status gives.");
+        Some(incomplete(
+            "waits_for_upstream",
+            "waits for a processor upstream",
+            detail,
+            &remedy,
+        ))
+    }
+
+    fn waits_for(&self, source: &ProcessorStatus, task: &TaskStatus) -> bool {
+        let Some(Source::Repartition { writers, .. }) = self.deployed.deployment.stage.as_ref().map(|it| &it.source)
+        else {
+            return false;
+        };
+        let mut laggards = self.tasks.iter().filter_map(|own| own.stage.as_ref()?.waits_for);
+        laggards.any(|laggard| {
+            let writer = writers.get(usize::from(laggard.writer));
+            laggard.partition == task.partition.get() && writer.is_some_and(|it| it.processor == source.deployed.name)
+        })
     }
 
     /// An aggregate takes each record for a new event. That suits a maximum of updates, so this is only a warning.
