@@ -74,4 +74,8 @@ impl Layout for Snapshot {
             segment_bytes: settings.segment_bytes,
         }
     }
+
+    fn check_releases(&self) -> Result<(), String> {
+        self.image.check_transactions().map_err(|reason| reason.to_string())
+    }
 }

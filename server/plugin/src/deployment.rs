@@ -9,6 +9,7 @@
 //!   a whole module          | digest … 64 hex |                                  JSON: ModuleRecord
 //! __millstream_deployments
 //!   a processor             processor/NAME                                       JSON: Deployment
+//!   a pipeline              pipeline/NAME                                        JSON: StoredPipeline
 //!   plugins of a topic      topic/NAME                                           JSON: TopicPlugins
 //!   redriven dead letters   redrive/NAME                                         JSON: RedriveProgress
 //!   history of an output    output/NAME                                          JSON: StoredHistory
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use crate::faults::Allowance;
 use crate::host::Digest;
 use crate::operation::Operation;
+use crate::pipeline::PipelineName;
 use crate::stage::Stage;
 use crate::string_encoded::{optional_text, text, texts};
 
@@ -249,6 +251,22 @@ impl Deployment {
         self.guarantee == Guarantee::ExactlyOnce
     }
 
+    /// The name of the pipeline that the processor belongs to.
+    #[must_use]
+    pub fn pipeline(&self) -> Option<&str> {
+        self.stage.as_ref().map(|stage| stage.pipeline.as_str())
+    }
+
+    /// Its own module, and those of a stage's steps without state.
+    pub fn modules(&self) -> impl Iterator<Item = Digest> {
+        let of_steps = self.stage.iter().flat_map(Stage::modules);
+        self.module.into_iter().chain(of_steps)
+    }
+
+    pub fn lookup_topics(&self) -> impl Iterator<Item = &TopicName> {
+        self.stage.iter().flat_map(Stage::lookup_topics)
+    }
+
     /// Where a new task starts. A partition that was added later has only records that came after the deployment.
     #[must_use]
     pub fn start_of(&self, partition: PartitionIndex) -> From {
@@ -343,6 +361,7 @@ pub enum PluginsKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeploymentsKey {
     Processor(ProcessorName),
+    Pipeline(PipelineName),
     Topic(TopicName),
     Redrive(ProcessorName),
     Output(TopicName),
@@ -386,6 +405,7 @@ impl DeploymentsKey {
     pub fn encode(&self) -> Bytes {
         Bytes::from(match self {
             DeploymentsKey::Processor(name) => format!("processor/{name}"),
+            DeploymentsKey::Pipeline(name) => format!("pipeline/{name}"),
             DeploymentsKey::Redrive(name) => format!("redrive/{name}"),
             DeploymentsKey::Output(name) => format!("output/{name}"),
             DeploymentsKey::Topic(name) => format!("topic/{name}"),
@@ -398,6 +418,7 @@ impl DeploymentsKey {
         let key = std::str::from_utf8(key).map_err(|_| RecordError::Key)?;
         let decoded = match key.split_once('/') {
             Some(("processor", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Processor),
+            Some(("pipeline", name)) => PipelineName::new(name).ok().map(DeploymentsKey::Pipeline),
             Some(("redrive", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Redrive),
             Some(("topic", name)) => TopicName::new(name).ok().map(DeploymentsKey::Topic),
             Some(("output", name)) => TopicName::new(name).ok().map(DeploymentsKey::Output),
@@ -532,6 +553,7 @@ mod tests {
         let name = ProcessorName::new("delays.by-origin_1").unwrap();
         for key in [
             DeploymentsKey::Processor(name.clone()),
+            DeploymentsKey::Pipeline(PipelineName::new("delays").unwrap()),
             DeploymentsKey::Output(name.dead_letter_topic()),
             DeploymentsKey::Topic(name.changelog_topic()),
         ] {

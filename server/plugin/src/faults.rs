@@ -3,6 +3,7 @@
 mod keys;
 mod repeats;
 mod shares;
+mod stages;
 mod times;
 mod upstream;
 
@@ -96,7 +97,7 @@ impl ProcessorStatus {
         faults.extend(self.unless_allowed((Allowance::SplitKeys, self.split_keys())));
         faults.extend(self.losses(now));
         faults.extend(others.into_iter().filter_map(|it| self.unless_allowed(it)));
-        faults
+        self.adapted_to_pipeline(faults)
     }
 
     /// The losses that are too few or too old for a fault, and the signs of a mistake that the processor cannot be sure of.
@@ -120,10 +121,11 @@ impl ProcessorStatus {
             (Allowance::Idle, self.held_back(now)),
         ];
         let all = self.small_losses(now).into_iter().chain(signs);
-        all.filter_map(|it| self.unless_allowed(it))
+        let warnings = all
+            .filter_map(|it| self.unless_allowed(it))
             .chain(self.partial_totals(now))
-            .chain(self.upstream_fault(now))
-            .collect()
+            .chain(self.upstream_fault(now));
+        self.adapted_to_pipeline(warnings.collect())
     }
 
     /// The counts of all tasks.
@@ -135,7 +137,9 @@ impl ProcessorStatus {
 
     fn unless_allowed(&self, (allowance, fault): (Allowance, Option<Fault>)) -> Option<Fault> {
         let mut fault = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance))?;
-        fault.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
+        if self.deployed.deployment.stage.is_none() {
+            fault.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
+        }
         Some(fault)
     }
 

@@ -92,6 +92,19 @@ pub enum World {
 }
 
 impl World {
+    pub const ALL: [World; 10] = [
+        World::Partitioner,
+        World::Serde,
+        World::Validator,
+        World::WindowAggregator,
+        World::KeyedAggregator,
+        World::MigratingAggregator,
+        World::Transform,
+        World::Processor,
+        World::Joiner,
+        World::KeyedJoiner,
+    ];
+
     /// The name of the WIT world.
     #[must_use]
     pub const fn name(self) -> &'static str {

@@ -24,6 +24,8 @@ pub mod measurements;
 pub mod operation;
 pub mod output;
 pub mod partitioner;
+pub mod pipeline;
+pub mod pipeline_status;
 pub mod placement;
 pub mod repeats;
 pub mod report;

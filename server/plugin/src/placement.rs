@@ -41,6 +41,14 @@ pub trait Layout: Send + Sync {
     fn has_several_nodes(&self) -> bool {
         self.nodes().len() > 1
     }
+
+    /// Unlike a request for a coordinator, this changes nothing.
+    ///
+    /// # Errors
+    /// What the operator must do, if a broker runs a release without transactions and pipelines.
+    fn check_releases(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

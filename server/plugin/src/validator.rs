@@ -34,7 +34,7 @@ pub trait Validator: Send {
 pub trait WriteRules: Send + Sync {
     fn validator(&self, topic: &TopicName, id: TopicId) -> Binding;
 
-    /// Whether a deployed processor keeps its state in the topic.
+    /// Whether a deployed processor keeps its state in the topic. The records in a repartition topic count as state.
     fn is_changelog(&self, topic: &TopicName) -> bool;
 
     /// The next change of bindings or modules.

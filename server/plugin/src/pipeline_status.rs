@@ -1,0 +1,259 @@
+//! Derives the status of a pipeline from those of its stages.
+
+use std::sync::Arc;
+
+use model::{Offset, Timestamp, TopicName};
+
+use crate::deployment::ProcessorName;
+use crate::faults::{Fault, Impact};
+use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
+use crate::running::{ProcessorStatus, TaskStatus};
+use crate::stage::{Source, Stage, StepCounts};
+
+/// Behind a repartition topic, these repeat what an earlier stage reports.
+const PASSED_ON_CODES: [&str; 2] = ["upstream_fault", "repeated_input"];
+
+#[derive(Clone, Debug)]
+pub struct PipelineStatus {
+    pub name: PipelineName,
+    pub record: Arc<StoredPipeline>,
+    /// Upstream first.
+    pub stages: Vec<StageStatus>,
+}
+
+#[derive(Clone, Debug)]
+pub struct StageStatus {
+    pub processor: ProcessorStatus,
+    /// By partition of the input. `None` if one is unknown, or if a task's status may be that of an earlier version.
+    ///
+    /// They must be looked up after the statuses of all stages. They then include all that an earlier stage has written up to its
+    /// position, so no record is in neither lag.
+    pub ends: Option<Vec<Offset>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StepStatus<'a> {
+    pub outline: &'a StepOutline,
+    /// `None` during an unfinished change.
+    pub processor: Option<&'a ProcessorName>,
+    pub counts: StepCounts,
+    pub last_rejection: Option<&'a str>,
+    pub waiting: Option<Waiting<'a>>,
+}
+
+/// What the next window or timer of a step waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waiting<'a> {
+    pub needs_time_ms: i64,
+    pub topic: &'a TopicName,
+    /// The one that is furthest behind. `None` if all are silent.
+    pub partition: Option<i32>,
+    /// The event time that it has reached.
+    pub time_ms: Option<i64>,
+}
+
+/// A fault or a warning, and the processor that has it.
+pub type Finding<'a> = (Option<&'a ProcessorName>, Fault);
+
+impl PipelineStatus {
+    /// The sum over all stages. `None` if that of one is unknown.
+    #[must_use]
+    pub fn lag(&self) -> Option<i64> {
+        if self.record.unfinished.is_some() || self.stages.is_empty() {
+            return None;
+        }
+        let mut stages = self.stages.iter();
+        stages.try_fold(0_i64, |sum, stage| Some(sum.saturating_add(stage.lag()?)))
+    }
+
+    #[must_use]
+    pub fn steps(&self) -> Vec<StepStatus<'_>> {
+        self.record.steps.iter().map(|outline| self.step(outline)).collect()
+    }
+
+    /// The worst first.
+    #[must_use]
+    pub fn faults(&self, now: Timestamp) -> Vec<Finding<'_>> {
+        if let Some(intent) = self.record.unfinished {
+            return vec![(None, intent.fault(&self.name))];
+        }
+        let mut faults = self.findings(|processor| processor.faults(now));
+        faults.sort_by_key(|(_, fault)| fault.impact);
+        faults
+    }
+
+    #[must_use]
+    pub fn warnings(&self, now: Timestamp) -> Vec<Finding<'_>> {
+        let mut warnings = self.findings(|processor| processor.warnings(now));
+        // A stage behind the first cannot tell that the timestamps which it gets come from a field.
+        let mut stages = self.stages.iter().filter_map(StageStatus::stage);
+        if stages.any(|stage| matches!(stage.source, Source::Topic { time: Some(_) })) {
+            warnings.retain(|(_, warning)| warning.code != "unused_time_field");
+        }
+        warnings
+    }
+
+    /// The stages that are left during an unfinished change belong to another text.
+    fn current_stages(&self) -> &[StageStatus] {
+        match self.record.unfinished {
+            Some(_) => &[],
+            None => &self.stages,
+        }
+    }
+
+    fn findings(&self, find: impl Fn(&ProcessorStatus) -> Vec<Fault>) -> Vec<Finding<'_>> {
+        let mut found = Vec::new();
+        for stage in self.current_stages() {
+            let mut faults = find(&stage.processor);
+            if stage.stage().is_some_and(Stage::is_repartitioned) {
+                faults.retain(|fault| !PASSED_ON_CODES.contains(&fault.code));
+            }
+            let name = &stage.processor.deployed.name;
+            found.extend(faults.into_iter().map(|fault| (Some(name), fault)));
+        }
+        found
+    }
+
+    /// The stages before a step with state prepare its records, and count what they drop or reject under its index.
+    fn step<'a>(&'a self, outline: &'a StepOutline) -> StepStatus<'a> {
+        let index = outline.index;
+        let mut stages = Vec::from_iter(self.current_stages().iter().filter(|stage| stage.runs(index)));
+        let last = stages.pop();
+        let mut counts = last.map(|stage| stage.counts(index)).unwrap_or_default();
+        counts.index = index;
+        for earlier in &stages {
+            let StepCounts { dropped, rejected, .. } = earlier.counts(index);
+            let ended = StepCounts {
+                received: dropped.saturating_add(rejected),
+                dropped,
+                rejected,
+                ..StepCounts::default()
+            };
+            counts = plus(counts, &ended);
+        }
+        let mut rejecting = last.into_iter().chain(stages);
+        StepStatus {
+            outline,
+            processor: last.map(|stage| &stage.processor.deployed.name),
+            counts,
+            last_rejection: rejecting.find_map(|stage| stage.last_rejection(index)),
+            waiting: last.and_then(|stage| stage.waiting(index)),
+        }
+    }
+}
+
+impl StageStatus {
+    #[must_use]
+    pub fn stage(&self) -> Option<&Stage> {
+        self.processor.deployed.deployment.stage.as_ref()
+    }
+
+    /// The offsets that it has not read, and the records that it has read and that wait for their turn.
+    #[must_use]
+    pub fn lag(&self) -> Option<i64> {
+        let (ends, tasks) = (self.ends.as_ref()?, &self.processor.tasks);
+        // A new partition may have no task yet.
+        if ends.len() != tasks.len() {
+            return None;
+        }
+        tasks.iter().zip(ends).try_fold(0_i64, |sum, (task, end)| {
+            let unread = end.since(task.position.filter(|position| position <= end)?);
+            let waiting = task.stage.as_ref().map_or(0, |progress| progress.waiting_records);
+            Some(sum.saturating_add(unread).saturating_add_unsigned(waiting))
+        })
+    }
+
+    fn runs(&self, index: u16) -> bool {
+        self.has_state_at(index)
+            || self
+                .stage()
+                .is_some_and(|it| it.steps().any(|step| step.index == index))
+    }
+
+    fn has_state_at(&self, index: u16) -> bool {
+        let state = self.stage().and_then(|stage| stage.state.as_ref());
+        state.is_some_and(|state| state.index == index)
+    }
+
+    fn counts(&self, index: u16) -> StepCounts {
+        let all = self.processor.tasks.iter().flat_map(step_counts);
+        all.filter(|it| it.index == index).fold(StepCounts::default(), plus)
+    }
+
+    /// A task keeps only its latest reason. It is shown at a step if no other step of the task has rejected a record.
+    fn last_rejection(&self, index: u16) -> Option<&str> {
+        self.processor.tasks.iter().find_map(|task| {
+            let rejecting = step_counts(task).iter().filter(|it| it.rejected > 0);
+            let is_only = rejecting.map(|it| it.index).eq([index]);
+            task.last_rejection.as_deref().filter(|_| is_only)
+        })
+    }
+
+    fn waiting(&self, index: u16) -> Option<Waiting<'_>> {
+        let stage = self.stage().filter(|_| self.has_state_at(index))?;
+        let open = self.processor.tasks.iter().filter_map(|task| {
+            let progress = task.stage.as_ref()?;
+            Some((progress.closes_at_ms?, task, progress.waits_for))
+        });
+        let (needs_time_ms, task, laggard) = open.min_by_key(|(closes_at_ms, ..)| *closes_at_ms)?;
+        let time_ms = task.stream_time.map(Timestamp::millis);
+        let (topic, partition, time_ms) = match (&stage.source, laggard) {
+            (Source::Topic { .. }, _) => {
+                let input = &self.processor.deployed.deployment.input;
+                (input, Some(task.partition.get()), time_ms)
+            }
+            (Source::Repartition { writers, .. }, Some(laggard)) => {
+                let writer = writers.get(usize::from(laggard.writer))?;
+                (&writer.input, Some(laggard.partition), laggard.time_ms)
+            }
+            (Source::Repartition { writers, .. }, None) => (&writers.first()?.input, None, time_ms),
+        };
+        Some(Waiting {
+            needs_time_ms,
+            topic,
+            partition,
+            time_ms,
+        })
+    }
+}
+
+impl Intent {
+    /// No node can tell whether another one is still at work, so a change in progress is a fault too.
+    #[must_use]
+    pub fn fault(self, name: &PipelineName) -> Fault {
+        let (what, remedy) = match self {
+            Intent::Create => ("creation", "apply its file again".to_owned()),
+            Intent::Replay => (
+                "replay",
+                format!("apply its file again, or run `millstream pipeline replay {name}`"),
+            ),
+            Intent::Delete => ("deletion", format!("run `millstream pipeline delete {name}`")),
+        };
+        Fault {
+            code: "unfinished_change",
+            impact: Impact::Stalled,
+            condition: "does not run",
+            detail: format!("Its {what} has begun and is not finished."),
+            remedy: format!("If the request has failed or was interrupted, {remedy}."),
+        }
+    }
+}
+
+fn step_counts(task: &TaskStatus) -> &[StepCounts] {
+    task.stage.as_ref().map_or(&[][..], |progress| &progress.steps[..])
+}
+
+fn plus(sum: StepCounts, other: &StepCounts) -> StepCounts {
+    StepCounts {
+        index: sum.index,
+        received: sum.received.saturating_add(other.received),
+        passed: sum.passed.saturating_add(other.passed),
+        dropped: sum.dropped.saturating_add(other.dropped),
+        routed: sum.routed.saturating_add(other.routed),
+        rejected: sum.rejected.saturating_add(other.rejected),
+        late: sum.late.saturating_add(other.late),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,250 @@
+//! Tests the status of a pipeline with the steps `filter, key, aggregate`, which has two stages.
+
+use model::{BrokerId, PartitionIndex};
+
+use super::*;
+use crate::deployment::{Deployment, Guarantee, decode_value, encode_value};
+use crate::operation::WindowSpec;
+use crate::pipeline::DeployedPipeline;
+use crate::running::{Deployed, TaskPhase};
+use crate::stage::{Action, Laggard, Order, StageProgress, StateAction, StateStep, Step, Template, Writer};
+
+const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
+
+fn topic(name: &str) -> TopicName {
+    TopicName::new(name).unwrap()
+}
+
+/// Its two tasks are at offset 10, where their partitions end.
+fn caught_up(name: &str, input: &str, stage: Stage) -> StageStatus {
+    let json = format!(r#"{{"version":1,"input":"{input}","from":"earliest","output":"out","paused":false}}"#);
+    let mut deployment: Deployment = decode_value(json.as_bytes()).unwrap();
+    deployment.operation.window = stage.state.as_ref().map(|_| WindowSpec::Global {});
+    deployment.stage = Some(stage);
+    let task = |partition| TaskStatus {
+        position: Some(Offset::new(10)),
+        end_offset: Some(Offset::new(10)),
+        stage: Some(StageProgress::default()),
+        ..TaskStatus::new(PartitionIndex::new(partition), BrokerId::new(1), TaskPhase::Running)
+    };
+    let deployed = Deployed {
+        name: ProcessorName::new(name).unwrap(),
+        deployment: Arc::new(deployment),
+        since: NOW,
+    };
+    StageStatus {
+        processor: ProcessorStatus {
+            deployed,
+            tasks: vec![task(0), task(1)],
+            histories: Vec::new(),
+            upstream: Vec::new(),
+        },
+        ends: Some(vec![Offset::new(10); 2]),
+    }
+}
+
+fn status() -> PipelineStatus {
+    let actions = [
+        Action::Filter("true".to_owned()),
+        Action::Key(Template::Expression("value.a".to_owned())),
+        Action::PrepareAggregate,
+    ];
+    let source = Stage {
+        pipeline: "p".to_owned(),
+        source: Source::Topic { time: None },
+        before: (0..)
+            .zip(actions)
+            .map(|(index, action)| Step { index, action })
+            .collect(),
+        state: None,
+        after: Vec::new(),
+        writes_as: Some(0),
+    };
+    let writer = Writer {
+        processor: ProcessorName::new("p.source").unwrap(),
+        input: topic("in"),
+    };
+    let count = Stage {
+        source: Source::Repartition {
+            writers: vec![writer],
+            order: Order::Time,
+        },
+        before: Vec::new(),
+        state: Some(StateStep {
+            index: 2,
+            name: "count".to_owned(),
+            action: StateAction::Aggregate(Vec::new()),
+        }),
+        writes_as: None,
+        ..source.clone()
+    };
+    let outline = |(index, kind): (u16, &str)| StepOutline {
+        index,
+        kind: kind.to_owned(),
+        name: None,
+        line: 1,
+        summary: String::new(),
+        topics: Vec::new(),
+    };
+    let record = StoredPipeline {
+        version: 1,
+        text: String::new(),
+        is_json: false,
+        modules: Default::default(),
+        from: topic("in"),
+        to: topic("out"),
+        guarantee: Guarantee::ExactlyOnce,
+        steps: (0..).zip(["filter", "key", "aggregate"]).map(outline).collect(),
+        paused: false,
+        topics: vec![topic("p.count.repartition")],
+        unfinished: None,
+    };
+    PipelineStatus {
+        name: PipelineName::new("p").unwrap(),
+        record: Arc::new(record),
+        stages: vec![
+            caught_up("p.source", "in", source),
+            caught_up("p.count", "p.count.repartition", count),
+        ],
+    }
+}
+
+fn task(status: &mut PipelineStatus, stage: usize, partition: usize) -> &mut TaskStatus {
+    &mut status.stages[stage].processor.tasks[partition]
+}
+
+fn progress(status: &mut PipelineStatus, stage: usize, partition: usize) -> &mut StageProgress {
+    task(status, stage, partition).stage.as_mut().unwrap()
+}
+
+fn counts(index: u16, [received, passed, dropped, rejected]: [u64; 4]) -> StepCounts {
+    StepCounts {
+        index,
+        received,
+        passed,
+        dropped,
+        rejected,
+        ..StepCounts::default()
+    }
+}
+
+#[test]
+fn the_lag_is_zero_only_if_no_record_is_unread_or_waits() {
+    type Change = fn(&mut PipelineStatus);
+    let cases: [(Change, Option<i64>); 8] = [
+        (|_| {}, Some(0)),
+        (|it| it.stages[0].ends.as_mut().unwrap()[1] = Offset::new(13), Some(3)),
+        (|it| task(it, 1, 0).position = Some(Offset::new(8)), Some(2)),
+        (|it| progress(it, 1, 1).waiting_records = 5, Some(5)),
+        (|it| it.stages[1].ends = None, None),
+        (|it| it.stages[0].ends.as_mut().unwrap().push(Offset::ZERO), None),
+        (|it| task(it, 0, 0).position = None, None),
+        (|it| task(it, 0, 0).position = Some(Offset::new(11)), None),
+    ];
+    for (number, (change, lag)) in cases.into_iter().enumerate() {
+        let mut status = status();
+        change(&mut status);
+        assert_eq!(status.lag(), lag, "case {number}");
+    }
+}
+
+#[test]
+fn a_step_with_state_counts_each_record_once_although_two_stages_see_it() {
+    let mut status = status();
+    for partition in 0..2 {
+        progress(&mut status, 0, partition).steps = vec![
+            counts(0, [10, 8, 2, 0]),
+            counts(1, [8, 8, 0, 0]),
+            counts(2, [8, 5, 1, 2]),
+        ];
+    }
+    progress(&mut status, 1, 0).steps = vec![counts(2, [10, 4, 0, 0])];
+    let steps = status.steps();
+    let found = Vec::from_iter(steps.iter().map(|it| (it.processor.unwrap().as_str(), it.counts)));
+    let expected = [
+        ("p.source", counts(0, [20, 16, 4, 0])),
+        ("p.source", counts(1, [16, 16, 0, 0])),
+        ("p.count", counts(2, [16, 4, 2, 4])),
+    ];
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn a_rejection_is_shown_only_at_its_own_step() {
+    let mut status = status();
+    progress(&mut status, 0, 1).steps = vec![counts(0, [3, 3, 0, 0]), counts(1, [3, 2, 0, 1])];
+    let rejecting = task(&mut status, 0, 1);
+    (rejecting.rejected, rejecting.last_rejection) = (1, Some("no field a".to_owned()));
+    let reasons = Vec::from_iter(status.steps().into_iter().map(|it| it.last_rejection));
+    assert_eq!(reasons, [None, Some("no field a"), None]);
+}
+
+#[test]
+fn the_earliest_window_says_which_partition_it_waits_for() {
+    let mut status = status();
+    assert_eq!(status.steps()[2].waiting, None);
+    progress(&mut status, 1, 0).closes_at_ms = Some(120);
+    progress(&mut status, 1, 1).closes_at_ms = Some(60);
+    task(&mut status, 1, 1).stream_time = Some(Timestamp::from_millis(50));
+    let input = topic("in");
+    let waiting = |partition, time_ms| Waiting {
+        needs_time_ms: 60,
+        topic: &input,
+        partition,
+        time_ms,
+    };
+    assert_eq!(status.steps()[2].waiting, Some(waiting(None, Some(50))));
+    progress(&mut status, 1, 1).waits_for = Some(Laggard {
+        writer: 0,
+        partition: 7,
+        time_ms: Some(40),
+    });
+    let found = Vec::from_iter(status.steps().into_iter().map(|it| it.waiting));
+    assert_eq!(found, [None, None, Some(waiting(Some(7), Some(40)))]);
+}
+
+#[test]
+fn a_stopped_stage_is_one_fault_whose_remedy_fits_a_pipeline() {
+    let mut status = status();
+    let reason = "no".to_owned();
+    task(&mut status, 0, 0).phase = TaskPhase::Stopped { reason };
+    let source = status.stages[0].processor.clone();
+    status.stages[1].processor.upstream.push(source);
+    assert_eq!(status.stages[1].processor.warnings(NOW)[0].code, "upstream_fault");
+    assert!(status.warnings(NOW).is_empty());
+    let [(Some(processor), fault)] = &status.faults(NOW)[..] else {
+        panic!("{:?}", status.faults(NOW))
+    };
+    assert_eq!((processor.as_str(), fault.code), ("p.source", "processor_failed"));
+    assert!(fault.remedy.contains("millstream pipeline resume p"), "{fault:?}");
+}
+
+#[test]
+fn filtered_records_are_no_fault_of_a_stage() {
+    let mut status = status();
+    task(&mut status, 1, 0).tally.counts.filtered = 1_000;
+    assert!(status.faults(NOW).is_empty() && status.warnings(NOW).is_empty());
+}
+
+#[test]
+fn an_unfinished_change_is_stored_and_is_the_only_fault() {
+    let mut status = status();
+    Arc::make_mut(&mut status.record).unfinished = Some(Intent::Replay);
+    let stored: StoredPipeline = decode_value(&encode_value(&*status.record)).unwrap();
+    assert_eq!(stored, *status.record);
+    let codes = Vec::from_iter(status.faults(NOW).into_iter().map(|(_, fault)| fault.code));
+    assert_eq!((codes, status.lag()), (vec!["unfinished_change"], None));
+    assert!(status.steps().iter().all(|step| step.processor.is_none()));
+}
+
+#[test]
+fn stages_are_listed_upstream_first() {
+    let PipelineStatus { name, record, stages } = status();
+    let by_name = stages.iter().rev().map(|it| &it.processor.deployed);
+    let pipeline = DeployedPipeline::new(name, record, by_name);
+    let found = pipeline.stages.iter().map(|it| {
+        let stage = it.deployment.stage.as_ref().unwrap();
+        (it.name.as_str(), stage.step_range().unwrap())
+    });
+    assert_eq!(Vec::from_iter(found), [("p.source", 0..=1), ("p.count", 2..=2)]);
+}
