@@ -8,6 +8,7 @@ mod deploying;
 mod histories;
 mod lock;
 mod log;
+mod pipelines;
 mod reprocessing;
 mod shadow;
 mod start;
@@ -21,6 +22,7 @@ use client::conditional::Append;
 use model::{BrokerId, Offset, TopicName};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{DeploymentsKey, encode_value};
+use plugin::pipeline::{PipelineName, StoredPipeline};
 use plugin::validator::VALIDATORS_TOPIC;
 use plugin::{Deployment, ProcessorName, TopicPlugins};
 use tokio::sync::OwnedMutexGuard;
@@ -31,6 +33,7 @@ use crate::plugins::Plugins;
 use log::{Entry, InternalTopic};
 
 pub use deploying::Omitted;
+pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, TopicChange};
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;
 pub use topics::check_time;
@@ -47,6 +50,9 @@ pub enum Stored {
     /// It was replaced, or is unchanged.
     Existing,
 }
+
+/// A processor's next deployment, or `None` to delete it.
+type ProcessorChange = (ProcessorName, Option<Deployment>);
 
 /// One change to modules or deployments. The node makes it, because the caller needs no rights on the internal topics. Dropping it
 /// ends its turn.
@@ -111,6 +117,24 @@ impl<'a> Writer<'a> {
     ) -> Result<(), Error> {
         let key = DeploymentsKey::Processor(name.clone()).encode();
         self.write_deployments(vec![(key, deployment.map(encode_value))]).await
+    }
+
+    /// Writes one batch, so that no node sees a part of it.
+    async fn write_pipeline(
+        &mut self,
+        name: &PipelineName,
+        record: Option<&StoredPipeline>,
+        stages: &[ProcessorChange],
+    ) -> Result<(), Error> {
+        let mut entries = vec![(
+            DeploymentsKey::Pipeline(name.clone()).encode(),
+            record.map(encode_value),
+        )];
+        for (stage, deployment) in stages {
+            let key = DeploymentsKey::Processor(stage.clone()).encode();
+            entries.push((key, deployment.as_ref().map(encode_value)));
+        }
+        self.write_deployments(entries).await
     }
 
     pub(crate) async fn write_topic_plugins(
@@ -209,6 +233,20 @@ impl Plugins {
         }
         let detail = "this node is still loading its modules and deployments";
         Err(Error::new(Refusal::NotReady, detail))
+    }
+
+    /// Runs a change of several steps to its end, even if the client goes away.
+    pub(crate) async fn detach<T: Send + 'static>(
+        &self,
+        change: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, Error> {
+        // Waiting here ends when the client goes away, which bounds the number of tasks.
+        let turn = self.detached.clone().lock_owned().await;
+        let work = tokio::spawn(async move {
+            let _turn = turn;
+            change.await
+        });
+        work.await?
     }
 }
 

@@ -1,4 +1,4 @@
-//! The contents of the deployments topic: processors by name, and plugins by topic.
+//! The contents of the deployments topic: processors and pipelines by name, and plugins by topic.
 //!
 //! Logs and metrics are stored by processor name. They are kept across versions and removed when the processor is
 //! deleted.
@@ -15,6 +15,7 @@ use plugin::deployment::{
     CHANGELOG_SUFFIX, DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins,
     decode_value,
 };
+use plugin::pipeline::{DeployedPipeline, PipelineName, REPARTITION_SUFFIX, StoredPipeline};
 use plugin::placement::{NextChange, Placement};
 use plugin::repeats::StoredHistory;
 use plugin::running::{Deployed, ModuleUser};
@@ -48,6 +49,7 @@ pub(crate) struct Processor {
 #[derive(Default)]
 struct State {
     processors: BTreeMap<ProcessorName, Processor>,
+    pipelines: BTreeMap<PipelineName, Arc<StoredPipeline>>,
     topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
     validators: BTreeMap<TopicName, Arc<ValidatorPool>>,
     redrives: BTreeMap<ProcessorName, RedriveProgress>,
@@ -116,6 +118,16 @@ impl Deployments {
         state.processors.get(name).cloned()
     }
 
+    pub(crate) fn pipelines(&self) -> Vec<DeployedPipeline> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.pipelines.keys().filter_map(|name| state.pipeline(name)).collect()
+    }
+
+    pub(crate) fn pipeline(&self, name: &PipelineName) -> Option<DeployedPipeline> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.pipeline(name)
+    }
+
     pub(crate) fn output_history(&self, topic: &TopicName) -> Option<StoredHistory> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         state.outputs.get(topic).cloned()
@@ -151,7 +163,10 @@ impl Deployments {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let processors = state.processors.values().filter_map(|processor| {
             let Deployed { name, deployment, .. } = &processor.deployed;
-            (deployment.module == Some(*digest)).then(|| ModuleUser::Processor(name.clone()))
+            deployment
+                .modules()
+                .any(|it| it == *digest)
+                .then(|| ModuleUser::Processor(name.clone()))
         });
         let bound = state.topics.iter().filter(|(topic, plugins)| is_bound(topic, plugins));
         let topics = bound.flat_map(|(topic, plugins)| {
@@ -185,9 +200,10 @@ impl WriteRules for Deployments {
     }
 
     fn is_changelog(&self, topic: &TopicName) -> bool {
-        let name = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
-        name.and_then(|name| self.processor(&ProcessorName::new(name).ok()?))
-            .is_some()
+        let named = |suffix: &str| self.processor(&ProcessorName::new(topic.as_str().strip_suffix(suffix)?).ok()?);
+        let is_reader =
+            |it: Processor| it.deployed.deployment.stage.is_some() && it.deployed.deployment.input == *topic;
+        named(CHANGELOG_SUFFIX).is_some() || named(REPARTITION_SUFFIX).is_some_and(is_reader)
     }
 
     fn next_change(&self) -> NextChange {
@@ -203,6 +219,12 @@ impl WriteRules for Deployments {
 }
 
 impl State {
+    fn pipeline(&self, name: &PipelineName) -> Option<DeployedPipeline> {
+        let record = self.pipelines.get(name)?.clone();
+        let processors = self.processors.values().map(|processor| &processor.deployed);
+        Some(DeployedPipeline::new(name.clone(), record, processors))
+    }
+
     fn apply(&mut self, record: &Record, modules: &Arc<Modules>) -> Result<(), plugin::deployment::RecordError> {
         let key = DeploymentsKey::decode(record.key.as_deref().unwrap_or_default())?;
         match (key, &record.value) {
@@ -233,6 +255,12 @@ impl State {
                         });
                     }
                 }
+            }
+            (DeploymentsKey::Pipeline(name), None) => {
+                self.pipelines.remove(&name);
+            }
+            (DeploymentsKey::Pipeline(name), Some(value)) => {
+                self.pipelines.insert(name, Arc::new(decode_value(value)?));
             }
             (DeploymentsKey::Redrive(name), None) => {
                 self.redrives.remove(&name);

@@ -1,6 +1,7 @@
-//! Why a request about modules, processors or topic plugins fails.
+//! Why a request about modules, processors, pipelines or topic plugins fails.
 
 use model::TopicName;
+use pipeline::file::FileError;
 use plugin::operation::FieldError;
 use plugin::running::DeploymentError;
 use plugin::{Digest, ProcessorName};
@@ -22,6 +23,8 @@ pub enum Error {
         input: TopicName,
         cause: client::RecordError,
     },
+    #[error("{}", first_error(.0))]
+    InvalidPipeline(Vec<FileError>),
     #[error("{detail}")]
     Refused {
         kind: Refusal,
@@ -37,21 +40,27 @@ pub enum Refusal {
     ChangelogMissing,
     CompactedInput,
     ConcurrentChange,
+    InPipeline,
     InternalError,
     IsShadow,
     ModuleDeleted,
     ModuleInUse,
     NameInUse,
+    NeedsReplay,
     NoPreviousVersion,
     NoShadow,
     NoTopicPlugins,
     NotFollowed,
     NotReady,
     OffsetNotAvailable,
+    OutdatedBrokers,
     OutputInUse,
+    RepartitionedInput,
     TooManyProcessors,
+    UnfinishedChange,
     UnknownModule,
     UnknownModuleInField,
+    UnknownPipeline,
     UnknownProcessor,
     UnknownTopic,
     WrongWorld,
@@ -86,6 +95,10 @@ impl Error {
         }
         self
     }
+}
+
+fn first_error(errors: &[FileError]) -> String {
+    errors.first().map(ToString::to_string).unwrap_or_default()
 }
 
 impl From<FieldError> for Error {

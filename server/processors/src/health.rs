@@ -42,6 +42,17 @@ impl Plugins {
                 partitions: Vec::new(),
             }));
         }
+        let pipelines = self.pipelines().into_iter().filter(|_| live.first() == Some(&id));
+        found.extend(pipelines.filter_map(|pipeline| {
+            let fault = pipeline.record.unfinished?.fault(&pipeline.name);
+            Some(ClusterFault {
+                kind: FaultKind::Processor,
+                detail: format!("Pipeline {} {}. {}", pipeline.name, fault.condition, fault.detail),
+                remedy: fault.remedy,
+                nodes: vec![id],
+                partitions: Vec::new(),
+            })
+        }));
         found.extend(self.unenforced_validators());
         found
     }

@@ -1,4 +1,4 @@
-//! Modules, deployments, the tasks that run them, dead letters and topic plugins.
+//! Modules, deployments, pipelines, the tasks that run them, dead letters and topic plugins.
 //!
 //! The crate reaches its cluster only through [`client`], a [`plugin::placement::Placement`] and a [`Committer`].
 //!
@@ -25,6 +25,7 @@ mod health;
 mod incoming;
 mod modules;
 mod owner;
+mod pipelines;
 mod plugins;
 mod recent_lookup;
 mod reporter;
@@ -35,7 +36,10 @@ mod trials;
 mod validator_pool;
 mod written;
 
-pub use changes::{Omitted, Shadow, ShadowChanges, Stored, check_time};
+pub use changes::{
+    FilePlan, Omitted, PipelineFile, PipelineText, Plan, PlanAction, Shadow, ShadowChanges, Stored, TopicChange,
+    check_time,
+};
 pub use committer::{Committer, Committing};
 pub use error::{Error, Refusal, blocking};
 pub use plugins::Plugins;

@@ -23,7 +23,11 @@ pub(crate) async fn adopt(
         address: address.ip(),
     });
     let (changelog, dead_letters) = (name.changelog_topic(), name.dead_letter_topic());
-    for topic in deployment.inputs().chain([&changelog]) {
+    for topic in deployment
+        .inputs()
+        .chain(deployment.lookup_topics())
+        .chain([&changelog])
+    {
         client.authorize(caller, Read, topic)?;
     }
     let written: Vec<&TopicName> = deployment.written_topics().map(|(_, topic)| topic).collect();

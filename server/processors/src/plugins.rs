@@ -11,10 +11,11 @@ use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
 use plugin::placement::Placement;
 use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
+use plugin::stage::{Action, Stage};
 use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::trial::TrialReport;
 use plugin::validator::WriteRules;
-use plugin::{Batch, Digest, Host, Logs, Measurements, Module, ModuleInfo};
+use plugin::{Batch, Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
 use streams::Plugin;
 use tokio::sync::{Mutex, watch};
 
@@ -41,9 +42,9 @@ pub struct Plugins {
     pub(crate) deployments: Arc<Deployments>,
     pub(crate) board: Arc<TaskBoard>,
     pub(crate) reports: Arc<Reports>,
-    /// This node makes one change at a time, and one redrive.
+    /// This node makes one change at a time, and has one task for a change that outlives its request.
     pub(crate) changes: Arc<Mutex<()>>,
-    pub(crate) redrives: Arc<Mutex<()>>,
+    pub(crate) detached: Arc<Mutex<()>>,
     pub(crate) recent_lookup: RecentLookup,
 }
 
@@ -104,6 +105,37 @@ impl Plugins {
         started.map(drop).map_err(check::start_refusal)
     }
 
+    /// Like [`Plugins::check`], for a stage among `processors`. A module that is not uploaded yet is not started.
+    pub(crate) fn check_stage(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        module: Option<&ModuleInfo>,
+        processors: &[Deployed],
+    ) -> Result<(), DeploymentError> {
+        check::check(name, deployment, module, processors)?;
+        let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
+        for step in deployment.stage.iter().flat_map(Stage::steps) {
+            if let Action::Wasm { module, config, .. } = &step.action
+                && self.modules.has(module)
+            {
+                let settings = InstanceSettings {
+                    config: Arc::new(config.clone()),
+                    ..settings.clone()
+                };
+                self.modules
+                    .load(module)?
+                    .transform(settings)
+                    .map_err(check::start_refusal)?;
+            }
+        }
+        if let Some(digest) = deployment.module.filter(|it| self.modules.has(it)) {
+            let (module, options) = (self.modules.load(&digest)?, check::options(deployment)?);
+            Plugin::start(&options.definition, Some(&*module), settings).map_err(check::start_refusal)?;
+        }
+        Ok(())
+    }
+
     /// Runs a deployment on a batch of each input, without writing anything. Blocks for some seconds at most.
     ///
     /// # Errors
@@ -145,17 +177,23 @@ impl Plugins {
     }
 
     /// Like `status`, with that of the processors upstream.
-    pub fn pipeline_status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
-        let (mut status, mut others) = (self.status(name)?, self.processors());
-        others.retain(|it| it.name != *name);
-        let mut readers = std::collections::VecDeque::from([status.deployed.deployment.clone()]);
+    pub fn status_with_upstream(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
+        let mut status = self.status(name)?;
+        status.upstream = self.upstream_of(&status.deployed);
+        Some(status)
+    }
+
+    pub(crate) fn upstream_of(&self, last: &Deployed) -> Vec<ProcessorStatus> {
+        let (mut upstream, mut others) = (Vec::new(), self.processors());
+        others.retain(|it| it.name != last.name);
+        let mut readers = std::collections::VecDeque::from([last.deployment.clone()]);
         while let Some(reader) = readers.pop_front() {
             for source in others.extract_if(.., |it| reader.inputs().any(|input| it.deployment.writes_to(input))) {
-                status.upstream.extend(self.status(&source.name));
+                upstream.extend(self.status(&source.name));
                 readers.push_back(source.deployment);
             }
         }
-        Some(status)
+        upstream
     }
 
     /// The status of every processor, sorted by name.

@@ -112,7 +112,7 @@ impl Runtime {
             reached,
             progress,
             changes: Arc::default(),
-            redrives: Arc::default(),
+            detached: Arc::default(),
             recent_lookup: Default::default(),
             modules,
             deployments,

@@ -49,6 +49,12 @@ impl Plugins {
 
 /// A validator would refuse a processor's commits, or lose its dead letters.
 fn check_not_processor_topic(plugins: &Plugins, topic: &TopicName) -> Result<(), Error> {
+    if let Some(pipeline) = plugins.pipeline_of_topic(topic) {
+        return Err(Error::field(
+            "validator",
+            format!("this topic belongs to pipeline {pipeline}"),
+        ));
+    }
     let mut names = plugins.processors().into_iter().map(|deployed| deployed.name);
     match names.find(|name| *topic == name.changelog_topic() || *topic == name.dead_letter_topic()) {
         Some(name) => Err(Error::field(

@@ -10,7 +10,7 @@ use plugin::running::Deployed;
 use plugin::{Deployment, Descriptor, ProcessorName};
 
 use super::shadow::Shadow;
-use super::topics::{check_changelog_exists, delete_changelog, prepare_topics};
+use super::topics::{self, check_changelog_exists, prepare_topics};
 use super::{Stored, Writer};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal, blocking};
@@ -67,6 +67,7 @@ impl Plugins {
         owner::adopt(&self.client, context, name, &mut wanted).await?;
         check_topics(name, &wanted)?;
         let mut writer = Writer::begin(self).await?;
+        self.check_outside_pipelines(name, Some(&wanted))?;
         let current = self.processor(name);
         if let Some(current) = &current {
             check_not_shadow(current)?;
@@ -103,6 +104,7 @@ impl Plugins {
     pub async fn delete(&self, name: &ProcessorName, keep_state: bool) -> Result<(), Error> {
         let mut writer = Writer::begin(self).await?;
         let deployment = self.find(name)?.deployment;
+        self.check_outside_pipelines(name, None)?;
         if deployment.is_shadow {
             Shadow {
                 name: name.clone(),
@@ -118,7 +120,7 @@ impl Plugins {
         writer.change_processor(name, None, false).await?;
         if !keep_state {
             writer.confirm_turn().await?;
-            delete_changelog(&writer, name).await?;
+            topics::delete(&writer, &name.changelog_topic()).await?;
         }
         Ok(())
     }
@@ -126,6 +128,7 @@ impl Plugins {
     pub async fn set_paused(&self, name: &ProcessorName, paused: bool) -> Result<Deployment, Error> {
         let mut writer = Writer::begin(self).await?;
         let current = self.find(name)?.deployment;
+        self.check_outside_pipelines(name, None)?;
         let deployment = Deployment {
             paused,
             ..(*current).clone()
@@ -137,10 +140,11 @@ impl Plugins {
         Ok(deployment)
     }
 
-    /// Finds a processor that is not a shadow.
+    /// Finds a processor that is neither a shadow nor part of a pipeline.
     pub fn find_primary(&self, name: &ProcessorName) -> Result<Arc<Deployment>, Error> {
         let deployed = self.find(name)?;
         check_not_shadow(&deployed)?;
+        self.check_outside_pipelines(name, None)?;
         Ok(deployed.deployment)
     }
 
@@ -205,7 +209,11 @@ fn check_topics(name: &ProcessorName, wanted: &Deployment) -> Result<(), Error> 
 }
 
 pub(super) fn check_room(plugins: &Plugins) -> Result<(), Error> {
-    if plugins.processors().len() < PROCESSORS_MAX {
+    check_count(plugins.processors().len() + 1)
+}
+
+pub(super) fn check_count(processors: usize) -> Result<(), Error> {
+    if processors <= PROCESSORS_MAX {
         return Ok(());
     }
     let detail = format!("the limit of {PROCESSORS_MAX} processors is reached; delete one first");
@@ -215,14 +223,19 @@ pub(super) fn check_room(plugins: &Plugins) -> Result<(), Error> {
 pub(super) async fn check(plugins: &Arc<Plugins>, name: &ProcessorName, deployment: &Deployment) -> Result<(), Error> {
     plugins.check_module(deployment)?;
     if deployment.is_exactly_once() {
-        let id = name.transactional_id(PartitionIndex::new(0));
-        if let Err(error) = plugins.client.check_transactions_enabled(&plugins.context, &id).await {
-            let cause = error.message().unwrap_or("the cluster does not support transactions");
-            return Err(Error::field("guarantee", cause));
-        }
+        check_transactions(plugins, name).await?;
     }
     let (plugins, name, deployment) = (plugins.clone(), name.clone(), deployment.clone());
     Ok(blocking(move || plugins.check(&name, &deployment)).await??)
+}
+
+pub(super) async fn check_transactions(plugins: &Plugins, name: &ProcessorName) -> Result<(), Error> {
+    let id = name.transactional_id(PartitionIndex::new(0));
+    let checked = plugins.client.check_transactions_enabled(&plugins.context, &id).await;
+    checked.map_err(|error| {
+        let cause = error.message().unwrap_or("the cluster does not support transactions");
+        Error::field("guarantee", cause)
+    })
 }
 
 /// A shadow's outputs are deleted with it, so no request may point it at other topics.

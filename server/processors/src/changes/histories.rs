@@ -1,15 +1,17 @@
 //! Looks up the offsets that [`plugin::repeats`] needs, and stores its findings before the deployment that causes them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use client::admin::OffsetSpec;
 use client::log_bounds::{offsets, partitions_of};
 use model::TopicName;
 use plugin::deployment::{DeploymentsKey, From, encode_value};
 use plugin::repeats::{Change, Histories, StoredHistory, TopicOffsets};
+use plugin::running::Deployed;
 use plugin::{Deployment, ProcessorName};
 
-use super::{Writer, topics};
+use super::{ProcessorChange, Writer, topics};
 use crate::error::Error;
 use crate::written::written_bounds;
 
@@ -23,6 +25,33 @@ impl Writer<'_> {
         name: &ProcessorName,
         next: Option<&Deployment>,
         is_fresh: bool,
+    ) -> Result<(), Error> {
+        let deployed = self.plugins.processors();
+        self.note_change(name, next, is_fresh, &deployed).await?;
+        self.write_processor(name, next).await
+    }
+
+    /// For changes that the caller then writes together. Each is judged as if the earlier ones were made.
+    pub(super) async fn note_changes(&mut self, changes: &[ProcessorChange], is_fresh: bool) -> Result<(), Error> {
+        let mut deployed = self.plugins.processors();
+        for (name, next) in changes {
+            self.note_change(name, next.as_ref(), is_fresh, &deployed).await?;
+            deployed.retain(|it| it.name != *name);
+            deployed.extend(next.clone().map(|next| Deployed {
+                name: name.clone(),
+                deployment: Arc::new(next),
+                since: crate::clock::now(),
+            }));
+        }
+        Ok(())
+    }
+
+    async fn note_change(
+        &mut self,
+        name: &ProcessorName,
+        next: Option<&Deployment>,
+        is_fresh: bool,
+        deployed: &[Deployed],
     ) -> Result<(), Error> {
         let (mut before, mut removals) = (Histories::new(), Vec::new());
         for (topic, history) in self.plugins.output_histories() {
@@ -60,7 +89,7 @@ impl Writer<'_> {
             next,
             fresh_start,
         }
-        .apply(&mut after, &self.plugins.processors());
+        .apply(&mut after, deployed);
         after.retain(|topic, history| before.get(topic) != Some(history));
         for (topic, history) in after {
             if let Some(topic_id) = topics::find(self, &topic).await?.map(|it| it.id) {
@@ -69,7 +98,7 @@ impl Writer<'_> {
                     .await?;
             }
         }
-        self.write_processor(name, next).await
+        Ok(())
     }
 
     /// Whether a deleted processor of this name has left its state. False if that is unknown.

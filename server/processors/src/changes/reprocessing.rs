@@ -11,7 +11,7 @@ use plugin::{Deployment, Digest, ProcessorName};
 use super::deploying::{after, check, check_room};
 use super::shadow::Shadow;
 use super::start::await_start;
-use super::topics::{delete_changelog, prepare_topics};
+use super::topics::{self, prepare_topics};
 use super::{Stored, Writer};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
@@ -56,12 +56,13 @@ impl Plugins {
         };
         // Whatever can refuse the request comes before the state is discarded.
         owner::adopt(&self.client, context, name, &mut next).await?;
+        self.check_outside_pipelines(name, Some(&next))?;
         check(self, name, &next).await?;
         prepare_topics(&writer, name, &next, false).await?;
 
         writer.write_processor(name, Some(&paused)).await?;
         writer.confirm_turn().await?;
-        delete_changelog(&writer, name).await?;
+        topics::delete(&writer, &name.changelog_topic()).await?;
         if from != From::Latest {
             dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }

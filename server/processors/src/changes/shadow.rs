@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use client::admin::{ConfigResource, NewTopic};
-use model::{ErrorCode, TopicName};
+use model::TopicName;
 use plugin::deployment::NAME_LENGTH_MAX;
 use plugin::{Deployment, ProcessorName};
 
@@ -116,10 +116,7 @@ impl Shadow {
                 continue;
             }
             writer.confirm_turn().await?;
-            match writer.plugins.client.delete_topic(writer.context, &topic).await {
-                Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => return Err(error.into()),
-                _ => {}
-            }
+            topics::delete(writer, &topic).await?;
         }
         writer.write_processor(&self.name, None).await
     }

@@ -1,4 +1,4 @@
-//! Creates missing topics for modules, deployments and processors.
+//! Creates missing topics for modules, deployments, processors and pipelines.
 //!
 //! Concurrent creation of the same topic is not an error.
 
@@ -18,6 +18,7 @@ use streams::changelog::ChangelogKey;
 
 use super::Writer;
 use crate::error::{Error, Refusal};
+use crate::plugins::Plugins;
 
 /// Maximum batch size in the modules and deployments topics. It fits a module chunk plus overhead.
 const INTERNAL_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
@@ -34,14 +35,17 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
 };
 /// Each look back into a changelog goes this many times as far as the last.
 const KEPT_STATE_STRIDE: i64 = 16;
-const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
+pub(super) const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
 const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
-/// Room for the headers of a dead letter or a late record.
+/// Room for the headers of a dead letter, a late record or a repartitioned one.
 const ADDED_HEADER_BYTES: i32 = 64 << 10;
-const CLEANUP_KEY: &str = "cleanup.policy";
-const COMPACTED: &str = "compact";
+/// Trimming frees only whole segments, so about this much of each partition stays on disk.
+const REPARTITION_SEGMENT_BYTES: i32 = 16 << 20;
+pub(super) const CLEANUP_KEY: &str = "cleanup.policy";
+pub(super) const COMPACTED: &str = "compact";
 const TIMESTAMP_TYPE_KEY: &str = "message.timestamp.type";
 const APPEND_TIME: &str = "LogAppendTime";
+const DELETION_KEY: &str = "delete.topic.enable";
 /// The key that sets the replication factor of internal topics.
 const REPLICATION_KEY: &str = "offsets.topic.replication.factor";
 
@@ -123,9 +127,9 @@ pub(crate) async fn prepare_topics(
         configs,
         ..NewTopic::named(name)
     };
-    let changelog = new(name.changelog_topic(), compacted(CHANGELOG_MESSAGE_BYTES_MAX));
+    let changelog = new(name.changelog_topic(), changelog_configs());
     for (field, output) in deployment.written_topics() {
-        check_not_changelog(writer, field, output).await?;
+        check_not_changelog(writer.plugins, field, output).await?;
     }
     match find(writer, &changelog.name).await? {
         // The changelog of a join never grows, so it tells for how many partitions its state was built.
@@ -150,7 +154,7 @@ pub(crate) async fn prepare_topics(
         }
         None => create(writer, &changelog).await?,
     }
-    let configs = output_configs(writer, deployment).await?;
+    let configs = output_configs(largest_batch(writer, deployment).await?);
     ensure_partitions(writer, &new(name.dead_letter_topic(), configs.clone())).await?;
     for (_, output) in deployment.written_topics() {
         if find(writer, output).await?.is_none() {
@@ -160,9 +164,9 @@ pub(crate) async fn prepare_topics(
     Ok(partitions)
 }
 
-/// If an input accepts unusually large records, so do the topics that may receive their copies.
-async fn output_configs(writer: &Writer<'_>, deployment: &Deployment) -> Result<BTreeMap<String, String>, Error> {
-    let (mut configs, mut largest) = (unlimited_retention(), 0);
+/// The size of the largest batch that an input accepts.
+async fn largest_batch(writer: &Writer<'_>, deployment: &Deployment) -> Result<i32, Error> {
+    let mut largest: i32 = 0;
     for input in deployment.inputs() {
         largest = largest.max(
             setting(&writer.plugins.client, writer.context, input, MESSAGE_BYTES_KEY)
@@ -171,11 +175,40 @@ async fn output_configs(writer: &Writer<'_>, deployment: &Deployment) -> Result<
                 .unwrap_or(0),
         );
     }
-    if largest > MESSAGE_BYTES_DEFAULT {
-        let limit = i32::saturating_add(largest, ADDED_HEADER_BYTES);
+    Ok(largest)
+}
+
+/// If an input accepts unusually large records, so do the topics that may receive their copies.
+pub(super) fn output_configs(largest_input: i32) -> BTreeMap<String, String> {
+    let mut configs = unlimited_retention();
+    if largest_input > MESSAGE_BYTES_DEFAULT {
+        let limit = largest_input.saturating_add(ADDED_HEADER_BYTES);
         configs.insert(MESSAGE_BYTES_KEY.to_owned(), limit.to_string());
     }
-    Ok(configs)
+    configs
+}
+
+/// Overrides each default of the brokers that could lose a record, change its time or refuse it.
+pub(super) fn repartition_configs(largest_input: i32) -> BTreeMap<String, String> {
+    let message_bytes = largest_input
+        .max(MESSAGE_BYTES_DEFAULT)
+        .saturating_add(ADDED_HEADER_BYTES);
+    let segment_bytes = REPARTITION_SEGMENT_BYTES.max(message_bytes.saturating_mul(2));
+    let configs = [
+        (CLEANUP_KEY, "delete".to_owned()),
+        ("retention.ms", "-1".to_owned()),
+        ("retention.bytes", "-1".to_owned()),
+        (TIMESTAMP_TYPE_KEY, "CreateTime".to_owned()),
+        ("message.timestamp.before.max.ms", i64::MAX.to_string()),
+        ("message.timestamp.after.max.ms", i64::MAX.to_string()),
+        (MESSAGE_BYTES_KEY, message_bytes.to_string()),
+        ("segment.bytes", segment_bytes.to_string()),
+    ];
+    configs.map(|(key, value)| (key.to_owned(), value)).into()
+}
+
+pub(super) fn changelog_configs() -> BTreeMap<String, String> {
+    compacted(CHANGELOG_MESSAGE_BYTES_MAX)
 }
 
 /// Finds the input that `field` names, and checks it.
@@ -237,7 +270,7 @@ async fn check_changelog(
         );
         return Err(Error::new(Refusal::ChangelogExists, detail));
     }
-    if is_first && first_keys_are_state(writer, there).await?.contains(&false) {
+    if is_first && first_keys_are_state(writer.plugins, there).await?.contains(&false) {
         let detail = format!(
             "topic {} already exists and contains records that are not processor state; deploy under another name, or \
              delete the topic first",
@@ -292,10 +325,14 @@ async fn check_kept_state(writer: &Writer<'_>, deployment: &Deployment, changelo
 }
 
 /// Results would make the kept state of a deleted processor unreadable.
-async fn check_not_changelog(writer: &Writer<'_>, field: &'static str, output: &TopicName) -> Result<(), Error> {
+pub(super) async fn check_not_changelog(
+    plugins: &Plugins,
+    field: &'static str,
+    output: &TopicName,
+) -> Result<(), Error> {
     if output.as_str().ends_with(CHANGELOG_SUFFIX)
-        && let Some(there) = find(writer, output).await?
-        && first_keys_are_state(writer, &there).await? == BTreeSet::from([true])
+        && let Some(there) = find_topic(plugins, output).await?
+        && first_keys_are_state(plugins, &there).await? == BTreeSet::from([true])
     {
         return Err(Error::field(
             field,
@@ -306,12 +343,12 @@ async fn check_not_changelog(writer: &Writer<'_>, field: &'static str, output: &
 }
 
 /// Whether the first records of each partition are processor state. Empty if the topic is.
-async fn first_keys_are_state(writer: &Writer<'_>, topic: &Topic) -> Result<BTreeSet<bool>, Error> {
+async fn first_keys_are_state(plugins: &Plugins, topic: &Topic) -> Result<BTreeSet<bool>, Error> {
     let mut verdicts = BTreeSet::new();
     for partition in partitions_of(topic) {
-        let client = &writer.plugins.client;
-        let found = client
-            .fetch(writer.context, &partition, Start::Earliest, &FIRST_RECORDS)
+        let found = plugins
+            .client
+            .fetch(&plugins.context, &partition, Start::Earliest, &FIRST_RECORDS)
             .await?;
         let is_state = |key: Option<Bytes>| key.is_some_and(|key| ChangelogKey::decode(key).is_ok());
         verdicts.extend(found.records.iter().map(|record| is_state(record.key.clone())));
@@ -340,7 +377,11 @@ async fn ensure_partitions(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
 }
 
 pub(super) async fn find(writer: &Writer<'_>, name: &TopicName) -> Result<Option<Topic>, Error> {
-    match writer.plugins.client.describe_topic(writer.context, name).await {
+    find_topic(writer.plugins, name).await
+}
+
+pub(super) async fn find_topic(plugins: &Plugins, name: &TopicName) -> Result<Option<Topic>, Error> {
+    match plugins.client.describe_topic(&plugins.context, name).await {
         Ok(topic) => Ok(Some(topic)),
         Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => Ok(None),
         Err(error) => Err(error.into()),
@@ -354,14 +395,32 @@ pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
     }
 }
 
-/// Deletes a processor's changelog topic.
-pub(crate) async fn delete_changelog(writer: &Writer<'_>, name: &ProcessorName) -> Result<(), Error> {
-    let deleted = writer
-        .plugins
+/// For a change that cannot be taken back once it comes to deleting topics.
+pub(super) async fn check_deletion_enabled(plugins: &Plugins) -> Result<(), Error> {
+    let Some(broker) = plugins.client.local_id() else {
+        return Ok(());
+    };
+    let (resource, keys) = (ConfigResource::Broker(broker), [DELETION_KEY.to_owned()]);
+    let described = plugins
         .client
-        .delete_topic(writer.context, &name.changelog_topic())
-        .await;
-    match deleted {
+        .describe_configs(&plugins.context, &resource, Some(&keys))
+        .await?;
+    if !described
+        .iter()
+        .any(|it| it.name == DELETION_KEY && it.value.as_deref() == Some("false"))
+    {
+        return Ok(());
+    }
+    Err(Error::Client(client::Error::Refused {
+        what: "replacing or deleting the topics of a pipeline".to_owned(),
+        code: ErrorCode::TopicDeletionDisabled,
+        message: Some(format!("the brokers have {DELETION_KEY}=false")),
+    }))
+}
+
+/// Deletes a topic if it exists.
+pub(super) async fn delete(writer: &Writer<'_>, name: &TopicName) -> Result<(), Error> {
+    match writer.plugins.client.delete_topic(writer.context, name).await {
         Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error.into()),
         _ => Ok(()),
     }

@@ -69,21 +69,20 @@ impl Plugins {
         options: RedriveOptions,
     ) -> Result<Redriven, Error> {
         self.find(&name)?;
-        // Waiting here ends when the client goes away, which bounds the number of tasks.
-        let turn = self.redrives.clone().lock_owned().await;
-        // A task of its own keeps the deployment lock until all copies are acknowledged, even if the client goes away.
-        let work = tokio::spawn(async move {
-            let _turn = turn;
-            let mut writer = Writer::begin(&self).await?;
-            let deployed = self.find(&name)?;
-            let redrive = Redrive::plan(&self, &context, &deployed, options.limit, options.skips_right_side).await?;
+        let plugins = self.clone();
+        // It keeps the deployment lock until all copies are acknowledged.
+        let work = self.detach(async move {
+            let mut writer = Writer::begin(&plugins).await?;
+            let deployed = plugins.find(&name)?;
+            check_stage(&deployed)?;
+            let redrive = Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
             if options.is_dry_run {
                 Ok(redrive.outcome)
             } else {
                 redrive.apply(&mut writer).await
             }
         });
-        work.await?
+        work.await
     }
 }
 
@@ -288,6 +287,18 @@ pub(crate) async fn dismiss_inherited(
     progress.next.extend(ends(&pending));
     progress.unconfirmed = None;
     writer.write_redrive(name, &progress).await
+}
+
+/// A copy would lack its place in the order of a repartition topic, which only the topic's writers can give.
+fn check_stage(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error> {
+    let Some(stage) = deployment.stage.as_ref().filter(|it| it.is_repartitioned()) else {
+        return Ok(());
+    };
+    let detail = format!(
+        "processor {name} reads a repartition topic, whose records must keep their order and time; correct pipeline {} and replay it",
+        stage.pipeline
+    );
+    Err(Error::new(Refusal::RepartitionedInput, detail))
 }
 
 /// In a compacted topic, the copy of an old record would replace the newest record of its key.

@@ -1,0 +1,346 @@
+//! Checks a pipeline and decides what applying it does. Whatever can refuse a request is here, before the first write.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use client::CallContext;
+use client::admin::NewTopic;
+use model::TopicName;
+use pipeline::plan::{Edit, compare};
+use plugin::deployment::{From, encode_value};
+use plugin::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
+use plugin::running::{Deployed, DeploymentError};
+use plugin::stage::Stage;
+use plugin::{Deployment, ModuleInfo, ProcessorName};
+
+use super::candidate::{Candidate, module_info};
+use super::topic_plan::{Shape, Shapes};
+use crate::changes::deploying::check_count;
+use crate::changes::topics::check_deletion_enabled;
+use crate::error::{Error, Refusal, blocking};
+use crate::owner;
+use crate::plugins::Plugins;
+
+/// The limit for a pipeline's record, and for its stages together. One batch holds a new record with the earlier stages.
+const RECORDS_BYTES_MAX: usize = 500 << 10;
+
+/// What applying a pipeline does.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub name: PipelineName,
+    /// The version afterwards.
+    pub version: u64,
+    pub action: PlanAction,
+    /// The caller must agree to the loss of the state.
+    pub needs_replay: bool,
+    pub changes: Vec<String>,
+    pub loses_state: Vec<String>,
+    pub create_topics: Vec<NewTopic>,
+    pub internal_topics: Vec<TopicName>,
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlanAction {
+    Create,
+    Update,
+    Replay,
+    None,
+}
+
+/// A plan with the records that it writes.
+pub(super) struct Change {
+    pub(super) plan: Plan,
+    pub(super) record: StoredPipeline,
+    /// Upstream first. An update has only those that differ.
+    pub(super) stages: Vec<(ProcessorName, Deployment)>,
+}
+
+/// Plans one pipeline after another, each as if the earlier ones were applied.
+pub(super) struct Planner<'a> {
+    pub(super) plugins: &'a Arc<Plugins>,
+    pub(super) caller: &'a CallContext,
+    pub(super) processors: Vec<Deployed>,
+    pub(super) planned_topics: BTreeMap<TopicName, Shape>,
+    /// Of the internal topics.
+    pub(super) planned_owners: BTreeMap<TopicName, PipelineName>,
+    /// They count as uploaded.
+    pub(super) new_modules: Vec<ModuleInfo>,
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn new(plugins: &'a Arc<Plugins>, caller: &'a CallContext) -> Self {
+        Planner {
+            plugins,
+            caller,
+            processors: plugins.processors(),
+            planned_topics: BTreeMap::new(),
+            planned_owners: BTreeMap::new(),
+            new_modules: Vec::new(),
+        }
+    }
+
+    /// With `is_replay`, the pipeline starts over even if it could keep its state.
+    pub(super) async fn plan(&mut self, mut candidate: Candidate, is_replay: bool) -> Result<Change, Error> {
+        let plugins: &'a Plugins = self.plugins;
+        for (name, stage) in &mut candidate.compiled.stages {
+            owner::adopt(&plugins.client, self.caller, name, stage).await?;
+        }
+        self.check_cluster(&candidate)?;
+        let current = plugins.pipeline(&candidate.name);
+        let shapes = self.check_topics(&candidate, current.as_ref()).await?;
+        let mut change = Change::decide(&candidate, current.as_ref(), &shapes, is_replay);
+        if change.plan.action == PlanAction::Replay {
+            check_deletion_enabled(plugins).await?;
+        }
+        if !change.stages.is_empty() {
+            self.check_stages(&candidate).await?;
+        }
+        for topic in &change.plan.create_topics {
+            if !shapes.has(&topic.name) {
+                self.plan_topic(&plugins.context, topic).await?;
+            }
+        }
+        for topic in &candidate.record.topics {
+            self.planned_owners.insert(topic.clone(), candidate.name.clone());
+        }
+        let warnings = self.warnings(&candidate, change.plan.action, &shapes);
+        change.plan.warnings.extend(warnings);
+        Ok(change)
+    }
+
+    fn check_cluster(&self, candidate: &Candidate) -> Result<(), Error> {
+        let name = &candidate.name;
+        if let Err(reason) = self.plugins.placement.layout().check_releases() {
+            let detail = format!("pipeline {name} cannot run beside a broker of an earlier release: {reason}");
+            return Err(Error::new(Refusal::OutdatedBrokers, detail));
+        }
+        let is_foreign = |it: &&Deployed| {
+            PipelineName::before_dot(it.name.as_str()).as_ref() == Some(name) && it.deployment.stage.is_none()
+        };
+        if let Some(foreign) = self.processors.iter().find(is_foreign) {
+            let detail = format!(
+                "processor {} already exists, and pipeline {name} needs all names that begin with `{name}.`; rename the pipeline",
+                foreign.name
+            );
+            return Err(Error::new(Refusal::NameInUse, detail));
+        }
+        let stages = candidate.compiled.stages.iter();
+        let stages_bytes: usize = stages.map(|(_, stage)| encode_value(stage).len()).sum();
+        let size_bytes = stages_bytes.max(encode_value(&candidate.record).len());
+        if size_bytes > RECORDS_BYTES_MAX {
+            let reason =
+                format!("pipeline {name} takes {size_bytes} bytes to store, and the limit is {RECORDS_BYTES_MAX}");
+            return Err(Error::field("steps", reason));
+        }
+        Ok(())
+    }
+
+    /// Applies the rules for processors. The stages then count as deployed.
+    async fn check_stages(&mut self, candidate: &Candidate) -> Result<(), Error> {
+        let is_own = |it: &Deployed| it.deployment.pipeline() == Some(candidate.name.as_str());
+        let (earlier, mut all): (Vec<Deployed>, Vec<Deployed>) = self.processors.iter().cloned().partition(is_own);
+        for (name, stage) in &candidate.compiled.stages {
+            all.push(Deployed {
+                name: name.clone(),
+                deployment: Arc::new(stage.clone()),
+                since: crate::clock::now(),
+            });
+        }
+        check_count(all.len())?;
+        for (name, stage) in &candidate.compiled.stages {
+            // The check takes a stage that it finds among the processors for unchanged, and lets its loop go on.
+            let keeps_topics = earlier.iter().any(|it| {
+                it.name == *name
+                    && it.deployment.input == stage.input
+                    && it.deployment.written_topics().eq(stage.written_topics())
+            });
+            let mut others = all.clone();
+            others.retain(|it| keeps_topics || it.name != *name);
+            let module = stage
+                .module
+                .and_then(|it| module_info(self.plugins, it, &self.new_modules));
+            let (plugins, name, stage) = (Arc::clone(self.plugins), name.clone(), stage.clone());
+            let checked = blocking(move || plugins.check_stage(&name, &stage, module.as_ref(), &others)).await?;
+            checked.map_err(|error| in_terms_of_file(error, &candidate.name))?;
+        }
+        self.processors = all;
+        Ok(())
+    }
+
+    fn warnings(&self, candidate: &Candidate, action: PlanAction, shapes: &Shapes) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if action != PlanAction::Replay {
+            return warnings;
+        }
+        let Candidate { record, compiled, .. } = candidate;
+        if compiled
+            .stages
+            .first()
+            .is_some_and(|(_, stage)| stage.from == From::Latest)
+        {
+            let from = &record.from;
+            warnings.push(format!(
+                "with `start: latest`, the replay skips all records that {from} has now"
+            ));
+            return warnings;
+        }
+        if shapes.has(&record.to) {
+            let to = &record.to;
+            warnings.push(format!(
+                "the replay adds its results to those in {to}; set `to` to a new topic to keep them apart"
+            ));
+        }
+        for Deployed { name, deployment, .. } in &self.processors {
+            let read = deployment.inputs().filter(|input| compiled.outputs.contains(input));
+            warnings
+                .extend(read.map(|input| format!("processor {name} reads {input} and gets the results of both runs")));
+        }
+        warnings
+    }
+}
+
+impl Change {
+    fn decide(candidate: &Candidate, current: Option<&DeployedPipeline>, shapes: &Shapes, is_replay: bool) -> Self {
+        let mut change = Change {
+            plan: Plan {
+                name: candidate.name.clone(),
+                version: 1,
+                action: PlanAction::Create,
+                needs_replay: false,
+                changes: Vec::new(),
+                loses_state: Vec::new(),
+                create_topics: Vec::new(),
+                internal_topics: candidate.record.topics.clone(),
+                warnings: candidate.warnings.clone(),
+            },
+            record: candidate.record.clone(),
+            stages: candidate.compiled.stages.clone(),
+        };
+        if let Some(current) = current {
+            change.succeed(current, shapes, is_replay);
+        }
+        let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
+        change.plan.create_topics = shapes.topics_to_create(candidate, starts_over);
+        if change.plan.action == PlanAction::None && !change.plan.create_topics.is_empty() {
+            change.plan.action = PlanAction::Update;
+        }
+        change.record.version = change.plan.version;
+        for (_, stage) in &mut change.stages {
+            (stage.version, stage.paused) = (change.record.version, change.record.paused);
+            if starts_over {
+                stage.first_partitions = shapes.model_for(candidate, stage).map(|it| it.partitions);
+            }
+        }
+        change
+    }
+
+    /// Turns the creation of a pipeline into a change of `current`.
+    fn succeed(&mut self, current: &DeployedPipeline, shapes: &Shapes, is_replay: bool) {
+        let stored = &current.record;
+        if matches!(stored.unfinished, Some(Intent::Create | Intent::Delete)) {
+            self.plan
+                .changes
+                .push("an unfinished change is cleared away first".to_owned());
+            return;
+        }
+        (self.plan.action, self.plan.version) = (PlanAction::Replay, stored.version.saturating_add(1));
+        self.record.paused = stored.paused && !is_replay;
+        if stored.unfinished.is_some() {
+            self.plan.changes.push("an unfinished replay starts over".to_owned());
+            return;
+        }
+        if is_replay {
+            let states = self
+                .stages
+                .iter()
+                .filter_map(|(_, it)| it.stage.as_ref()?.state.as_ref());
+            self.plan.loses_state = states
+                .map(|it| format!("step {} starts without state", it.name))
+                .collect();
+            return;
+        }
+        let earlier = current
+            .stages
+            .iter()
+            .map(|it| (it.name.clone(), Deployment::clone(&it.deployment)));
+        let earlier: Vec<(ProcessorName, Deployment)> = earlier.collect();
+        match compare(&earlier, &self.stages) {
+            Edit::NeedsReplay(reasons) => self.plan.loses_state = reasons,
+            _ if stored.topics != self.record.topics => {
+                self.plan.loses_state = vec!["the steps are divided among other processors".to_owned()];
+            }
+            Edit::KeepsState(changes) => self.plan.changes = changes,
+            Edit::None => {}
+        }
+        for topic in &stored.topics {
+            if self.record.topics.contains(topic) && !shapes.has(topic) && !self.keeps_dead_letters_in(topic) {
+                self.plan.loses_state.push(format!("topic {topic} was deleted"));
+            }
+        }
+        self.plan.needs_replay = !self.plan.loses_state.is_empty();
+        if !self.plan.needs_replay {
+            self.keep_state(stored, &earlier);
+        }
+    }
+
+    /// Leaves out the stages that stay as they are, so that their tasks go on.
+    fn keep_state(&mut self, stored: &StoredPipeline, earlier: &[(ProcessorName, Deployment)]) {
+        self.plan.action = PlanAction::Update;
+        self.stages.retain_mut(|(name, stage)| {
+            let Some((_, known)) = earlier.iter().find(|(known, _)| *known == *name) else {
+                return true;
+            };
+            stage.first_partitions = known.first_partitions;
+            let alike = Deployment {
+                version: known.version,
+                paused: known.paused,
+                owner: known.owner.clone(),
+                ..stage.clone()
+            };
+            alike != *known
+        });
+        if !self.stages.is_empty() {
+            return;
+        }
+        self.plan.version = stored.version;
+        // The rest of the record follows from these. Its line numbers differ if the pipeline is planned as part of a file.
+        let StoredPipeline {
+            text, is_json, modules, ..
+        } = &self.record;
+        if (text, is_json, modules) == (&stored.text, &stored.is_json, &stored.modules) {
+            self.plan.action = PlanAction::None;
+        } else {
+            self.plan.changes = vec!["only the text changes, and no task restarts".to_owned()];
+        }
+    }
+
+    /// Dead letters outlast a replay, as those of a processor do.
+    pub(super) fn keeps_dead_letters_in(&self, topic: &TopicName) -> bool {
+        self.stages.iter().any(|(name, _)| name.dead_letter_topic() == *topic)
+    }
+
+    /// Which records of a user's topic a new stage gets. A repartition topic is new, and holds those from the pipeline's start.
+    pub(super) fn start_of(&self, deployment: &Deployment) -> From {
+        let is_repartitioned = deployment.stage.as_ref().is_some_and(Stage::is_repartitioned);
+        match self.stages.first() {
+            Some((_, first)) if is_repartitioned => first.from,
+            _ => deployment.from,
+        }
+    }
+}
+
+/// The rules for processors name the fields of a deployment, and an option that a file lacks.
+fn in_terms_of_file(error: DeploymentError, pipeline: &PipelineName) -> Error {
+    let DeploymentError::Field { field, reason } = error else {
+        return error.into();
+    };
+    let field = match field {
+        "input" => "from",
+        "output" => "to",
+        "extra_outputs" => "route",
+        other => other,
+    };
+    let reason = reason.split("; if a module ends the loop").next().unwrap_or_default();
+    Error::field(field, format!("in pipeline {pipeline}, {reason}"))
+}

@@ -1,0 +1,191 @@
+//! Checks the topics of a pipeline, and finds those that it must create.
+
+use std::collections::BTreeMap;
+
+use client::CallContext;
+use client::admin::{ConfigResource, NewTopic};
+use model::{Gather, TopicName};
+use plugin::Deployment;
+use plugin::pipeline::{DeployedPipeline, PipelineName};
+
+use super::candidate::Candidate;
+use super::plan::Planner;
+use crate::changes::topics::{
+    CLEANUP_KEY, COMPACTED, MESSAGE_BYTES_KEY, changelog_configs, check_not_changelog, find_topic, output_configs,
+    repartition_configs,
+};
+use crate::error::{Error, Refusal};
+
+/// A topic as it is, or as it will be once the earlier parts of a file are applied.
+#[derive(Clone)]
+pub(super) struct Shape {
+    pub(super) partitions: u32,
+    pub(super) replication_factor: Option<u16>,
+    /// The effective values.
+    pub(super) configs: BTreeMap<String, String>,
+}
+
+/// The shapes of those of a pipeline's topics that exist.
+pub(super) struct Shapes(BTreeMap<TopicName, Shape>);
+
+impl Planner<'_> {
+    pub(super) async fn shape(&self, topic: &TopicName) -> Result<Option<Shape>, Error> {
+        if let Some(planned) = self.planned_topics.get(topic) {
+            return Ok(Some(planned.clone()));
+        }
+        let Some(found) = find_topic(self.plugins, topic).await? else {
+            return Ok(None);
+        };
+        let (client, resource) = (&self.plugins.client, ConfigResource::Topic(topic.clone()));
+        let entries = client.describe_configs(&self.plugins.context, &resource, None).await?;
+        // A moving partition lists both its old and its new replicas.
+        let factor = found.partitions.iter().map(|it| it.replicas.len()).min();
+        Ok(Some(Shape {
+            partitions: u32::try_from(found.partitions.len()).unwrap_or(u32::MAX),
+            replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
+            configs: entries.into_iter().filter_map(|it| Some((it.name, it.value?))).gather(),
+        }))
+    }
+
+    /// Lets the controller check a new topic, which then counts as existing. Returns its number of partitions.
+    pub(super) async fn plan_topic(&mut self, context: &CallContext, topic: &NewTopic) -> Result<u32, Error> {
+        let checked = self.plugins.client.create_topic(context, topic, true).await?;
+        let defaults = checked.configs.into_iter();
+        let mut configs: BTreeMap<String, String> =
+            defaults.filter_map(|(key, (value, _))| Some((key, value?))).gather();
+        configs.extend(topic.configs.clone());
+        let partitions = topic.partitions.or(checked.partitions).unwrap_or(1);
+        let shape = Shape {
+            partitions,
+            replication_factor: topic.replication_factor.or(checked.replication_factor),
+            configs,
+        };
+        self.planned_topics.insert(topic.name.clone(), shape);
+        Ok(partitions)
+    }
+
+    pub(super) async fn check_topics(
+        &self,
+        candidate: &Candidate,
+        current: Option<&DeployedPipeline>,
+    ) -> Result<Shapes, Error> {
+        let Candidate {
+            name, record, compiled, ..
+        } = candidate;
+        let mut shapes = BTreeMap::new();
+        let all: Vec<TopicName> = [&compiled.inputs[..], &compiled.outputs[..], &record.topics[..]].concat();
+        for topic in all {
+            if let Some(shape) = self.shape(&topic).await? {
+                shapes.insert(topic, shape);
+            }
+        }
+        let (shapes, owned) = (Shapes(shapes), current.map_or(&[][..], |it| &it.record.topics[..]));
+        let is_foreign = |topic: &&TopicName| shapes.has(topic) && !owned.contains(topic);
+        if let Some(topic) = record.topics.iter().find(is_foreign) {
+            let detail =
+                format!("topic {topic} already exists, and pipeline {name} needs that name; rename the pipeline");
+            return Err(Error::new(Refusal::NameInUse, detail));
+        }
+        for topic in &compiled.outputs {
+            if let Some(owner) = self.owner_of(topic) {
+                return Err(internal(topic, &owner));
+            }
+            check_not_changelog(self.plugins, "to", topic).await?;
+        }
+        shapes.check_inputs(candidate)?;
+        Ok(shapes)
+    }
+
+    /// The pipeline whose internal topic it is or will be.
+    pub(super) fn owner_of(&self, topic: &TopicName) -> Option<PipelineName> {
+        let planned = self.planned_owners.get(topic).cloned();
+        planned.or_else(|| self.plugins.pipeline_of_topic(topic))
+    }
+}
+
+impl Shapes {
+    pub(super) fn has(&self, topic: &TopicName) -> bool {
+        self.0.contains_key(topic)
+    }
+
+    fn check_inputs(&self, candidate: &Candidate) -> Result<(), Error> {
+        let Candidate { name, compiled, .. } = candidate;
+        if let Some(topic) = compiled.inputs.iter().find(|topic| !self.has(topic)) {
+            let detail = format!(
+                "pipeline {name} reads topic {topic}, which does not exist; create it, or declare it under `topics` in the file"
+            );
+            return Err(Error::new(Refusal::UnknownTopic, detail));
+        }
+        let is_compacted = |topic: &TopicName| {
+            self.setting(topic, CLEANUP_KEY)
+                .is_some_and(|it| it.contains(COMPACTED))
+        };
+        let mut tables = compiled.stages.iter().flat_map(|(_, stage)| stage.lookup_topics());
+        match tables.find(|topic| !is_compacted(topic)) {
+            None => Ok(()),
+            Some(topic) => {
+                let reason = format!(
+                    "pipeline {name} needs topic {topic} to be compacted, because retention would remove keys; run `millstream topic \
+                     alter {topic} --set {CLEANUP_KEY}={COMPACTED}`, or set that under `topics` in the file"
+                );
+                Err(Error::field("lookup", reason))
+            }
+        }
+    }
+
+    /// The user's topic that gives a stage its number of tasks. A repartition topic is like the pipeline's input.
+    pub(super) fn model_for(&self, candidate: &Candidate, stage: &Deployment) -> Option<&Shape> {
+        let is_repartitioned = candidate.compiled.repartition_topics.contains(&stage.input);
+        self.0.get(match is_repartitioned {
+            true => &candidate.record.from,
+            false => &stage.input,
+        })
+    }
+
+    /// The missing topics. With `starts_over`, also those that are deleted for it.
+    pub(super) fn topics_to_create(&self, candidate: &Candidate, starts_over: bool) -> Vec<NewTopic> {
+        let compiled = &candidate.compiled;
+        let limits = compiled
+            .inputs
+            .iter()
+            .filter_map(|topic| self.setting(topic, MESSAGE_BYTES_KEY));
+        let largest = limits.filter_map(|limit| limit.parse::<i32>().ok()).max().unwrap_or(0);
+        let mut topics: Vec<NewTopic> = Vec::new();
+        for (name, stage) in &compiled.stages {
+            let mut wanted = Vec::new();
+            if starts_over {
+                wanted.push((name.changelog_topic(), changelog_configs()));
+            }
+            if starts_over && compiled.repartition_topics.contains(&stage.input) {
+                wanted.push((stage.input.clone(), repartition_configs(largest)));
+            }
+            let written = stage.written_topics().map(|(_, topic)| topic.clone());
+            for topic in written.chain([name.dead_letter_topic()]) {
+                if !self.has(&topic) && !compiled.repartition_topics.contains(&topic) {
+                    wanted.push((topic, output_configs(largest)));
+                }
+            }
+            let model = self.model_for(candidate, stage);
+            for (topic, configs) in wanted {
+                if topics.iter().all(|known| known.name != topic) {
+                    topics.push(NewTopic {
+                        partitions: model.map(|it| it.partitions),
+                        replication_factor: model.and_then(|it| it.replication_factor),
+                        configs,
+                        ..NewTopic::named(topic)
+                    });
+                }
+            }
+        }
+        topics
+    }
+
+    fn setting(&self, topic: &TopicName, key: &str) -> Option<&str> {
+        self.0.get(topic)?.configs.get(key).map(String::as_str)
+    }
+}
+
+pub(super) fn internal(topic: &TopicName, owner: &PipelineName) -> Error {
+    let detail = format!("topic {topic} is reserved for internal use by pipeline {owner}; choose another name");
+    Error::new(Refusal::NameInUse, detail)
+}

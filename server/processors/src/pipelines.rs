@@ -1,0 +1,124 @@
+//! The cluster's pipelines and their status, as this node knows them. [`crate::changes`] has the methods that change them.
+
+use std::collections::BTreeMap;
+
+use client::Isolation;
+use client::admin::OffsetSpec;
+use model::{Offset, TopicName, TopicPartition};
+use plugin::pipeline::{DeployedPipeline, PipelineName};
+use plugin::pipeline_status::{PipelineStatus, StageStatus};
+use plugin::report::ReportKey;
+use plugin::running::ProcessorStatus;
+
+use crate::error::{Error, Refusal};
+use crate::plugins::Plugins;
+
+impl Plugins {
+    /// All pipelines, sorted by name.
+    pub fn pipelines(&self) -> Vec<DeployedPipeline> {
+        self.deployments.pipelines()
+    }
+
+    pub fn pipeline(&self, name: &PipelineName) -> Option<DeployedPipeline> {
+        self.deployments.pipeline(name)
+    }
+
+    /// Like [`Plugins::pipeline`], for a request that names it.
+    pub fn find_pipeline(&self, name: &PipelineName) -> Result<DeployedPipeline, Error> {
+        let unknown = || Error::new(Refusal::UnknownPipeline, format!("pipeline {name} does not exist"));
+        self.pipeline(name).ok_or_else(unknown)
+    }
+
+    /// The pipeline whose changelog, dead-letter topic or repartition topic this is.
+    pub(crate) fn pipeline_of_topic(&self, topic: &TopicName) -> Option<PipelineName> {
+        let pipeline = self.pipeline(&PipelineName::before_dot(topic.as_str())?)?;
+        pipeline.record.topics.contains(topic).then_some(pipeline.name)
+    }
+
+    /// The status of one pipeline, with that of the processors upstream of each stage.
+    pub async fn pipeline_status(&self, name: &PipelineName) -> Result<PipelineStatus, Error> {
+        let pipelines = vec![self.find_pipeline(name)?];
+        let mut status = self.pipeline_statuses(pipelines).await.remove(0);
+        for stage in &mut status.stages {
+            stage.processor.upstream = self.upstream_of(&stage.processor.deployed);
+        }
+        Ok(status)
+    }
+
+    /// One status for each pipeline. The order of the lookups makes a lag of zero true: see [`StageStatus::ends`].
+    pub async fn pipeline_statuses(&self, pipelines: Vec<DeployedPipeline>) -> Vec<PipelineStatus> {
+        let outdated = self.outdated_tasks(&pipelines);
+        let (mut statuses, mut specs) = (Vec::new(), BTreeMap::new());
+        for DeployedPipeline { name, record, stages } in pipelines {
+            let mut status = PipelineStatus {
+                name,
+                record,
+                stages: Vec::new(),
+            };
+            for stage in stages {
+                let processor = self.status_of(stage);
+                for partition in self.input_partitions(&processor) {
+                    specs.insert(partition, OffsetSpec::Latest);
+                }
+                status.stages.push(StageStatus { processor, ends: None });
+            }
+            statuses.push(status);
+        }
+        let listed = self
+            .client
+            .list_available_offsets(&self.context, &specs, Isolation::ReadUncommitted)
+            .await;
+        let end_of = |partition: &TopicPartition| -> Option<Offset> {
+            let found = listed.get(partition)?.as_ref().ok()?;
+            found.as_ref().map(|it| it.offset)
+        };
+        for stage in statuses.iter_mut().flat_map(|it| &mut it.stages) {
+            let partitions = self.input_partitions(&stage.processor);
+            if !partitions.is_empty() && outdated.iter().all(|it| it.name != stage.processor.deployed.name) {
+                stage.ends = partitions.iter().map(end_of).collect();
+            }
+        }
+        statuses
+    }
+
+    /// The tasks that have not taken up their stage's latest record. A task that replaces another does so when that one has ended.
+    pub(crate) fn outdated_tasks(&self, pipelines: &[DeployedPipeline]) -> Vec<ReportKey> {
+        let stages = pipelines.iter().flat_map(|it| &it.stages);
+        let stages = Vec::from_iter(stages.filter_map(|it| self.deployments.processor(&it.name)));
+        let (layout, local, mut outdated) = (self.placement.layout(), self.board.reports(), Vec::new());
+        let (nodes, remote) = (layout.nodes(), self.reports.known.borrow());
+        for stage in stages {
+            for (partition, found) in layout.partitions(stage.deployed.deployment.input.as_str()) {
+                let Some(node) = nodes.iter().find(|it| Some(it.id) == found.leader && it.runs_plugins) else {
+                    continue;
+                };
+                let key = ReportKey {
+                    name: stage.deployed.name.clone(),
+                    partition,
+                    broker: node.id,
+                };
+                let reports = if node.id == self.placement.node() {
+                    &local
+                } else {
+                    &*remote
+                };
+                if reports
+                    .get(&key)
+                    .is_none_or(|it| it.assignment.deployment_offset < stage.offset)
+                {
+                    outdated.push(key);
+                }
+            }
+        }
+        outdated
+    }
+
+    fn input_partitions(&self, processor: &ProcessorStatus) -> Vec<TopicPartition> {
+        let input = &processor.deployed.deployment.input;
+        let partitions = self.placement.layout().partitions(input.as_str());
+        partitions
+            .into_iter()
+            .map(|(index, _)| input.partition(index))
+            .collect()
+    }
+}
