@@ -121,6 +121,8 @@ fn has_records(route: &str, method: &Method, rest_proxy: Option<Version>) -> boo
 fn needs_plugins(route: &str) -> bool {
     [
         "/api/v1/modules",
+        "/api/v1/pipeline-plan",
+        "/api/v1/pipelines",
         "/api/v1/processors",
         "/api/v1/stats/processors",
         "/api/v1/topics/{topic}/usage",
@@ -224,9 +226,14 @@ pub(crate) fn require_content_type(request: &Request) -> Result<(), Problem> {
     if !is_change || has_own_content_type(request.headers()) {
         return Ok(());
     }
-    Err(unsupported(
-        "missing or unsupported content type; set a header such as `content-type: application/json`",
-    ))
+    let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let usual = match route {
+        Some("/api/v1/pipelines/{name}") => "application/yaml",
+        _ => "application/json",
+    };
+    Err(unsupported(format!(
+        "missing or unsupported content type; set a header such as `content-type: {usual}`"
+    )))
 }
 
 pub(crate) fn has_own_content_type(headers: &HeaderMap) -> bool {

@@ -9,6 +9,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use model::{ErrorCode, TopicName};
+use pipeline::file::FileError;
 use plugin::ModuleError;
 use plugin::running::DeploymentError;
 use processors::coders::{ItemError, PluginUnavailable};
@@ -70,6 +71,34 @@ pub(crate) struct Document {
     /// Errors of individual records.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<IndexedError>,
+    /// No problem has both lists. Released clients know only the other one, so the routes of pipelines describe this one.
+    #[serde(rename = "errors", skip_serializing_if = "Vec::is_empty")]
+    #[schema(ignore)]
+    pipeline_errors: Vec<PipelineError>,
+}
+
+/// A mistake in the text of a pipeline.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
+pub(crate) struct PipelineError {
+    /// From 1.
+    line: usize,
+    /// From 1.
+    column: usize,
+    message: String,
+    /// What the line should probably be.
+    #[schema(required)]
+    corrected_line: Option<String>,
+}
+
+impl From<FileError> for PipelineError {
+    fn from(error: FileError) -> Self {
+        PipelineError {
+            line: error.line,
+            column: error.column,
+            message: error.message,
+            corrected_line: error.corrected_line,
+        }
+    }
 }
 
 /// The error of one record in a request.
@@ -131,6 +160,7 @@ impl Problem {
             next: None,
             topic: None,
             errors: Vec::new(),
+            pipeline_errors: Vec::new(),
         }))
     }
 
@@ -445,6 +475,11 @@ impl From<processors::Error> for Problem {
             Error::Client(error) => return error.into(),
             Error::Deployment(error) => return error.into(),
             Error::TopicPlugin { field, cause } => return Problem::from(cause).of_field(field),
+            Error::InvalidPipeline(errors) => {
+                let mut problem = Problem::unprocessable("invalid_pipeline", detail);
+                problem.0.pipeline_errors = errors.into_iter().map(PipelineError::from).collect();
+                return problem;
+            }
             Error::RedriveIncomplete { cause, .. } => {
                 let cause = RecordProblem::from(cause);
                 (cause.status, "redrive_incomplete", None, cause.retryable)
@@ -455,21 +490,27 @@ impl From<processors::Error> for Problem {
                     Refusal::ChangelogMissing => (StatusCode::CONFLICT, "changelog_missing"),
                     Refusal::CompactedInput => (StatusCode::CONFLICT, "compacted_input"),
                     Refusal::ConcurrentChange => (StatusCode::SERVICE_UNAVAILABLE, "concurrent_change"),
+                    Refusal::InPipeline => (StatusCode::CONFLICT, "in_pipeline"),
                     Refusal::InternalError => (StatusCode::INTERNAL_SERVER_ERROR, "internal_error"),
                     Refusal::IsShadow => (StatusCode::CONFLICT, "is_shadow"),
                     Refusal::ModuleDeleted => (StatusCode::CONFLICT, "module_deleted"),
                     Refusal::ModuleInUse => (StatusCode::CONFLICT, "module_in_use"),
                     Refusal::NameInUse => (StatusCode::CONFLICT, "name_in_use"),
+                    Refusal::NeedsReplay => (StatusCode::CONFLICT, "needs_replay"),
                     Refusal::NoPreviousVersion => (StatusCode::CONFLICT, "no_previous_version"),
                     Refusal::NoShadow => (StatusCode::NOT_FOUND, "no_shadow"),
                     Refusal::NoTopicPlugins => (StatusCode::NOT_FOUND, "no_topic_plugins"),
                     Refusal::NotFollowed => (StatusCode::GATEWAY_TIMEOUT, "not_followed"),
                     Refusal::NotReady => (StatusCode::SERVICE_UNAVAILABLE, "not_ready"),
                     Refusal::OffsetNotAvailable => (StatusCode::SERVICE_UNAVAILABLE, "offset_not_available"),
+                    Refusal::OutdatedBrokers => (StatusCode::CONFLICT, "outdated_brokers"),
                     Refusal::OutputInUse => (StatusCode::CONFLICT, "output_in_use"),
+                    Refusal::RepartitionedInput => (StatusCode::CONFLICT, "repartitioned_input"),
                     Refusal::TooManyProcessors => (StatusCode::CONFLICT, "too_many_processors"),
+                    Refusal::UnfinishedChange => (StatusCode::CONFLICT, "unfinished_change"),
                     Refusal::UnknownModule => (StatusCode::NOT_FOUND, "unknown_module"),
                     Refusal::UnknownModuleInField => (StatusCode::UNPROCESSABLE_ENTITY, "unknown_module"),
+                    Refusal::UnknownPipeline => (StatusCode::NOT_FOUND, "unknown_pipeline"),
                     Refusal::UnknownProcessor => (StatusCode::NOT_FOUND, "unknown_processor"),
                     Refusal::UnknownTopic => (StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic"),
                     Refusal::WrongWorld => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),

@@ -13,7 +13,7 @@ from plugin_files import upload
 from samples import ACTIVE_GROUP, GROUP, PROCESSOR, TOPIC
 
 FINDINGS_PER_ROUTE_MAX = 4
-CONSUMER = "sample-consumer"
+CONSUMER, PIPELINE = "sample-consumer", "sample-pipeline"
 
 
 def get(path):
@@ -29,6 +29,7 @@ def create_resources():
     spec = {"module": module, "input": TOPIC, "from": "latest", "output": "sample-output", "emit": "final"}
     spec["window"] = {"type": "tumbling", "size_ms": 1, "grace_ms": 0}
     call("PUT", f"/api/v1/processors/{PROCESSOR}", spec, ok=201)
+    call("PUT", f"/api/v1/pipelines/{PIPELINE}", samples.PIPELINE, ok=201)
     call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC], "limit": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}", {"name": CONSUMER, "consumer.request.timeout.ms": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}/instances/{CONSUMER}/assignments", {"partitions": [samples.PARTITION]}, ok=204)
@@ -36,7 +37,7 @@ def create_resources():
     return {
         "topics": TOPIC, "lags": TOPIC, "assignments": TOPIC, "groups": GROUP, "consumer-groups": GROUP,
         "consumers": CONSUMER, "instances": CONSUMER, "processors": PROCESSOR, "modules": module, "docs": "page.js",
-        "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"],
+        "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"], "pipelines": PIPELINE,
         "brokers": cluster["controller"], "replicas": cluster["controller"], "voters": cluster["controller"],
     }  # fmt: skip
 

@@ -18,7 +18,7 @@ TOOL_SECONDS_MAX = 300
 PYTHON_GENERATOR = {
     "post_hooks": [],
     # The generator knows only one media type for bytes.
-    "content_type_overrides": {"application/wasm": "application/octet-stream"},
+    "content_type_overrides": dict.fromkeys(["application/wasm", "application/yaml"], "application/octet-stream"),
 }
 
 

@@ -10,6 +10,7 @@ TOPIC, GROUP, PROCESSOR = "sample-topic", "sample-group", "sample-processor"
 # GROUP has no members, so that its offsets can be reset.
 ACTIVE_GROUP = "sample-active-group"
 PARTITION = {"topic": TOPIC, "partition": 0}
+PIPELINE = {"from": TOPIC, "start": "latest", "steps": [{"filter": "false"}], "to": "sample-results"}
 # Values for the fields of native bodies, where the schema alone does not give a valid one.
 FIELDS = {
     "topic": TOPIC, "topics": [TOPIC], "input": TOPIC, "output": "sample-output", "from": "earliest", "count": 2,
@@ -81,6 +82,8 @@ def request(route, names):
     parameters = [it for it in route.operation.get("parameters", []) if it["in"] == "query"]
     query = {it["name"]: value(it["schema"], it["name"], names) for it in parameters if it["required"] or it["name"] == "wait"}
     content = route.operation.get("requestBody", {}).get("content", {})
+    if "application/yaml" in content:
+        return Request(route, segments, query, {"content-type": "application/json"}, PIPELINE)
     if "application/json" in content:
         body = value(content["application/json"]["schema"], "", names)
         return Request(route, segments, query, {"content-type": "application/json"}, body)

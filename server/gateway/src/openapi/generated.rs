@@ -24,6 +24,7 @@ const TAGS: &[(&str, &str)] = &[
     ("topics", "Topics and their configuration"),
     ("groups", "Consumer groups"),
     ("transactions", "Atomic writes, and the transactions of all producers"),
+    ("pipelines", "Plan, apply and monitor pipelines"),
     ("processors", "Deploy, test, monitor and pause stream processors"),
     ("modules", "WebAssembly modules and topic plugins"),
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),

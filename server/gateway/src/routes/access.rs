@@ -16,7 +16,7 @@ use crate::gateway::{Gateway, Shared};
 use crate::guard;
 use crate::problem::Problem;
 
-/// The right that a route needs. The topic, group, transactional id or processor is the one in its path.
+/// The right that a route needs. The topic, group, transactional id, processor or pipeline is the one in its path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rule {
     Open,
@@ -32,6 +32,8 @@ pub enum Rule {
     Processor(Operation),
     /// What quotes a processor's records needs Describe on the processor and Read on its inputs.
     ProcessorRecords,
+    /// The topic `NAME.` stands for a pipeline, so one rule for that prefix covers it with its processors and internal topics.
+    Pipeline(Operation),
     /// The topic of the modules stands for them.
     Modules(Operation),
     /// AlterConfigs, Read and Write on the topic, because a plugin sees and changes its records.
@@ -95,6 +97,7 @@ impl Shared {
                 authorizer.check(caller, operation, Resource::TransactionalId(named("transactional_id")))
             }
             Rule::Processor(operation) => on_topic(operation, &format!("{}{CHANGELOG_SUFFIX}", named("name"))),
+            Rule::Pipeline(operation) => on_topic(operation, &format!("{}.", named("name"))),
             Rule::Modules(operation) => on_topic(operation, PLUGINS_TOPIC),
             Rule::TopicPlugins => [Operation::AlterConfigs, Operation::Read, Operation::Write]
                 .into_iter()

@@ -5,6 +5,7 @@ use axum::http::request::Parts;
 use client::CallContext;
 use model::{BrokerId, GroupId, TopicName};
 use plugin::deployment::CHANGELOG_SUFFIX;
+use plugin::pipeline::REPARTITION_SUFFIX;
 use plugin::{Digest, ProcessorName};
 use serde::de::DeserializeOwned;
 
@@ -73,7 +74,8 @@ impl FromRequestParts<Gateway> for NamedTopic {
     }
 }
 
-/// Like [`NamedTopic`], for a route that changes the records or partitions. Refuses the node's own topics and changelogs.
+/// Like [`NamedTopic`], for a route that changes the records or partitions. Refuses the node's own topics, changelogs and
+/// repartition topics.
 pub(crate) struct WritableTopic(pub(crate) TopicName);
 
 impl FromRequestParts<Gateway> for WritableTopic {
@@ -91,6 +93,9 @@ pub(super) fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(),
     let detail = match processor.filter(|name| gateway.plugins.processor(name).is_some()) {
         Some(name) => {
             format!("topic {topic} holds the state of processor {name}; to reset that state, replay the processor")
+        }
+        None if topic.as_str().ends_with(REPARTITION_SUFFIX) && gateway.plugins.write_rules().is_changelog(topic) => {
+            format!("topic {topic} carries records between the steps of a pipeline; to empty it, replay the pipeline")
         }
         None if is_own_topic(topic) => format!("topic {topic} is internal and cannot be changed through this API"),
         None => return Ok(()),

@@ -10,7 +10,7 @@ use client::clock::now;
 use model::Gather;
 use monitor::transaction_documents::OpenTransaction;
 use plugin::Deployment;
-use plugin::faults::Fault;
+use plugin::faults::{Fault, Impact};
 use plugin::running::{self, TaskPhase, TaskStatus};
 use plugin::tally::RecordCounts;
 use serde::Serialize;
@@ -267,23 +267,23 @@ pub(crate) async fn status(
     Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<ProcessorStatus>, Problem> {
-    let mut status = gateway.plugins.pipeline_status(&name).ok_or_else(|| unknown(&name))?;
+    let mut status = gateway
+        .plugins
+        .status_with_upstream(&name)
+        .ok_or_else(|| unknown(&name))?;
     gateway.hide_reasons(&context, &mut status);
     let mut shown = ProcessorStatus::show(&status);
-    let awaited = timeout(
-        TRANSACTION_LOOKUP_WAIT_MAX,
-        awaited_transaction(&gateway, &context, &status),
-    );
-    shown.warnings.extend(awaited.await.ok().flatten());
+    let awaited = awaited_transaction(&gateway, &context, &status).await;
+    shown.warnings.extend(awaited.map(ProcessorFault::show));
     Ok(Json(shown))
 }
 
 /// A warning that names an open transaction at which a running task has arrived.
-async fn awaited_transaction(
+pub(super) async fn awaited_transaction(
     gateway: &Gateway,
     context: &CallContext,
     status: &running::ProcessorStatus,
-) -> Option<ProcessorFault> {
+) -> Option<Fault> {
     let mut positions = BTreeMap::new();
     for task in status.tasks.iter().filter(|task| task.phase == TaskPhase::Running) {
         let sides = [
@@ -296,13 +296,15 @@ async fn awaited_transaction(
         }
     }
     let partitions = positions.keys().cloned().gather();
-    let open = gateway.client.open_transactions(context, &partitions).await;
+    let lookup = gateway.client.open_transactions(context, &partitions);
+    let open = timeout(TRANSACTION_LOOKUP_WAIT_MAX, lookup).await.ok()?;
     open.transactions.iter().find_map(|found| {
         let shown = OpenTransaction::from(found);
         let is_awaited = *positions.get(&found.partition)? >= found.first_offset;
-        (is_awaited && shown.age_ms.is_none_or(|it| it >= BRIEF_TRANSACTION_MS_MAX)).then(|| ProcessorFault {
+        (is_awaited && shown.age_ms.is_none_or(|it| it >= BRIEF_TRANSACTION_MS_MAX)).then(|| Fault {
             code: "open_transaction",
-            title: "The processor waits for an open transaction".to_owned(),
+            impact: Impact::Delayed,
+            condition: "waits for an open transaction",
             detail: format!("{}.", shown.holding_back(&found.partition)),
             remedy:
                 "It continues when the transaction ends. Check the producer, or use `millstream transaction abort`."

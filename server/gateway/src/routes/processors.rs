@@ -104,6 +104,10 @@ pub(crate) struct Processor {
     /// The processor whose shadow this one is.
     #[serde(skip_serializing_if = "Option::is_none")]
     shadow_of: Option<String>,
+    /// The pipeline that it belongs to. It then changes only with that pipeline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pipeline: Option<String>,
 }
 
 /// The module and configuration of a processor before their last change.
@@ -199,6 +203,7 @@ impl Processor {
                 config: shown_config(&previous.config, previous.module.map(|it| gateway.plugins.module(&it))),
             }),
             shadow_of: Shadow::primary_of(name, deployment).map(str::to_owned),
+            pipeline: deployment.pipeline().map(str::to_owned),
         }
     }
 }

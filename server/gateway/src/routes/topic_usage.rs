@@ -42,6 +42,10 @@ pub(crate) struct TopicProcessor {
     name: String,
     #[schema(inline)]
     role: TopicRole,
+    /// The pipeline that it belongs to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pipeline: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -51,6 +55,7 @@ enum TopicRole {
     Output,
     DeadLetter,
     Changelog,
+    Lookup,
 }
 
 /// A plugin that is bound to the topic.
@@ -119,14 +124,20 @@ fn processor(Deployed { name, deployment, .. }: &Deployed, topic: &TopicName) ->
     let (dead_letters, changelog) = (name.dead_letter_topic(), name.changelog_topic());
     let inputs = deployment.inputs().map(|topic| (TopicRole::Input, topic));
     let outputs = deployment.written_topics().map(|(_, topic)| (TopicRole::Output, topic));
+    let tables = deployment.lookup_topics().map(|topic| (TopicRole::Lookup, topic));
     let own = [
         (TopicRole::DeadLetter, &dead_letters),
         (TopicRole::Changelog, &changelog),
     ];
-    let (role, _) = inputs.chain(outputs).chain(own).find(|(_, used)| *used == topic)?;
+    let (role, _) = inputs
+        .chain(outputs)
+        .chain(tables)
+        .chain(own)
+        .find(|(_, used)| *used == topic)?;
     Some(TopicProcessor {
         name: name.to_string(),
         role,
+        pipeline: deployment.pipeline().map(str::to_owned),
     })
 }
 

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::*;
 use crate::arguments::{Cli, Verb};
 
-/// The name of a topic, of a group and of a processor.
+/// The name of a topic, a group, a processor and a pipeline.
 const SECRET: &str = "secret";
 const ATTEMPTS_MAX: usize = 500;
 

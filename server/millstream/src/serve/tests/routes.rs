@@ -20,6 +20,15 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
         Duration::from_secs(60),
     );
     producer.await.unwrap();
+    let pipeline = json!({"from": SECRET, "steps": [{"filter": "false"}], "to": "nothing"});
+    User::Anonymous
+        .until(
+            &cluster.http[0],
+            "PUT /api/v1/pipelines/secret",
+            pipeline.clone(),
+            SECRET,
+        )
+        .await;
     let routes = management_routes::compiled().with_all_others();
     assert!(routes.len() > 150);
     for (node, route) in cluster
@@ -38,6 +47,9 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
         let body = match route.rule {
             Rule::InBody if route.path.ends_with("/transactions") => {
                 json!({"writes": [{"topic": SECRET, "records": [{"value": 1}]}]})
+            }
+            Rule::InBody if route.path.ends_with("/pipeline-plan") => {
+                json!({"text": json!({"pipelines": {"new": pipeline}}).to_string()})
             }
             Rule::InBody if route.path.starts_with("/api") => json!({"name": "new"}),
             Rule::InBody => json!({"topic_name": "new"}),

@@ -1,0 +1,272 @@
+//! Routes to apply, read, pause, resume, replay and delete pipelines.
+
+pub(super) mod plan;
+pub(super) mod status;
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::{FromRequest, FromRequestParts, Request, State};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use plugin::Digest;
+use plugin::pipeline::PipelineName;
+use processors::{PipelineText, PlanAction};
+use utoipa::IntoParams;
+
+use self::plan::{InvalidPipeline, PipelinePlan};
+use self::status::PipelineSummary;
+use super::parameters::{Caller, Named, Parameters};
+use super::processors::expect_nothing;
+use crate::bodies::{JSON, SmallBody, essence, unsupported};
+use crate::gateway::Gateway;
+use crate::problem::{Document, Problem};
+
+const YAML: &str = "application/yaml";
+/// `text/plain` is missing, because any web page could send it.
+const YAML_TYPES: [&str; 4] = [YAML, "application/x-yaml", "text/yaml", "text/x-yaml"];
+
+#[derive(IntoParams)]
+#[into_params(parameter_in = Path)]
+#[expect(dead_code, reason = "it only documents the path")]
+struct PipelinePath {
+    /// The pipeline's name.
+    name: String,
+}
+
+/// The pipeline that the path names.
+pub(crate) struct NamedPipeline(PipelineName);
+
+impl FromRequestParts<Gateway> for NamedPipeline {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let Named(name) = Named::from_request_parts(parts, gateway).await?;
+        PipelineName::new(&name)
+            .map(NamedPipeline)
+            .map_err(|error| Problem::unprocessable("invalid_pipeline_name", error.to_string()))
+    }
+}
+
+/// The bytes as they came. The parser gives the line and column of a wrong encoding.
+pub(crate) struct PipelineBody {
+    body: SmallBody,
+    is_json: bool,
+}
+
+impl FromRequest<Gateway> for PipelineBody {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+        let said = essence(&request).unwrap_or_default().to_ascii_lowercase();
+        let is_json = said == JSON;
+        if !is_json && !YAML_TYPES.contains(&said.as_str()) {
+            return Err(unsupported(format!("the content type must be {YAML} or {JSON}")));
+        }
+        let body = SmallBody::raw(request, gateway).await?;
+        Ok(PipelineBody { body, is_json })
+    }
+}
+
+#[derive(Default, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ApplyParameters {
+    /// Return the plan, and change nothing.
+    #[param(required = false)]
+    dry_run: bool,
+    /// Discard the state and read the input again, if the change cannot keep the state.
+    #[param(required = false)]
+    replay: bool,
+    /// `PATH=SHA256`: the uploaded module for a path in the text. Without it, a path keeps the module that it has.
+    #[param(required = false)]
+    module: Vec<String>,
+}
+
+impl ApplyParameters {
+    /// Serde cannot read a repeated parameter.
+    fn read(pairs: Vec<(String, String)>) -> Result<Self, Problem> {
+        let mut read = ApplyParameters::default();
+        for (name, value) in pairs {
+            let invalid = |reason: &str| Problem::invalid(format!("invalid query: `{name}` {reason}"));
+            let flag = value.parse::<bool>().map_err(|_| invalid("must be true or false"));
+            match name.as_str() {
+                "dry_run" => read.dry_run = flag?,
+                "replay" => read.replay = flag?,
+                "module" => read.module.push(value),
+                _ => return Err(invalid("is unknown, expected one of dry_run, replay, module")),
+            }
+        }
+        Ok(read)
+    }
+
+    fn modules(&self) -> Result<BTreeMap<String, Digest>, Problem> {
+        let read = |pair: &String| -> Option<(String, Digest)> {
+            let (path, digest) = pair.rsplit_once('=')?;
+            Some((path.to_owned(), digest.parse().ok()?))
+        };
+        let modules: Option<BTreeMap<String, Digest>> = self.module.iter().map(read).collect();
+        modules.ok_or_else(|| Problem::invalid("invalid query: `module` must be PATH=SHA256"))
+    }
+}
+
+/// Apply a pipeline
+///
+/// The body is one pipeline, with `from` at its top level. Missing outputs are created. The response comes once no task runs an
+/// earlier version. An unchanged pipeline keeps its version, and a paused one stays paused. After an error, repeat the request.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "apply_pipeline",
+    params(PipelinePath, ApplyParameters),
+    request_body(content((String = "application/yaml"), (serde_json::Value = "application/json"))),
+    responses(
+        (status = 200, description = "What was done or, with `dry_run`, would be done", body = PipelinePlan),
+        (status = 201, description = "The pipeline was created", body = PipelinePlan),
+        (status = 409, description = "The change needs `replay`, or a name is in use", body = Document),
+        (status = 422, description = "The pipeline is invalid", body = InvalidPipeline, content_type = "application/problem+json"),
+    )
+)]
+pub(crate) async fn apply(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedPipeline(name): NamedPipeline,
+    Parameters(pairs): Parameters<Vec<(String, String)>>,
+    sent: PipelineBody,
+) -> Result<(StatusCode, Json<PipelinePlan>), Problem> {
+    let how = ApplyParameters::read(pairs)?;
+    let text = PipelineText {
+        name,
+        bytes: sent.body.bytes.clone(),
+        is_json: sent.is_json,
+        modules: how.modules()?,
+    };
+    let plan = match how.dry_run {
+        true => gateway.plugins.plan_pipeline(&context, text).await?,
+        false => gateway.plugins.apply_pipeline(context, text, how.replay).await?,
+    };
+    let status = match plan.action == PlanAction::Create && !how.dry_run {
+        true => StatusCode::CREATED,
+        false => StatusCode::OK,
+    };
+    Ok((status, Json(PipelinePlan::show(plan))))
+}
+
+/// Get a pipeline's text
+///
+/// The text is as it was written, with its comments and the `config` of its modules.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "read_pipeline",
+    params(PipelinePath),
+    responses(
+        (status = 200, description = "The text", content((String = "application/yaml"), (serde_json::Value = "application/json"))),
+    )
+)]
+pub(crate) async fn read(
+    State(gateway): State<Gateway>,
+    NamedPipeline(name): NamedPipeline,
+) -> Result<Response, Problem> {
+    let record = gateway.plugins.find_pipeline(&name)?.record;
+    let content_type = if record.is_json { JSON } else { YAML };
+    Ok(([(CONTENT_TYPE, content_type)], record.text.clone()).into_response())
+}
+
+/// Delete a pipeline
+///
+/// Also deletes its processors, changelogs, dead letters and repartition topics. The outputs are kept.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "delete_pipeline",
+    params(PipelinePath),
+    responses((status = 204, description = "The pipeline was deleted"))
+)]
+pub(crate) async fn delete(
+    State(gateway): State<Gateway>,
+    NamedPipeline(name): NamedPipeline,
+) -> Result<StatusCode, Problem> {
+    gateway.plugins.delete_pipeline(name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Pause a pipeline
+///
+/// State and positions are kept.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "pause_pipeline",
+    params(PipelinePath),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
+    responses((status = 200, description = "The pipeline is paused", body = PipelineSummary))
+)]
+pub(crate) async fn pause(
+    State(gateway): State<Gateway>,
+    NamedPipeline(name): NamedPipeline,
+    body: SmallBody,
+) -> Result<Json<PipelineSummary>, Problem> {
+    set_paused(&gateway, &name, &body, true).await
+}
+
+/// Resume a pipeline
+///
+/// Also restarts tasks that have stopped.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "resume_pipeline",
+    params(PipelinePath),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
+    responses((status = 200, description = "The pipeline was resumed", body = PipelineSummary))
+)]
+pub(crate) async fn resume(
+    State(gateway): State<Gateway>,
+    NamedPipeline(name): NamedPipeline,
+    body: SmallBody,
+) -> Result<Json<PipelineSummary>, Problem> {
+    set_paused(&gateway, &name, &body, false).await
+}
+
+async fn set_paused(
+    gateway: &Gateway,
+    name: &PipelineName,
+    body: &SmallBody,
+    paused: bool,
+) -> Result<Json<PipelineSummary>, Problem> {
+    expect_nothing(body)?;
+    gateway.plugins.set_pipeline_paused(name, paused).await?;
+    let status = gateway.plugins.pipeline_status(name).await?;
+    Ok(Json(PipelineSummary::show(&status)))
+}
+
+/// Replay a pipeline's input
+///
+/// Discards the state of all steps and begins at the pipeline's `start`, also if it was paused. Earlier results stay in their
+/// topics. After an error, repeat the request.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "replay_pipeline",
+    params(PipelinePath),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
+    responses((status = 200, description = "The replay has started", body = PipelinePlan))
+)]
+pub(crate) async fn replay(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    NamedPipeline(name): NamedPipeline,
+    body: SmallBody,
+) -> Result<Json<PipelinePlan>, Problem> {
+    expect_nothing(&body)?;
+    let plan = gateway.plugins.replay_pipeline(context, name).await?;
+    Ok(Json(PipelinePlan::show(plan)))
+}
+
+/// Get the JSON Schema of a pipeline file
+///
+/// Editors use it to complete and check a file.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "read_pipeline_schema",
+    responses((status = 200, description = "The schema", body = serde_json::Value))
+)]
+pub(crate) async fn schema() -> Response {
+    ([(CONTENT_TYPE, JSON)], pipeline::file::SCHEMA).into_response()
+}
