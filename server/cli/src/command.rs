@@ -3,15 +3,18 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{cluster, config, group, health, topic, transaction, wasm};
+use crate::{cluster, config, group, health, pipeline, topic, transaction, wasm};
 
 /// A parsed command.
 #[derive(Debug)]
 pub enum Command {
+    Apply(pipeline::ApplyArgs),
     Cluster(cluster::Verb),
     Config(config::Verb),
     Group(group::Verb),
     Health(health::HealthArgs),
+    Pipeline(pipeline::PipelineArgs),
+    Plan(pipeline::PlanArgs),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
     Wasm(wasm::WasmArgs),
@@ -21,10 +24,13 @@ impl Command {
     /// The future is boxed so that this crate compiles it. The caller would compile the body of an `async fn`.
     pub fn run(self, options: &ClusterArgs) -> Pin<Box<dyn Future<Output = anyhow::Result<()>> + '_>> {
         match self {
+            Command::Apply(args) => Box::pin(pipeline::apply(options, args)),
             Command::Cluster(verb) => Box::pin(cluster::run(options, verb)),
             Command::Config(verb) => Box::pin(config::run(options, verb)),
             Command::Group(verb) => Box::pin(group::run(options, verb)),
             Command::Health(args) => Box::pin(health::run(options, args)),
+            Command::Pipeline(args) => Box::pin(pipeline::run(options, args)),
+            Command::Plan(args) => Box::pin(pipeline::plan(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),
             Command::Wasm(args) => Box::pin(wasm::run(options, args)),

@@ -70,12 +70,16 @@ pub enum HttpError {
     /// Like `Refused`, for status 404.
     #[error("{0}")]
     NotFound(String),
+    /// Like `Refused`, with the mistakes in the text of a pipeline.
+    #[error("{summary}")]
+    InvalidPipeline { summary: String, errors: Vec<Value> },
 }
 
 /// A request body.
 pub(crate) enum Payload {
     Nothing,
     Json(Value),
+    Yaml(String),
     Module(Bytes),
 }
 
@@ -128,6 +132,10 @@ impl HttpClient {
             self.url
         );
         Ok(())
+    }
+
+    pub(crate) fn waiting_longer(self, more: Duration) -> Self {
+        HttpClient::new(self.url, self.timeout.saturating_add(more))
     }
 
     pub(crate) fn url(&self) -> &Uri {
@@ -216,6 +224,7 @@ impl HttpClient {
             // The API requires a content type even without a body, to block cross-site requests.
             Payload::Nothing => ("application/json", Bytes::new()),
             Payload::Json(value) => ("application/json", Bytes::from(value.to_string())),
+            Payload::Yaml(text) => ("application/yaml", Bytes::from(text)),
             Payload::Module(bytes) => ("application/wasm", bytes),
         };
         let request = Request::builder()
@@ -232,10 +241,16 @@ impl HttpClient {
             return Ok(response);
         }
         let body = collect(response).await.unwrap_or_default();
+        let summary = refusal(status, &body);
         if status == StatusCode::NOT_FOUND {
-            return Err(HttpError::NotFound(refusal(status, &body)).into());
+            return Err(HttpError::NotFound(summary).into());
         }
-        Err(HttpError::Refused(refusal(status, &body)).into())
+        let problem: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if problem["code"] == "invalid_pipeline" {
+            let errors = items(&problem["errors"]).to_vec();
+            return Err(HttpError::InvalidPipeline { summary, errors }.into());
+        }
+        Err(HttpError::Refused(summary).into())
     }
 }
 
@@ -250,6 +265,15 @@ async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
 /// The items of an array in a response. Any other value has none.
 pub(crate) fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[][..], Vec::as_slice)
+}
+
+/// For a value in a query.
+pub(crate) fn percent_encoded(text: &str) -> String {
+    let encoded = text.bytes().map(|byte| match byte.is_ascii_alphanumeric() {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    });
+    encoded.collect()
 }
 
 /// Parses a base URL: plain HTTP, a host, and optionally the path prefix of a reverse proxy.

@@ -17,6 +17,7 @@ pub mod man;
 pub mod offset_argument;
 pub mod options;
 pub mod output;
+pub mod pipeline;
 mod size;
 pub mod stop;
 pub mod time;

@@ -10,7 +10,7 @@ mod language;
 mod logs;
 mod operation;
 mod reprocess;
-mod show;
+pub(crate) mod show;
 mod test;
 
 use std::path::PathBuf;
@@ -25,6 +25,8 @@ use crate::digest;
 use crate::http::{HttpArgs, HttpClient, Payload, items};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{print_json, print_line, tell};
+
+pub(crate) use self::deploy::read_module;
 
 #[derive(Args, Debug)]
 pub struct WasmArgs {

@@ -63,6 +63,10 @@ pub(crate) enum Verb {
     /// Inspect log files, rebuild indexes, and import or export Apache Kafka data. Needs no running node.
     #[command(subcommand)]
     Log(commands::log::Verb),
+    Plan(cli::pipeline::PlanArgs),
+    Apply(cli::pipeline::ApplyArgs),
+    /// Monitor, pause, replay and delete pipelines. `apply` creates and changes them.
+    Pipeline(cli::pipeline::PipelineArgs),
     /// Build, deploy and monitor WebAssembly plugins.
     Wasm(cli::wasm::WasmArgs),
     /// Print a shell completion script.

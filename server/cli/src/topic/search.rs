@@ -13,7 +13,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::config::topic_name;
-use crate::http::{HttpArgs, HttpClient, Payload, items};
+use crate::http::{HttpArgs, HttpClient, Payload, items, percent_encoded};
 use crate::options::{ClusterArgs, IsolationArgs, OutputArgs};
 use crate::output::{counted, print_line, tell};
 use crate::time::time_argument;
@@ -179,14 +179,6 @@ impl Summary {
         let offline = items(offline).iter();
         self.offline = offline.map(|index| format!("{topic}-{index}")).collect();
     }
-}
-
-fn percent_encoded(text: &str) -> String {
-    let encoded = text.bytes().map(|byte| match byte.is_ascii_alphanumeric() {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    });
-    encoded.collect()
 }
 
 fn raw<'a>(fields: &Fields<'a>, name: &str) -> &'a str {

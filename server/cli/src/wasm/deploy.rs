@@ -281,7 +281,7 @@ pub(super) async fn upload(api: &HttpClient, file: &Path) -> anyhow::Result<Valu
     api.upload(bytes).await
 }
 
-fn read_module(file: &Path) -> anyhow::Result<Bytes> {
+pub(crate) fn read_module(file: &Path) -> anyhow::Result<Bytes> {
     let read = || format!("reading {}", file.display());
     anyhow::ensure!(
         file.try_exists().with_context(read)?,

@@ -12,12 +12,12 @@ use crate::size::shown_size;
 const DIGEST_SHOWN: usize = 12;
 
 /// A string field of an object.
-pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
+pub(crate) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or("-")
 }
 
 /// A field of any type as a table cell.
-pub(super) fn cell(value: &Value, name: &str) -> String {
+pub(crate) fn cell(value: &Value, name: &str) -> String {
     match &value[name] {
         Value::Null => "-".to_owned(),
         // Modules supply some of these texts. They must not break the table or control the terminal.
@@ -27,7 +27,7 @@ pub(super) fn cell(value: &Value, name: &str) -> String {
 }
 
 /// A field with milliseconds since 1970 as a table cell.
-pub(super) fn time(value: &Value, name: &str) -> String {
+pub(crate) fn time(value: &Value, name: &str) -> String {
     value[name].as_i64().map_or_else(|| cell(value, name), utc)
 }
 
@@ -138,6 +138,7 @@ pub(super) fn processor(processor: &Value) -> anyhow::Result<()> {
     let list = |name: &str| joined(items(&processor[name]).iter().filter_map(Value::as_str), ", ");
     let rows = [
         ("kind", cell(processor, "kind")),
+        ("pipeline", cell(processor, "pipeline")),
         ("module", cell(processor, "module")),
         ("input", cell(processor, "input")),
         ("from", start_position(text(processor, "from"))),
@@ -240,10 +241,21 @@ pub(super) fn notes(status: &Value) -> Vec<String> {
             ));
         }
     }
+    lines.extend(faults(status));
+    lines
+}
+
+/// The faults of a processor or a pipeline, then its warnings.
+pub(crate) fn faults(status: &Value) -> Vec<String> {
+    let mut lines = Vec::new();
     for (list, label) in [("faults", ""), ("warnings", " (warning)")] {
         for fault in items(&status[list]) {
             let [code, title, detail, remedy] = ["code", "title", "detail", "remedy"].map(|name| cell(fault, name));
-            lines.push(format!("\n{code}{label}: {title}. {detail}\n  {remedy}"));
+            let place = fault["processor"]
+                .as_str()
+                .map(|name| format!(" in {name}"))
+                .unwrap_or_default();
+            lines.push(format!("\n{code}{place}{label}: {title}. {detail}\n  {remedy}"));
         }
     }
     lines

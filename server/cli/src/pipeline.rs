@@ -1,0 +1,149 @@
+//! `plan`, `apply` and `pipeline`: manage pipelines through a node's HTTP API.
+
+mod apply;
+mod file;
+mod show;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use hyper::Method;
+use plugin::pipeline::PipelineName;
+
+use crate::http::{HttpArgs, HttpClient, Payload, items};
+use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
+use crate::output::{print_json, print_line, tell};
+
+pub use self::apply::{ApplyArgs, PlanArgs};
+pub(crate) use self::apply::{apply, plan};
+
+/// In addition to `--timeout`, for a request that waits for tasks to end and replaces topics.
+const CHANGE_WAIT: Duration = Duration::from_secs(60);
+
+#[derive(Args, Debug)]
+pub struct PipelineArgs {
+    #[command(flatten)]
+    api: HttpArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand, Debug)]
+enum Verb {
+    /// List pipelines.
+    List {
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Show the state and lag of a pipeline, the record counts of each step, and its faults.
+    Status {
+        #[command(flatten)]
+        pipeline: Named,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Print the text of a pipeline as it was applied.
+    Show {
+        #[command(flatten)]
+        pipeline: Named,
+    },
+    /// Pause a pipeline. State and positions are kept.
+    Pause {
+        #[command(flatten)]
+        pipeline: Named,
+    },
+    /// Resume a paused or failed pipeline.
+    Resume {
+        #[command(flatten)]
+        pipeline: Named,
+    },
+    /// Discard a pipeline's state and process its input again. Earlier results stay in their topics.
+    Replay {
+        #[command(flatten)]
+        pipeline: Named,
+        #[command(flatten)]
+        confirm: ConfirmArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Delete a pipeline with its state and its dead letters. Its output topics are kept.
+    Delete {
+        #[command(flatten)]
+        pipeline: Named,
+        #[command(flatten)]
+        confirm: ConfirmArgs,
+    },
+}
+
+#[derive(Args, Debug)]
+struct Named {
+    /// Pipeline name.
+    #[arg(value_parser = PipelineName::new)]
+    name: PipelineName,
+}
+
+pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Result<()> {
+    let api = args.api.client(cluster).await?;
+    match args.verb {
+        Verb::List { output } => {
+            let found = api.get("/api/v1/pipelines").await?;
+            let rows = items(&found["pipelines"]);
+            match output.is_json() {
+                true => print_json(&rows.into()),
+                false => show::pipelines(rows).print(),
+            }
+        }
+        Verb::Status { pipeline, output } => {
+            let status = api.get(&path(pipeline.name.as_str(), "/status")).await?;
+            match output.is_json() {
+                true => print_json(&status),
+                false => show::status(&status),
+            }
+        }
+        Verb::Show { pipeline } => {
+            let target = path(pipeline.name.as_str(), "");
+            let (_, body) = api.send_unparsed(Method::GET, &target, Payload::Nothing).await?;
+            let text = String::from_utf8_lossy(&body);
+            print_line(text.strip_suffix('\n').unwrap_or(&text))
+        }
+        Verb::Pause { pipeline } => switch(&api, &pipeline.name, "/pause", "paused").await,
+        Verb::Resume { pipeline } => switch(&api, &pipeline.name, "/resume", "resumed").await,
+        Verb::Replay {
+            pipeline: Named { name },
+            confirm,
+            output,
+        } => {
+            confirm.confirm(&format!("discarding the state of pipeline {name}"))?;
+            let (api, target) = (api.waiting_longer(CHANGE_WAIT), path(name.as_str(), "/replay"));
+            let (_, plan) = api.send(Method::POST, &target, Payload::Nothing).await?;
+            show::warn(&plan);
+            tell(&format!("{name} is replaying"));
+            match output.is_json() {
+                true => print_json(&plan),
+                false => Ok(()),
+            }
+        }
+        Verb::Delete {
+            pipeline: Named { name },
+            confirm,
+        } => {
+            confirm.confirm(&format!("deleting pipeline {name} with its state and its dead letters"))?;
+            let (api, target) = (api.waiting_longer(CHANGE_WAIT), path(name.as_str(), ""));
+            api.send(Method::DELETE, &target, Payload::Nothing).await?;
+            tell(&format!("{name} deleted"));
+            Ok(())
+        }
+    }
+}
+
+async fn switch(api: &HttpClient, name: &PipelineName, route: &str, done: &str) -> anyhow::Result<()> {
+    api.send(Method::POST, &path(name.as_str(), route), Payload::Nothing)
+        .await?;
+    tell(&format!("{name} {done}"));
+    Ok(())
+}
+
+/// Pipeline names need no URL escaping.
+fn path(name: &str, rest: &str) -> String {
+    format!("/api/v1/pipelines/{name}{rest}")
+}

@@ -1,0 +1,353 @@
+"""The routes and the commands that plan, apply and manage pipelines. What their steps compute is tested elsewhere."""
+
+import contextlib
+import hashlib
+import json
+import pathlib
+import secrets
+import subprocess
+import tempfile
+
+import server
+from api import JSON, TOPICS, base, call, case, connection, own_node, read, records, topic, wait_ready, write
+
+YAML = {"content-type": "application/yaml"}
+COMMAND_SECONDS_MAX = 200
+KILLS_MAX = 20
+TOTALS = """\
+# What each user has paid.
+from: {source}
+steps:
+  - filter: value.amount > 0
+  - key: value.user
+  - aggregate:
+      name: paid
+      window: {{ type: global }}
+      fields:
+        total: sum(value.amount)
+to: {name}-out
+"""
+
+
+def new_name():
+    return f"http-{secrets.token_hex(6)}"
+
+
+def topics_of(prefix):
+    return {it["name"]: it for it in call("GET", f"/api/v1/topics?prefix={prefix}", ok=200).json["topics"]}
+
+
+def configs_of(name):
+    return {it["name"]: it["value"] for it in call("GET", f"/api/v1/topics/{name}/configs", ok=200).json["configs"]}
+
+
+def settled(name):
+    """Waits until the pipeline has no lag, and returns that status."""
+    last = {}
+
+    def is_settled():
+        last.update(call("GET", f"/api/v1/pipelines/{name}/status", ok=200).json)
+        assert last["state"] != "failed", last
+        return last["lag"] == 0
+
+    server.wait_for(is_settled, f"{name} has no lag")
+    return last
+
+
+class Totals:
+    def __init__(self):
+        self.name, self.source = new_name(), topic(2)
+        self.path, self.text = f"/api/v1/pipelines/{self.name}", TOTALS.format(name=self.name, source=self.source)
+        TOPICS.append(f"{self.name}-out")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        call("DELETE", self.path)
+
+    def put(self, query="", ok=None):
+        return call("PUT", self.path + query, self.text, YAML, ok=ok)
+
+    def edit(self, old, new):
+        assert old in self.text
+        self.text = self.text.replace(old, new)
+
+    def post(self, verb):
+        return call("POST", f"{self.path}/{verb}", {})
+
+    def status(self):
+        return call("GET", f"{self.path}/status", ok=200).json
+
+    def pay(self, *amounts):
+        write(self.source, [{"value": {"user": "ada", "shop": "corner", "amount": it}} for it in amounts])
+
+    def results(self):
+        """The latest total of each key. It is read once, so a lag of 0 that comes too early fails the test."""
+        settled(self.name)
+        return {it["key"]: it["value"]["total"] for it in read(f"{self.name}-out", "?from=earliest")["records"]}
+
+    def versions(self):
+        stages = [f"/api/v1/processors/{it['name']}" for it in self.status()["processors"]]
+        return [call("GET", stage, ok=200).json["version"] for stage in stages]
+
+
+@case
+def a_pipeline_is_planned_applied_edited_replayed_and_deleted():
+    with Totals() as totals:
+        name = totals.name
+        plan = totals.put("?dry_run=true", ok=200).json
+        assert (plan["action"], topics_of(name)) == ("create", {}), plan
+        call("GET", totals.path).problem(404, "unknown_pipeline")
+        assert totals.put(ok=201).json == plan
+        assert {it["name"]: it["partitions"] for it in plan["create_topics"]} == dict.fromkeys(topics_of(name), 2), plan
+        assert [it["name"] for it in plan["create_topics"] if not it["internal"]] == [f"{name}-out"], plan
+        kept = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+        assert kept.items() <= configs_of(f"{name}.paid.repartition").items()
+        totals.pay(10, -1, 5)
+        assert totals.results() == {"ada": 15}
+        status = totals.status()
+        steps = [(it["kind"], it["line"], it["processor"], it["received"]) for it in status["steps"]]
+        source, paid = f"{name}.source", f"{name}.paid"
+        assert steps == [("filter", 4, source, 3), ("key", 5, source, 2), ("aggregate", 6, paid, 2)], status
+        assert (status["state"], status["faults"], status["warnings"]) == ("running", [], []), status
+        [listed] = [it for it in call("GET", "/api/v1/pipelines", ok=200).json["pipelines"] if it["name"] == name]
+        assert (listed["from"], listed["steps"], listed["guarantee"]) == (totals.source, 3, "exactly_once"), listed
+
+        assert totals.put("?replay=true", ok=200).json["action"] == "none"
+        totals.edit("has paid", "has spent")
+        assert (totals.put(ok=200).json["action"], totals.versions()) == ("update", [1, 1])
+        answer = call("GET", totals.path, ok=200)
+        assert (answer.text, answer.headers["content-type"]) == (totals.text, "application/yaml")
+        totals.edit("> 0", "> 5")
+        assert (totals.put(ok=200).json["version"], totals.versions()) == (2, [2, 1])
+        totals.pay(5, 6)
+        assert totals.results() == {"ada": 21}
+
+        assert totals.post("pause").json["state"] == "paused"
+        totals.edit("value.user", "value.shop")
+        plan = totals.put("?dry_run=true", ok=200).json
+        assert plan["needs_replay"] and "paid" in plan["loses_state"][0], plan
+        totals.put().problem(409, "needs_replay")
+        assert totals.put("?replay=true", ok=200).json["action"] == "replay"
+        assert totals.status()["state"] == "paused"
+        assert totals.post("resume").json["state"] != "paused"
+        assert totals.results() == {"ada": 21, "corner": 16}
+        assert totals.post("replay").json["version"] == 4
+        assert totals.results()["corner"] == 16
+        assert [it["code"] for it in totals.status()["warnings"]] == ["repeated_output"]
+
+        call("DELETE", totals.path, ok=204)
+        assert list(topics_of(name)) == [f"{name}-out"]
+        call("GET", f"/api/v1/processors/{paid}").problem(404, "unknown_processor")
+
+
+@case
+def a_pipeline_that_cannot_run_is_refused_and_changes_nothing():
+    with Totals() as totals:
+        name, table, copy = totals.name, topic(), f"/api/v1/processors/{totals.name}.mine"
+
+        def refusal(old, new, status, code):
+            return call("PUT", totals.path, totals.text.replace(old, new), YAML).problem(status, code)
+
+        [error] = refusal("- filter", "- fitler", 422, "invalid_pipeline")["errors"]
+        assert (error["line"], error["column"]) == (4, 5) and "filter" in error["message"], error
+        assert "topics" in refusal(totals.source, f"{name}-none", 422, "unknown_topic")["detail"]
+        lookup = f"steps:\n  - lookup: {{ topic: {table}, key: key, as: row }}"
+        assert f"topic alter {table} --set cleanup.policy=compact" in refusal("steps:", lookup, 422, "invalid_field")["detail"]
+        for kind in ("text/plain", "application/xml"):
+            answer = call("PUT", totals.path, totals.text, {"content-type": kind})
+            assert "application/yaml" in answer.problem(415, "unsupported_media_type")["detail"]
+        assert topics_of(name) == {}
+
+        foreign = f"/api/v1/topics/{name}.paid.repartition"
+        call("POST", "/api/v1/topics", {"name": f"{name}.paid.repartition"}, ok=201)
+        totals.put().problem(409, "name_in_use")
+        call("DELETE", totals.path).problem(404, "unknown_pipeline")
+        call("DELETE", foreign, ok=204)
+        back = {"input": table, "output": totals.source, "from": "latest", "rekey": {"field": ""}}
+        for processor, to, status, code in (
+            (copy, f"{name}-out", 409, "name_in_use"),
+            (f"/api/v1/processors/{name}-back", table, 422, "invalid_field"),
+        ):
+            TOPICS.append(call("PUT", processor, back, ok=201).json["dead_letter_topic"])
+            detail = refusal(f"{name}-out", to, status, code)["detail"]
+            assert processor.rpartition("/")[2] in detail and "--allow" not in detail, detail
+            call("DELETE", processor, ok=204)
+
+
+@case
+def the_parts_of_a_pipeline_change_only_with_it():
+    with Totals() as totals:
+        name, table = totals.name, topic(**{"cleanup.policy": "compact"})
+        totals.edit("  - key:", f"  - lookup: {{ topic: {table}, key: value.user, as: row }}\n  - key:")
+        totals.put(ok=201)
+        source, paid = (f"/api/v1/processors/{name}.{it}" for it in ("source", "paid"))
+        assert call("GET", paid, ok=200).json["pipeline"] == name
+        copy = {"input": totals.source, "output": f"{name}-out", "from": "earliest", "rekey": {"field": ""}}
+        for method, path, body in (
+            ("PUT", paid, copy),
+            ("PUT", f"/api/v1/processors/{name}.mine", copy),
+            ("DELETE", paid, None),
+            ("PUT", f"{paid}/shadow", {}),
+            ("POST", f"{paid}/replay", {"from": "earliest"}),
+            *(("POST", f"{paid}/{verb}", {}) for verb in ("pause", "resume", "rollback")),
+        ):
+            call(method, path, body).problem(409, "in_pipeline")
+        repartition = f"{name}.paid.repartition"
+        call("PUT", f"/api/v1/processors/{name}-mine", copy | {"output": repartition}).problem(422, "invalid_field")
+        other = totals.text.replace(f"{name}-out", repartition)
+        call("PUT", f"{totals.path}-other", other, YAML).problem(409, "name_in_use")
+        call("DELETE", records(repartition), {"partitions": [{"partition": 0}]}).problem(409, "internal_topic")
+        usage = call("GET", f"/api/v1/topics/{table}/usage", ok=200).json["processors"]
+        assert usage == [{"name": f"{name}.source", "role": "lookup", "pipeline": name}], usage
+
+        totals.pay(7)
+        write(totals.source, [{"value": {"user": "bea"}}])
+        rejecting = settled(name)["steps"][0]
+        assert rejecting["rejected"] == 1 and "amount" in rejecting["last_rejection"], rejecting
+        totals.edit("value.amount > 0", "'true'")
+        totals.edit("  - lookup", "  - set:\n      amount: value.?amount.orValue(1)\n  - lookup")
+        totals.put(ok=200)
+        call("POST", f"{paid}/redrive", {}).problem(409, "repartitioned_input")
+        assert call("POST", f"{source}/redrive", {}, ok=200).json["sent"] == 1
+        assert totals.results() == {"ada": 7, "bea": 1}
+        assert [it["value"] for it in call("GET", f"{paid}/state?key=ada", ok=200).json["entries"]] == [{"total": 7}]
+
+
+@case
+def a_pipeline_and_a_file_can_be_json():
+    assert "pipelines" in call("GET", "/api/v1/pipeline-schema", ok=200).json["properties"]
+    with Totals() as totals:
+        pipeline = {"from": totals.source, "steps": [{"filter": "value.amount > 0"}], "to": f"{totals.name}-out"}
+        text = json.dumps(pipeline, indent=1)
+        call("PUT", totals.path, text, JSON, ok=201)
+        answer = call("GET", totals.path, ok=200)
+        assert (answer.text, answer.headers["content-type"]) == (text, "application/json")
+        file = {"topics": {totals.source: {"partitions": 3}}, "pipelines": {totals.name: pipeline}}
+        plan = call("POST", "/api/v1/pipeline-plan", {"text": json.dumps(file)}, ok=200).json
+        assert [(it["current_partitions"], it["partitions"]) for it in plan["topics"]] == [(2, 3)], plan
+        assert not plan["pipelines"][0]["needs_replay"] and topics_of(totals.source)[totals.source]["partitions"] == 2
+
+
+FILE = """\
+topics:
+  NAME-logs: { partitions: 2, configs: { retention.ms: -1 } }
+pipelines:
+  NAME-counts:
+    from: NAME-errors
+    steps:
+      - aggregate:
+          window: { type: global }
+          fields:
+            errors: count()
+    to: NAME-totals
+  NAME-filter:
+    # Only errors go on.
+    from: NAME-logs
+    steps:
+      - wasm: { module: modules/route.wasm, config: { text: ERROR } }
+    to: NAME-errors
+"""
+
+
+def millstream(*words, code=0):
+    """Returns the standard output and the standard error."""
+    command = [server.binary(), *words, "--http", base()]
+    ended = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_SECONDS_MAX)
+    assert ended.returncode == code, f"{words} exited with {ended.returncode}:\n{ended.stdout}{ended.stderr}"
+    return ended.stdout, ended.stderr
+
+
+@case
+def the_commands_plan_a_whole_file_before_they_change_anything():
+    name = new_name()
+    counts, errors = f"{name}-counts", f"{name}-filter"
+    TOPICS.extend(f"{name}-{it}" for it in ("logs", "errors", "totals"))
+    with tempfile.TemporaryDirectory() as directory:
+        path, text = pathlib.Path(directory) / "errors.yaml", FILE.replace("NAME", name)
+        # An empty custom section makes it a module that the node does not have.
+        module = (server.ROOT / "demo/route-by-text.wasm").read_bytes() + bytes([0, len(name) + 1, len(name)]) + name.encode()
+        (path.parent / "modules").mkdir()
+        (path.parent / "modules/route.wasm").write_bytes(module)
+        module_path = f"/api/v1/modules/{hashlib.sha256(module).hexdigest()}"
+
+        def run(command, *options, old="", new="", code=0):
+            path.write_text(text.replace(old, new))
+            return millstream(command, path, *options, code=code)
+
+        _, told = run("apply", old="- aggregate", new="- agregate", code=1)
+        assert f"{path}:7:9: " in told and "- agregate:" in told, told
+        assert "does not exist" in run("apply", old=f"from: {name}-errors", new=f"from: {name}-none", code=1)[1]
+        plan = json.loads(run("plan", "-o", "json")[0])
+        assert ([it["name"] for it in plan["pipelines"]], plan["uploads"]) == ([errors, counts], ["modules/route.wasm"])
+        assert topics_of(name) == {} and call("GET", module_path).status == 404
+
+        run("apply")
+        assert "nothing to change" in run("apply")[0]
+        assert f"{path}:16:" in run("apply", old="text: ERROR", new="txet: ERROR", code=1)[1]
+        assert configs_of(f"{name}-logs")["retention.ms"] == "-1"
+        call("DELETE", module_path).problem(409, "module_in_use")
+        write(f"{name}-logs", [{"key": "web", "value": it} for it in ("ERROR a", "INFO b", "ERROR c")])
+        settled(errors)
+        settled(counts)
+        assert read(f"{name}-totals", "?from=earliest")["records"][-1]["value"] == {"errors": 2}
+        assert "key: key" in run("apply", old="topics:", new=f"topics:\n  {name}-errors: {{ partitions: 3 }}", code=1)[1]
+        run("apply", old="partitions: 2", new="partitions: 3")
+        assert "keeps its 3 partitions" in run("apply")[1]
+        assert "--replay" in run("apply", old="count()", new="count(key == 'web')", code=1)[1]
+        assert "is replaying" in run("apply", "--replay", old="count()", new="count(key == 'web')")[1]
+
+    assert millstream("pipeline", "show", errors)[0].startswith("# Only errors go on.\nfrom:")
+    millstream("pipeline", "pause", counts)
+    assert [counts, "paused", "2"] in [line.split()[:3] for line in millstream("pipeline", "list")[0].splitlines()]
+    millstream("pipeline", "resume", counts)
+    assert "--yes" in millstream("pipeline", "replay", errors, code=1)[1]
+    assert f"{counts}.aggregate reads" in millstream("pipeline", "replay", errors, "--yes")[1]
+    status, _ = millstream("pipeline", "status", counts)
+    assert "RECEIVED" in status and f"repeated_input in {counts}.aggregate" in status and "--allow" not in status, status
+    for pipeline in (counts, errors):
+        millstream("pipeline", "delete", pipeline, "--yes")
+    assert sorted(topics_of(name)) == [f"{name}-{it}" for it in ("errors", "logs", "totals")]
+    call("DELETE", module_path, ok=204)
+
+
+def kill_during(node, totals, method, route):
+    """Kills the node as soon as it shows the change as unfinished, or else after the change. Returns the next status."""
+    version = totals.status()["version"]
+
+    def status():
+        answer = call("GET", f"{totals.path}/status")
+        return answer.json if answer.status == 200 else None
+
+    with contextlib.closing(connection()) as asking:
+        asking.request(method, totals.path + route, "{}", JSON)
+        server.wait_for(lambda: not (it := status()) or it["faults"] or it["version"] > version, "the change has begun")
+        node.kill()
+    node.start()
+    wait_ready()
+    return status()
+
+
+@case
+def an_interrupted_change_is_a_fault_until_the_next_apply():
+    with own_node() as node, Totals() as totals:
+        totals.put(ok=201)
+        totals.pay(10, 5)
+        for method, route in (("POST", "/replay"), ("DELETE", "")):
+            for _ in range(KILLS_MAX):
+                assert totals.results() == {"ada": 15}
+                status = kill_during(node, totals, method, route)
+                if status and any(it["code"] == "unfinished_change" for it in status["faults"]):
+                    break
+                assert totals.put().status in (200, 201)
+            else:
+                raise AssertionError(f"no kill has interrupted {method} {route}")
+            found = status["state"], status["lag"], [it["code"] for it in status["faults"]]
+            assert found == ("failed", None, ["unfinished_change"]), status
+            assert {it["state"] for it in status["processors"]} <= {"paused", "failed"}, status
+            assert totals.name in call("GET", "/api/v1/cluster/health", ok=200).text
+            totals.post("resume").problem(409, "unfinished_change")
+            assert totals.put().status in (200, 201)
+        totals.pay(1)
+        assert (totals.results(), totals.status()["faults"]) == ({"ada": 16}, [])
