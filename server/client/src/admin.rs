@@ -12,6 +12,7 @@ mod elections;
 mod groups;
 mod health;
 mod http_listeners;
+mod kafka_cluster;
 mod moves;
 mod node_report;
 mod offsets;

@@ -120,9 +120,15 @@ impl Client {
     /// # Errors
     /// If no address is reachable.
     pub async fn connect(bootstrap: &[String], options: Options) -> Result<Self, Error> {
-        let client = Client::build(bootstrap.to_vec(), None, options);
+        let client = Client::remote(bootstrap, options);
         client.any_broker(None).await?;
         Ok(client)
+    }
+
+    /// Like [`Client::connect`], but connects at the first call.
+    #[must_use]
+    pub fn remote(bootstrap: &[String], options: Options) -> Self {
+        Client::build(bootstrap.to_vec(), None, options)
     }
 
     /// Creates a client inside a node. Requests for `broker_id` go directly to `node`.

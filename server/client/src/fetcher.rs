@@ -116,7 +116,7 @@ pub struct Fetched {
     pub high_watermark: Offset,
     /// The log start offset, if the leader reported it.
     pub log_start: Option<Offset>,
-    /// When the records arrived. Apache Kafka and releases before 0.3.0 do not tell.
+    /// When the records arrived. Apache Kafka and releases before 0.3.0 do not tell. Outside a node, append times stand in.
     pub arrivals: Arrivals,
     /// How many of the offsets up to `next` belong to markers and aborted records.
     pub hidden_offsets: i64,
@@ -219,6 +219,11 @@ impl Client {
                 let is_over = left.is_zero() && (nothing_skipped || position >= end);
                 let has_advanced = !records.is_empty() || !(needs_records || nothing_skipped);
                 if has_advanced || is_over {
+                    let arrivals = if limits.wants_arrivals && self.local_id().is_none() {
+                        answer.arrivals_or_append_times()
+                    } else {
+                        answer.arrivals
+                    };
                     return Ok(Fetched {
                         records,
                         next,
@@ -227,7 +232,7 @@ impl Client {
                         last_stable_offset: answer.last_stable_offset,
                         high_watermark: answer.high_watermark,
                         log_start: answer.log_start,
-                        arrivals: answer.arrivals,
+                        arrivals,
                         hidden_offsets,
                     });
                 }

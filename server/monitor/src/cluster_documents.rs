@@ -122,8 +122,8 @@ pub struct ClusterFault {
     /// `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
     /// `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
     /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
-    /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`
-    /// or `processor_fault`.
+    /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
+    /// `processor_fault` or `worker_disconnected`.
     pub code: &'static str,
     /// `critical` if requests fail or readers are stuck now, otherwise `warning`.
     pub severity: &'static str,
@@ -324,7 +324,14 @@ impl From<&admin::Quorum> for QuorumStatus {
 
 impl From<&ClusterState> for ClusterHealth {
     fn from(state: &ClusterState) -> Self {
-        let faults = state.faults().into_iter().map(|fault| ClusterFault {
+        ClusterHealth::new(state.faults())
+    }
+}
+
+impl ClusterHealth {
+    #[must_use]
+    pub fn new(faults: Vec<admin::ClusterFault>) -> Self {
+        let faults = faults.into_iter().map(|fault| ClusterFault {
             code: fault.kind.code(),
             severity: if fault.kind.is_critical() {
                 "critical"

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use client::admin::GroupSample;
+use client::admin::{ClusterState, GroupSample};
 use client::{CallContext, Client};
 use model::{GroupId, Monotonic, Offset, TopicPartition};
 use plugin::running::ProcessorStatus;
@@ -36,6 +36,9 @@ const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Returns the status of all processors, or `None` while the node does not know them yet.
 pub type ProcessorSource = Box<dyn Fn() -> Option<Vec<ProcessorStatus>> + Send + Sync>;
 
+/// Adds to a sample what only this node knows.
+type Completion = Box<dyn Fn(&mut ClusterState) + Send + Sync>;
+
 /// Why there is no current sample. All requests that wait for it get the same error.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
@@ -48,6 +51,7 @@ pub enum Error {
 pub struct Monitor {
     client: Client,
     processors: ProcessorSource,
+    complete: Completion,
     history_file: Option<PathBuf>,
     started: Instant,
     stats: Arc<RwLock<Stats>>,
@@ -72,6 +76,7 @@ impl Monitor {
         Monitor {
             client,
             processors,
+            complete: Box::new(|_| {}),
             history_file,
             started: Instant::now(),
             stats: Arc::default(),
@@ -80,6 +85,13 @@ impl Monitor {
             outcome: watch::Sender::new(Outcome { ticket: 0, size: Ok(0) }),
             all_read_full_cursors: AtomicBool::new(false),
         }
+    }
+
+    /// Lets `complete` add to each sample what only this node knows.
+    #[must_use]
+    pub fn completing(self, complete: impl Fn(&mut ClusterState) + Send + Sync + 'static) -> Self {
+        let complete = Box::new(complete);
+        Monitor { complete, ..self }
     }
 
     /// Whether every node is known to accept leader epochs and the topic's mark in a cursor. During an upgrade, a load balancer may send the next
@@ -180,11 +192,12 @@ impl Monitor {
 
     /// Replaces `groups` with those of the new sample.
     async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Error> {
-        let sample = self
+        let mut sample = self
             .client
             .sample_cluster(&CallContext::node(), groups)
             .await
             .map_err(Arc::new)?;
+        (self.complete)(&mut sample.state);
         if !sample.reports.is_empty() {
             self.all_read_full_cursors
                 .store(!sample.has_older_release, Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! Opens every outgoing connection of a node or a command.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use protocol::Text;
@@ -44,6 +45,15 @@ impl Connector {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         Ok(Box::new(socket))
+    }
+
+    /// The address that this machine has in a connection to `address`.
+    ///
+    /// # Errors
+    /// See [`Connector::stream`].
+    pub async fn local_ip(&self, address: &str) -> io::Result<IpAddr> {
+        let socket = tokio::time::timeout(CONNECT_WAIT_MAX, TcpStream::connect(address)).await??;
+        Ok(socket.local_addr()?.ip())
     }
 
     /// Connects to the Kafka listener at `host:port`, and fetches its supported API versions.

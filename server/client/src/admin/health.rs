@@ -21,6 +21,7 @@ const LOCAL_HOSTS: [&str; 4] = ["localhost", "127.0.0.1", "0.0.0.0", "[::1]"];
 /// The kinds of faults, worst first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FaultKind {
+    WorkerDisconnected,
     NoQuorum,
     OfflinePartitions,
     UnderMinInSync,
@@ -48,6 +49,7 @@ impl FaultKind {
     #[must_use]
     pub const fn code(self) -> &'static str {
         match self {
+            FaultKind::WorkerDisconnected => "worker_disconnected",
             FaultKind::NoQuorum => "no_quorum",
             FaultKind::OfflinePartitions => "offline_partitions",
             FaultKind::UnderMinInSync => "under_min_isr_partitions",
@@ -102,6 +104,7 @@ impl ClusterFault {
     }
 }
 
+const KAFKA_REMEDY: &str = "Check the nodes of the Kafka cluster, and repair it with Kafka's own tools.";
 const ELECT_REMEDY: &str = "If that data is gone, `millstream cluster elect --unclean` elects the most complete of the \
     other logs, and loses the records that it lacks.";
 const ONLY_REPLICA_REMEDY: &str = "If a partition's only replica is gone, delete the topic. Or restart the partition \
@@ -152,6 +155,13 @@ impl ClusterState {
                 "Start a majority of the voters, and check that all nodes reach their controller listeners. If a majority is \
                  lost for good, stop a surviving controller and run `millstream cluster recover --config FILE` there.",
             )),
+        }
+        if self.is_apache_kafka {
+            // Kafka never founds a cluster by itself, and our cluster commands are not made for it.
+            faults.retain(|it| it.kind != FaultKind::StandaloneConfiguration);
+            for fault in faults.iter_mut().filter(|it| it.remedy.contains("`millstream cluster")) {
+                KAFKA_REMEDY.clone_into(&mut fault.remedy);
+            }
         }
         faults.sort_by_key(|fault| fault.kind);
         faults

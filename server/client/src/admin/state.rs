@@ -30,6 +30,8 @@ pub struct ClusterState {
     pub reported_faults: Vec<ClusterFault>,
     /// The transactions that hold partitions back.
     pub open_transactions: Vec<OpenTransaction>,
+    /// Whether all nodes are known to run Apache Kafka. A worker sets it.
+    pub is_apache_kafka: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

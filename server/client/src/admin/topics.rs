@@ -210,11 +210,26 @@ impl Client {
                 let row = row.ok_or_else(|| lacking(ApiKey::DeleteTopics, name))?;
                 Error::check(row.error_code, row.error_message.as_deref(), || {
                     format!("deleting topic {name}")
-                })
+                })?;
+                Ok(row.topic_id)
             })
             .await;
+        if let (Ok(id), None) = (&deleted, self.local_id()) {
+            Box::pin(self.await_deletion(context, name, *id)).await;
+        }
         self.routing().forget_topic(name);
-        deleted
+        deleted.map(drop)
+    }
+
+    /// A Kafka broker answers before it has applied the deletion. The caller's next request would still find the topic.
+    async fn await_deletion(&self, context: &CallContext, name: &TopicName, id: TopicId) {
+        let mut retry = Retry::within(VISIBLE_WAIT_MAX);
+        loop {
+            let is_shown = self.ask_topic(context, name, false).await.is_ok_and(|it| it.id == id);
+            if !is_shown || !retry.pause().await {
+                return;
+            }
+        }
     }
 
     /// Increases a topic's partition count to `count`. This changes which partition a key maps to.

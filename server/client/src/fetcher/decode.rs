@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use model::record_batch::{BatchError, Batches, ControlType, Record, RecordHeader, records};
-use model::{LeaderEpoch, Offset, TopicPartition};
+use model::record_batch::{BatchError, Batches, ControlType, Record, RecordHeader, TimestampType, records};
+use model::{Arrival, Arrivals, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use protocol::messages::fetch_response::AbortedTransaction;
 
 use super::fetch::PartitionAnswer;
@@ -41,6 +41,15 @@ impl PartitionAnswer {
         read.map_err(|damage| damage.of(partition))
     }
 
+    /// Apache Kafka reports no arrivals. In a topic with `LogAppendTime`, the batches have them.
+    pub(super) fn arrivals_or_append_times(&self) -> Arrivals {
+        if self.arrivals.as_slice().is_empty() {
+            append_times(&self.records)
+        } else {
+            self.arrivals.clone()
+        }
+    }
+
     /// Returns an incremental decoder that starts at `position`.
     pub(super) fn decoding(&self, position: Offset, isolation: Isolation) -> Decoding<'_> {
         let aborted: &[AbortedTransaction] = match isolation {
@@ -49,6 +58,19 @@ impl PartitionAnswer {
         };
         Decoding::new(&self.records, position, aborted)
     }
+}
+
+fn append_times(batches: &[u8]) -> Arrivals {
+    Batches::new(batches)
+        .map_while(|batch| Some(batch.ok()?.header))
+        .filter(|header| header.attributes.timestamp_type() == TimestampType::LogAppendTime)
+        .filter_map(|header| {
+            Some(Arrival::new(
+                header.next_offset(),
+                Timestamp::from_wire(header.max_timestamp)?,
+            ))
+        })
+        .collect()
 }
 
 /// A batch that cannot be read, at this offset or after it.
@@ -262,6 +284,17 @@ mod tests {
             base_offset: Offset::new(base_offset),
             ..BatchOptions::default()
         }
+    }
+
+    #[test]
+    fn only_append_times_count_as_arrivals() {
+        let appended = BatchOptions {
+            log_append_time: Some(Timestamp::from_millis(7_500)),
+            ..options(0)
+        };
+        let arrivals = append_times(&[batch(appended, &["a", "b"]), batch(options(2), &["c"])].concat());
+        assert_eq!(arrivals.time_of(Offset::new(1)), Some(Timestamp::from_millis(8_000)));
+        assert_eq!(arrivals.time_of(Offset::new(2)), None);
     }
 
     fn transactional(base_offset: i64, producer: i64) -> BatchOptions {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::{ErrorCode, Gather, GroupId, TopicName, TopicPartition};
 use protocol::messages::heartbeat_request::HeartbeatRequest;
 use protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
@@ -46,6 +47,17 @@ pub struct MemberGeneration {
 }
 
 impl Membership {
+    fn without_partitions(options: &GroupMemberOptions, joined: &JoinGroupResponse) -> Self {
+        Membership {
+            group: options.group.clone(),
+            instance_id: options.instance_id.clone(),
+            generation: joined.generation_id,
+            member_id: joined.member_id.to_string(),
+            assigned: BTreeSet::new(),
+            partition_counts: BTreeMap::new(),
+        }
+    }
+
     /// For [`crate::TransactionalProducer::send_offsets`].
     #[must_use]
     pub fn member_generation(&self) -> MemberGeneration {
@@ -95,14 +107,11 @@ pub(super) async fn join(
     options: &GroupMemberOptions,
     member_id: &mut String,
 ) -> Result<Membership, Error> {
-    let wait = client.options().call_wait_max;
-    let mut joined = retrying(wait, || join_group(client, context, options, member_id.clone())).await?;
-    if joined.error_code == ErrorCode::MemberIdRequired.code() {
-        *member_id = joined.member_id.to_string();
-        joined = retrying(wait, || join_group(client, context, options, member_id.clone())).await?;
-    }
-    Error::check(joined.error_code, None, || format!("joining group {}", options.group))?;
-    *member_id = joined.member_id.to_string();
+    let metadata = wire::encode_subscription(&options.topics)
+        .map_err(|_| Error::Invalid("the subscription is too long to be encoded".to_owned()))?;
+    let names = Vec::from_iter(options.assignors.iter().map(|assignor| assignor.name()));
+    let request = join_request(options, PROTOCOL_TYPE, &names, &metadata);
+    let joined = obtain_generation(client, context, options, &request, member_id).await?;
     // Only the leader is told the members.
     let members = subscriptions(&joined);
     let partition_counts = partition_counts(client, context, &members).await?;
@@ -111,16 +120,94 @@ pub(super) async fn join(
     } else {
         Vec::new()
     };
-    let sync = || sync_group(client, context, options, &joined, assignments.clone());
-    let assigned = retrying(wait, sync).await?;
+    let sync = || sync_group(client, context, options, PROTOCOL_TYPE, &joined, assignments.clone());
+    let assignment = retrying(client.options().call_wait_max, sync).await?;
+    let assigned = wire::assigned_partitions(&assignment);
     Ok(Membership {
-        group: options.group.clone(),
-        instance_id: options.instance_id.clone(),
-        generation: joined.generation_id,
-        member_id: member_id.clone(),
-        assigned,
+        assigned: assigned.ok_or_else(|| Error::lacking(ApiKey::SyncGroup, "a valid assignment"))?,
         partition_counts,
+        ..Membership::without_partitions(options, &joined)
     })
+}
+
+impl Client {
+    /// Joins a group whose members share something other than partitions, under a `protocol` of their own. The leader calls
+    /// `assign` with the `metadata` of all members, and each member receives the result. An empty `member_id` joins as a new
+    /// member and is set to the assigned id.
+    ///
+    /// # Errors
+    /// An error from the coordinator or from [`Client::call`]. After [`Error::ends_generation`], join again.
+    pub async fn join_with_protocol(
+        &self,
+        context: &CallContext,
+        options: &GroupMemberOptions,
+        protocol: &str,
+        metadata: &Bytes,
+        member_id: &mut String,
+        assign: impl FnOnce(Vec<Bytes>) -> Bytes,
+    ) -> Result<(Membership, Bytes), Error> {
+        let request = join_request(options, protocol, &[protocol], metadata);
+        let joined = obtain_generation(self, context, options, &request, member_id).await?;
+        let mut assignments = Vec::new();
+        if joined.leader == joined.member_id {
+            let assignment = assign(joined.members.iter().map(|it| it.metadata.clone()).collect());
+            assignments.extend(joined.members.iter().map(|it| SyncGroupRequestAssignment {
+                member_id: it.member_id.clone(),
+                assignment: assignment.clone(),
+                ..Default::default()
+            }));
+        }
+        let sync = || sync_group(self, context, options, protocol, &joined, assignments.clone());
+        let assignment = retrying(self.options().call_wait_max, sync).await?;
+        Ok((Membership::without_partitions(options, &joined), assignment))
+    }
+}
+
+/// A JoinGroup request without the member's id.
+fn join_request(
+    options: &GroupMemberOptions,
+    protocol_type: &str,
+    names: &[&str],
+    metadata: &Bytes,
+) -> JoinGroupRequest {
+    let protocols = names.iter().map(|name| JoinGroupRequestProtocol {
+        name: Text::from(*name),
+        metadata: metadata.clone(),
+        ..Default::default()
+    });
+    JoinGroupRequest {
+        group_id: Text::from(options.group.as_str()),
+        session_timeout_ms: wire_millis(options.session_timeout),
+        rebalance_timeout_ms: wire_millis(options.rebalance_timeout),
+        group_instance_id: options.instance_id.as_ref().map(Text::from),
+        protocol_type: Text::from(protocol_type),
+        protocols: protocols.collect(),
+        ..Default::default()
+    }
+}
+
+async fn obtain_generation(
+    client: &Client,
+    context: &CallContext,
+    options: &GroupMemberOptions,
+    request: &JoinGroupRequest,
+    member_id: &mut String,
+) -> Result<JoinGroupResponse, Error> {
+    let wait = client.options().call_wait_max;
+    let mut joined = retrying(wait, || {
+        join_group(client, context, options, request, member_id.clone())
+    })
+    .await?;
+    if joined.error_code == ErrorCode::MemberIdRequired.code() {
+        *member_id = joined.member_id.to_string();
+        joined = retrying(wait, || {
+            join_group(client, context, options, request, member_id.clone())
+        })
+        .await?;
+    }
+    Error::check(joined.error_code, None, || format!("joining group {}", options.group))?;
+    *member_id = joined.member_id.to_string();
+    Ok(joined)
 }
 
 /// Sends one JoinGroup request. MEMBER_ID_REQUIRED is returned as a normal response.
@@ -128,24 +215,12 @@ async fn join_group(
     client: &Client,
     context: &CallContext,
     options: &GroupMemberOptions,
+    request: &JoinGroupRequest,
     member_id: String,
 ) -> Result<JoinGroupResponse, Error> {
-    let metadata = wire::encode_subscription(&options.topics)
-        .map_err(|_| Error::Invalid("the subscription is too long to be encoded".to_owned()))?;
-    let protocols = options.assignors.iter().map(|assignor| JoinGroupRequestProtocol {
-        name: Text::from(assignor.name()),
-        metadata: metadata.clone(),
-        ..Default::default()
-    });
     let request = JoinGroupRequest {
-        group_id: Text::from(options.group.as_str()),
-        session_timeout_ms: wire_millis(options.session_timeout),
-        rebalance_timeout_ms: wire_millis(options.rebalance_timeout),
         member_id: Text::from(member_id),
-        group_instance_id: options.instance_id.as_ref().map(Text::from),
-        protocol_type: Text::from(PROTOCOL_TYPE),
-        protocols: protocols.collect(),
-        ..Default::default()
+        ..request.clone()
     };
     let target = Target::CoordinatorOf(options.group.clone());
     let wait = options.rebalance_timeout.max(options.session_timeout) + ANSWER_SLACK;
@@ -221,15 +296,16 @@ async fn sync_group(
     client: &Client,
     context: &CallContext,
     options: &GroupMemberOptions,
+    protocol_type: &str,
     joined: &JoinGroupResponse,
     assignments: Vec<SyncGroupRequestAssignment>,
-) -> Result<BTreeSet<TopicPartition>, Error> {
+) -> Result<Bytes, Error> {
     let request = SyncGroupRequest {
         group_id: Text::from(options.group.as_str()),
         generation_id: joined.generation_id,
         member_id: joined.member_id.clone(),
         group_instance_id: options.instance_id.as_ref().map(Text::from),
-        protocol_type: Some(Text::from(PROTOCOL_TYPE)),
+        protocol_type: Some(Text::from(protocol_type)),
         protocol_name: joined.protocol_name.clone(),
         assignments,
         ..Default::default()
@@ -242,6 +318,5 @@ async fn sync_group(
     let response = answer_of!(response, SyncGroup);
     Error::check(response.error_code, None, || format!("joining group {}", options.group))
         .inspect_err(|error| client.invalidate_route(&target, error))?;
-    wire::assigned_partitions(&response.assignment)
-        .ok_or_else(|| Error::lacking(ApiKey::SyncGroup, "a valid assignment"))
+    Ok(response.assignment)
 }

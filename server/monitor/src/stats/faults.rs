@@ -129,6 +129,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         .map_or(SubjectKind::Cluster.named(""), |id| SubjectKind::Broker.named(id));
     let (id, count) = (&subject.name, fault.partitions.len());
     let title = match fault.kind {
+        FaultKind::WorkerDisconnected => "This worker runs no tasks".to_owned(),
         FaultKind::NoQuorum => "The cluster has no active controller".to_owned(),
         FaultKind::OfflinePartitions => counted(count, "offline partition"),
         FaultKind::UnderMinInSync => format!("Too few in-sync replicas in {}", counted(count, "partition")),
