@@ -4,6 +4,7 @@
 //! are interchangeable. Every call handles a batch. Plugin replies are untrusted until [`batch`], [`output`] or their
 //! `check` methods have validated them.
 
+pub mod assignment;
 pub mod batch;
 pub mod builtin;
 // One source file for the SDK and the server, so that plugins and the HTTP API accept the same times.

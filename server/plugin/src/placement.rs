@@ -1,8 +1,12 @@
 //! Where the tasks of processors run. A broker answers from its metadata: a task runs on the leader of its input partition.
+//! A worker answers from the metadata of the cluster beside it, and from the [assignment](crate::assignment) of its group.
 
+use std::net::SocketAddr;
 use std::pin::Pin;
 
 use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+
+use crate::deployment::ProcessorName;
 
 /// Resolves at the first change after its creation. To miss no change, create it before you read the state.
 pub type NextChange = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -14,6 +18,16 @@ pub trait Placement: Send + Sync {
     fn layout(&self) -> Box<dyn Layout>;
 
     fn next_change(&self) -> NextChange;
+
+    /// Whether this node runs beside Apache Kafka, where only transactions fence.
+    fn is_worker(&self) -> bool {
+        false
+    }
+
+    /// Resolves when the layout has the topics that exist now, or after a few seconds. A broker's layout is never far behind.
+    fn refresh(&self) -> NextChange {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// The cluster at one moment.
@@ -38,8 +52,24 @@ pub trait Layout: Send + Sync {
             .collect()
     }
 
+    /// The tasks of a processor, one for each partition of its input. The leader of each is the node that runs it.
+    fn tasks(&self, _name: &ProcessorName, input: &str) -> Vec<(PartitionIndex, PartitionLayout)> {
+        self.partitions(input)
+    }
+
+    /// Whether other nodes may run tasks and make changes.
     fn has_several_nodes(&self) -> bool {
         self.nodes().len() > 1
+    }
+
+    /// Why this worker must run no task and make no change.
+    fn fault(&self) -> Option<String> {
+        None
+    }
+
+    /// Where this worker reaches the HTTP API of another.
+    fn http_addresses(&self, _worker: BrokerId) -> Vec<SocketAddr> {
+        Vec::new()
     }
 }
 
@@ -59,7 +89,7 @@ pub struct TopicLayout {
 
 #[derive(Clone, Debug)]
 pub struct PartitionLayout {
-    /// The node that runs the tasks which read this partition. `None` while it is offline.
+    /// `None` while the partition is offline, or no node has the task.
     pub leader: Option<BrokerId>,
     /// It rises with each new leader, and fences the tasks of earlier ones.
     pub leader_epoch: LeaderEpoch,

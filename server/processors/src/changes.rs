@@ -12,6 +12,7 @@ mod reprocessing;
 mod shadow;
 mod start;
 mod topics;
+mod transactional;
 mod uploads;
 
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub use deploying::Omitted;
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;
 pub use topics::check_time;
+pub(crate) use transactional::{Copies, check_transactions};
 
 /// Maximum time a request waits for deployments to load.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -73,11 +75,14 @@ impl<'a> Writer<'a> {
             modules_end: Offset::ZERO,
             deployments_end: Offset::ZERO,
         };
-        if let Some(broker) = client.local_id()
+        if let Some(fault) = plugins.worker_fault() {
+            return Err(Error::new(Refusal::NotReady, fault));
+        }
+        if let Some(broker) = client.local_id().or(plugins.worker_id())
             && has_other_brokers(plugins, context).await
         {
             topics::ensure_internal_topic(&writer, &InternalTopic::Deployments.partition().topic).await?;
-            writer.deployments_end = lock::acquire(client, context, broker).await?;
+            writer.deployments_end = lock::acquire(plugins, broker).await?;
             writer.holder = Some(broker);
         } else {
             writer.deployments_end = InternalTopic::Deployments.end(client, context).await?;
@@ -89,6 +94,7 @@ impl<'a> Writer<'a> {
         InternalTopic::Deployments
             .await_followed(plugins, writer.deployments_end)
             .await?;
+        plugins.placement.refresh().await;
         Ok(writer)
     }
 
@@ -176,7 +182,8 @@ impl<'a> Writer<'a> {
             InternalTopic::Modules => &mut self.modules_end,
             InternalTopic::Deployments => &mut self.deployments_end,
         };
-        match topic.append(&self.plugins.client, self.context, end, entries).await? {
+        let (client, worker) = (&self.plugins.client, self.plugins.worker_id());
+        match topic.append(client, self.context, worker, end, entries).await? {
             Append::Committed => Ok(()),
             Append::Conflict => Err(lock::concurrent_change()),
         }
@@ -187,9 +194,9 @@ impl Drop for Writer<'_> {
     fn drop(&mut self) {
         if self.holder.is_some() {
             let (client, context) = (self.plugins.client.clone(), self.context.clone());
-            let (turn, end) = (self.turn.take(), self.deployments_end);
+            let (turn, worker, end) = (self.turn.take(), self.plugins.worker_id(), self.deployments_end);
             tokio::spawn(async move {
-                lock::release(&client, &context, end).await;
+                lock::release(&client, &context, worker, end).await;
                 drop(turn);
             });
         }
@@ -216,7 +223,7 @@ impl Plugins {
 /// answer is skipped, so that reads go on during a failover.
 async fn follow_other_nodes(plugins: &Plugins) -> Result<(), Error> {
     let context = &plugins.context;
-    if !has_other_brokers(plugins, context).await {
+    if plugins.worker_fault().is_some() || !has_other_brokers(plugins, context).await {
         return Ok(());
     }
     let follow = |topic: InternalTopic| async move {
@@ -233,7 +240,7 @@ async fn follow_other_nodes(plugins: &Plugins) -> Result<(), Error> {
 
 async fn has_other_brokers(plugins: &Plugins, context: &CallContext) -> bool {
     let Some(local) = plugins.client.local_id() else {
-        return false;
+        return plugins.placement.is_worker();
     };
     let live = plugins.client.live_nodes(context).await;
     !live.is_ok_and(|nodes| nodes.iter().all(|node| node.id == local))

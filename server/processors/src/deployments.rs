@@ -32,6 +32,8 @@ use crate::validator_pool::ValidatorPool;
 /// The maximum wait for the tasks of a new deployment to resolve their start offsets. The deployment then counts as
 /// applied anyway.
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Workers need a rebalance and a transaction for that.
+const WORKER_SETTLE_WAIT_MAX: Duration = Duration::from_secs(11);
 
 /// A processor with its logs and measurements.
 #[derive(Clone)]
@@ -299,21 +301,37 @@ impl Follower for Deployments {
     async fn settled(&self) {
         let Some(processors) = self.all() else { return };
         let generation = *self.generation.borrow();
-        if self.settled.swap(generation, Ordering::Relaxed) == generation {
+        let (previous, is_worker) = (
+            self.settled.swap(generation, Ordering::Relaxed),
+            self.placement.is_worker(),
+        );
+        // No request waits for the deployments that a worker finds at its start.
+        if previous == generation || (is_worker && previous == 0) {
             return;
         }
         let settled = async {
             self.board.settled(generation).await;
             let layout = self.placement.layout();
-            for Processor { deployed, offset, .. } in &processors {
-                if *offset >= self.followed_to() {
+            for processor in &processors {
+                let Processor { deployed, offset, .. } = processor;
+                if *offset < self.followed_to() {
+                    continue;
+                }
+                if is_worker {
+                    self.reports.settled_on_workers(&*self.placement, processor).await;
+                } else {
                     self.reports
                         .settled(&*layout, deployed, *offset, self.placement.node())
                         .await;
                 }
             }
         };
-        if tokio::time::timeout(SETTLE_WAIT_MAX, settled).await.is_err() {
+        let wait = if is_worker {
+            WORKER_SETTLE_WAIT_MAX
+        } else {
+            SETTLE_WAIT_MAX
+        };
+        if tokio::time::timeout(wait, settled).await.is_err() {
             info!("some tasks are slow to start");
         }
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use client::{CallContext, Client, Error, FetchLimits, Fetched, Isolation, Start};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, LOCK_KEY};
 use plugin::placement::{Layout, Placement};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -90,6 +91,11 @@ pub(crate) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
                 back_off.reset();
                 position = Start::Resume(fetched.next, fetched.epoch);
                 let is_end = fetched.next >= fetched.end;
+                let is_change = |record: &Record| record.key.as_deref() != Some(LOCK_KEY);
+                if source.topic == DEPLOYMENTS_TOPIC && fetched.records.iter().any(is_change) {
+                    // A deployment names topics that were created just before it.
+                    source.placement.refresh().await;
+                }
                 take(&follower, fetched).await;
                 source.reached.fetch_or(is_end, Ordering::AcqRel);
                 source.progress.send_replace(());
@@ -159,7 +165,11 @@ impl Source {
             isolation,
             wants_arrivals: false,
         };
-        let mut fetched = self.client.fetch(&self.context, &partition, position, &limits).await?;
+        // The changes of workers are transactions, and the next one waits until this node has passed their markers.
+        let mut fetched = self
+            .client
+            .fetch_step(&self.context, &partition, position, &limits)
+            .await?;
         fetched.end = fetched.end.max(end.unwrap_or_default());
         Ok(fetched)
     }

@@ -15,6 +15,7 @@ use crate::plugins::Plugins;
 
 impl Plugins {
     /// The faults for `cluster health`. A processor's are reported by one broker: the first that is up and has a task of it.
+    /// Each worker reports all, because it is asked alone.
     #[must_use]
     pub fn faults(&self) -> Vec<ClusterFault> {
         let (id, layout, mut found) = (self.placement.node(), self.placement.layout(), Vec::new());
@@ -33,7 +34,7 @@ impl Plugins {
             };
             let lasting = faults
                 .into_iter()
-                .filter(|it| reporter == Some(id) && it.impact != Impact::Delayed);
+                .filter(|it| (reporter == Some(id) || self.placement.is_worker()) && it.impact != Impact::Delayed);
             found.extend(lasting.map(|fault| ClusterFault {
                 kind: FaultKind::Processor,
                 detail: format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail),

@@ -33,6 +33,7 @@ mod runtime;
 mod tasks;
 mod trials;
 mod validator_pool;
+mod worker;
 mod written;
 
 pub use changes::{Omitted, Shadow, ShadowChanges, Stored, check_time};
@@ -40,3 +41,4 @@ pub use committer::{Committer, Committing};
 pub use error::{Error, Refusal, blocking};
 pub use plugins::Plugins;
 pub use runtime::{Runtime, RuntimeParts};
+pub use worker::{Worker, WorkerError, WorkerParts};

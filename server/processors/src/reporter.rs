@@ -25,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum wait for written reports to be read back. After it, they are written again.
 const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Reports can be written again, so the topic prefers availability. Small segments keep it quick to read at startup.
-const TOPIC_CONFIGS: [(&str, &str); 4] = [
+pub(crate) const TOPIC_CONFIGS: [(&str, &str); 4] = [
     ("cleanup.policy", "compact"),
     ("min.insync.replicas", "1"),
     ("segment.bytes", "4194304"),
@@ -77,11 +77,14 @@ impl Reporter {
 
     /// New and changed reports, and tombstones for tasks that have left this broker or whose broker was removed.
     fn differences(&self) -> Vec<ProduceRecord> {
-        let (nodes, own) = (self.placement.layout().nodes(), self.board.reports());
+        let layout = self.placement.layout();
+        // A worker without its group does not know which others have joined.
+        let (nodes, knows_all, own) = (layout.nodes(), layout.fault().is_none(), self.board.reports());
         let known = self.reports.known.borrow();
         let changed = own.iter().filter(|(key, report)| known.get(key) != Some(report));
         let gone = known.keys().filter(|key| {
-            let is_ours = key.broker == self.placement.node() || nodes.iter().all(|it| it.id != key.broker);
+            let is_ours =
+                key.broker == self.placement.node() || (knows_all && nodes.iter().all(|it| it.id != key.broker));
             is_ours && !own.contains_key(key)
         });
         let records = changed.map(|(key, _)| key).chain(gone).map(|key| ProduceRecord {

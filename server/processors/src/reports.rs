@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex};
 use plugin::ProcessorName;
-use plugin::placement::{Layout, PartitionLayout};
+use plugin::placement::{Layout, PartitionLayout, Placement};
 use plugin::report::{ReportKey, TASKS_TOPIC, TaskReport};
 use plugin::running::{Deployed, TaskPhase, TaskStatus};
 use tokio::sync::watch;
 
+use crate::deployments::Processor;
 use crate::follower::Follower;
 
 pub(crate) type ReportsByTask = BTreeMap<ReportKey, TaskReport>;
@@ -39,54 +40,60 @@ impl Reports {
         }
         let is_offline = layout.partitions(TASKS_TOPIC).iter().any(|(_, it)| it.leader.is_none());
         let known = self.known.borrow();
-        let tasks = layout.partitions(input).into_iter().map(|(index, partition)| {
-            let current = if partition.leader == Some(broker) {
-                let at = local.binary_search_by_key(&index, |task| task.partition);
-                at.ok().map(|at| &local[at])
-            } else {
-                let report = current(&known, &deployed.name, index, &partition);
-                report.filter(|_| !is_offline).map(|report| &report.status)
-            };
-            if let Some(current) = current {
-                return current.clone();
-            }
-            let phase = match partition.leader {
-                None => TaskPhase::BackingOff {
-                    reason: format!("partition {index} of {input} has no leader"),
-                },
-                Some(leader) if is_offline && leader != broker => TaskPhase::BackingOff {
-                    reason: format!("the state is unknown because {TASKS_TOPIC} has no leader: ask broker {leader}"),
-                },
-                Some(_) => TaskPhase::Restoring,
-            };
-            let last = last(&known, &deployed.name, index);
-            let owner = partition
-                .leader
-                .or(last.map(|it| it.broker))
-                .or(partition.replicas.first().copied());
-            let broker = owner.unwrap_or(broker);
-            match last {
-                // The counts still hold, but the input may have grown.
-                Some(last) => TaskStatus {
-                    broker,
-                    phase,
-                    end_offset: None,
-                    right_end_offset: None,
-                    restore: None,
-                    ..last.clone()
-                },
-                None => TaskStatus::new(index, broker, phase),
-            }
-        });
+        let tasks = layout
+            .tasks(&deployed.name, input)
+            .into_iter()
+            .map(|(index, partition)| {
+                let current = if partition.leader == Some(broker) {
+                    let at = local.binary_search_by_key(&index, |task| task.partition);
+                    at.ok().map(|at| &local[at])
+                } else {
+                    let report = current(&known, &deployed.name, index, &partition);
+                    report.filter(|_| !is_offline).map(|report| &report.status)
+                };
+                if let Some(current) = current {
+                    return current.clone();
+                }
+                let phase = match partition.leader {
+                    None => TaskPhase::BackingOff {
+                        reason: match layout.partition(input, index).and_then(|it| it.leader) {
+                            _ if let Some(fault) = layout.fault() => fault,
+                            Some(_) => "the task waits for a worker".to_owned(),
+                            None => format!("partition {index} of {input} has no leader"),
+                        },
+                    },
+                    Some(leader) if is_offline && leader != broker => TaskPhase::BackingOff {
+                        reason: format!(
+                            "the state is unknown because {TASKS_TOPIC} has no leader: ask broker {leader}"
+                        ),
+                    },
+                    Some(_) => TaskPhase::Restoring,
+                };
+                let last = last(&known, &deployed.name, index);
+                let owner = partition
+                    .leader
+                    .or(last.map(|it| it.broker))
+                    .or(partition.replicas.first().copied());
+                let broker = owner.unwrap_or(broker);
+                match last {
+                    // The counts still hold, but the input may have grown.
+                    Some(last) => TaskStatus {
+                        broker,
+                        phase,
+                        end_offset: None,
+                        right_end_offset: None,
+                        restore: None,
+                        ..last.clone()
+                    },
+                    None => TaskStatus::new(index, broker, phase),
+                }
+            });
         tasks.collect()
     }
 
     /// Returns when the other brokers have applied the deployment at `offset`, and their tasks have a position.
     pub(crate) async fn settled(&self, layout: &dyn Layout, deployed: &Deployed, offset: Offset, broker: BrokerId) {
-        let is_settled = |TaskReport { assignment, status }: &TaskReport| {
-            assignment.deployment_offset >= offset
-                && (status.position.is_some() || matches!(status.phase, TaskPhase::Stopped { .. }))
-        };
+        let is_settled = |report: &TaskReport| has_applied(report, offset);
         let mut known = self.known.subscribe();
         for (index, partition) in layout.partitions(deployed.deployment.input.as_str()) {
             if partition.leader.is_some_and(|leader| leader != broker) {
@@ -97,6 +104,34 @@ impl Reports {
             }
         }
     }
+
+    /// Like [`Reports::settled`], for workers. Their tasks have no owner until the group has rebalanced, so this reads the layout
+    /// again at each change, and also waits for this worker's own reports.
+    pub(crate) async fn settled_on_workers(&self, placement: &dyn Placement, processor: &Processor) {
+        let Deployed { name, deployment, .. } = &processor.deployed;
+        let mut known = self.known.subscribe();
+        loop {
+            let change = placement.next_change();
+            let tasks = placement.layout().tasks(name, deployment.input.as_str());
+            let is_settled = {
+                let known = known.borrow_and_update();
+                let mut reports = tasks.iter().map(|(index, task)| current(&known, name, *index, task));
+                reports.all(|report| report.is_some_and(|it| has_applied(it, processor.offset)))
+            };
+            if is_settled {
+                return;
+            }
+            tokio::select! {
+                () = change => {}
+                _ = known.changed() => {}
+            }
+        }
+    }
+}
+
+fn has_applied(TaskReport { assignment, status }: &TaskReport, offset: Offset) -> bool {
+    assignment.deployment_offset >= offset
+        && (status.position.is_some() || matches!(status.phase, TaskPhase::Stopped { .. }))
 }
 
 fn key(name: &ProcessorName, partition: PartitionIndex, broker: BrokerId) -> ReportKey {

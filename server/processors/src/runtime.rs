@@ -93,7 +93,10 @@ impl Runtime {
         };
         followers.spawn(reporter.run());
         let growing = changelog_replicas::grow(placement.clone(), client.clone(), context.clone(), deployments.clone());
-        followers.spawn(growing);
+        // Kafka's operator decides about the replicas beside a worker.
+        if !placement.is_worker() {
+            followers.spawn(growing);
+        }
         let supervisor = Supervisor::start(TaskParts::new(
             placement.clone(),
             client.clone(),

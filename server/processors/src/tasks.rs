@@ -20,6 +20,7 @@ mod dead_letters;
 mod ends;
 mod inputs;
 mod local_store;
+mod on_worker;
 mod queries;
 mod restore;
 mod rows;

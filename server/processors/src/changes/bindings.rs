@@ -18,6 +18,11 @@ impl Plugins {
         if wanted.validator.is_some() && !can_have_validator(topic) {
             return Err(Error::field("validator", "an internal topic cannot have a validator"));
         }
+        if wanted.validator.is_some() && self.placement.is_worker() {
+            let reason = "a validator runs in the broker that accepts a record, and Apache Kafka runs none; check the records \
+                          with a processor instead";
+            return Err(Error::field("validator", reason));
+        }
         let mut writer = Writer::begin(self).await?;
         if wanted.validator.is_some() {
             check_not_processor_topic(self, topic)?;

@@ -3,7 +3,7 @@
 //! A change spans several topics: deleting a module checks the deployments, and deleting a processor deletes its
 //! changelog. The lock is held while the last record of the deployments topic names a broker under [`LOCK_KEY`]. Every
 //! batch of the holder ends with that record. All appends are conditional, so a broker that has lost the lock cannot
-//! write.
+//! write. Workers take turns in the same way.
 
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::log::{Entry, InternalTopic};
 use crate::error::{Error, Refusal};
+use crate::plugins::Plugins;
 
 /// A live broker loses the lock if it writes nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
@@ -30,7 +31,8 @@ pub(super) fn entry(holder: Option<BrokerId>) -> Entry {
 }
 
 /// Takes the lock and returns the end of the topic. No other request on this broker may hold it or wait for it.
-pub(super) async fn acquire(client: &Client, context: &CallContext, broker: BrokerId) -> Result<Offset, Error> {
+pub(super) async fn acquire(plugins: &Plugins, broker: BrokerId) -> Result<Offset, Error> {
+    let (client, context, worker) = (&plugins.client, &plugins.context, plugins.worker_id());
     let start = Instant::now();
     let (mut seen, mut seen_since) = (Offset::ZERO, start);
     while start.elapsed() < ACQUIRE_WAIT_MAX {
@@ -38,8 +40,17 @@ pub(super) async fn acquire(client: &Client, context: &CallContext, broker: Brok
         if end != seen {
             (seen, seen_since) = (end, Instant::now());
         }
-        let is_free = seen_since.elapsed() > SILENCE_MAX || !is_held_by_other(client, context, broker, end).await?;
-        if is_free && TOPIC.append(client, context, &mut end, &[entry(Some(broker))]).await? == Append::Committed {
+        let is_free = match worker {
+            _ if seen_since.elapsed() > SILENCE_MAX => true,
+            Some(_) => !is_held_by_other_worker(plugins, broker).await?,
+            None => !is_held_by_other(client, context, broker, end).await?,
+        };
+        if is_free
+            && TOPIC
+                .append(client, context, worker, &mut end, &[entry(Some(broker))])
+                .await?
+                == Append::Committed
+        {
             return Ok(end);
         }
         sleep(POLL_INTERVAL).await;
@@ -75,9 +86,25 @@ async fn is_held_by_other(
         .any(|node| node.id != broker && entry(Some(node.id)) == found))
 }
 
+/// Markers and aborted records may follow the last record. If that is newer than the caller's end, its append is refused.
+async fn is_held_by_other_worker(plugins: &Plugins, worker: BrokerId) -> Result<bool, Error> {
+    let (partition, limits) = (TOPIC.partition(), FetchLimits::default());
+    let fetching = plugins
+        .client
+        .fetch(&plugins.context, &partition, Start::Last(1), &limits);
+    let Some(record) = fetching.await?.records.into_iter().next_back() else {
+        return Ok(false);
+    };
+    let found = (record.key.unwrap_or_default(), record.value);
+    Ok(plugins
+        .workers()
+        .into_iter()
+        .any(|id| id != worker && entry(Some(id)) == found))
+}
+
 /// Frees the lock, unless another broker has taken it since the topic ended at `end`.
-pub(super) async fn release(client: &Client, context: &CallContext, mut end: Offset) {
-    if let Err(error) = TOPIC.append(client, context, &mut end, &[entry(None)]).await {
+pub(super) async fn release(client: &Client, context: &CallContext, worker: Option<BrokerId>, mut end: Offset) {
+    if let Err(error) = TOPIC.append(client, context, worker, &mut end, &[entry(None)]).await {
         tracing::warn!(
             error = model::causes::describe(&error),
             "cannot release the deployment lock; it will expire"

@@ -7,9 +7,10 @@ use client::admin::OffsetSpec;
 use client::conditional::{Append, ConditionalBatch};
 use client::{CallContext, Client, Isolation};
 use model::record_batch::{BatchBuilder, BatchOptions};
-use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 
+use super::transactional;
 use crate::clock::now;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
@@ -51,35 +52,48 @@ impl InternalTopic {
         }
     }
 
-    /// Appends one batch if the topic ends at `end`, and then advances `end`.
+    /// Appends one batch if the topic ends at `end`, and then advances `end`. `worker` is this node, if it is one.
     pub(super) async fn append(
         self,
         client: &Client,
         context: &CallContext,
+        worker: Option<BrokerId>,
         end: &mut Offset,
         entries: &[Entry],
     ) -> Result<Append, Error> {
+        let batch = self.batch(client, context, *end, entries).await?;
+        let offset = match worker {
+            Some(worker) => Box::pin(transactional::append(client, worker, &batch, None)).await?,
+            None => (client.append_at(context, &batch).await? == Append::Committed).then_some(batch.offset),
+        };
+        let Some(offset) = offset else {
+            return Ok(Append::Conflict);
+        };
+        *end = offset.plus(i64::try_from(entries.len()).expect("a batch's records are bounded"));
+        Ok(Append::Committed)
+    }
+
+    pub(super) async fn batch(
+        self,
+        client: &Client,
+        context: &CallContext,
+        end: Offset,
+        entries: &[Entry],
+    ) -> Result<ConditionalBatch, Error> {
         let now = now();
         let mut builder = BatchBuilder::new(BatchOptions::default());
-        let mut next = *end;
         for (key, value) in entries {
             builder
                 .append(now, Some(key), value.as_deref(), &[])
                 .expect("the size of an entry is bounded");
-            next = next.plus(1);
         }
         let partition = self.partition();
-        let batch = ConditionalBatch {
+        Ok(ConditionalBatch {
             topic_id: client.describe_topic(context, &partition.topic).await?.id,
             partition,
-            offset: *end,
+            offset: end,
             batch: builder.build().expect("a change has at least one entry"),
-        };
-        let outcome = client.append_at(context, &batch).await?;
-        if outcome == Append::Committed {
-            *end = next;
-        }
-        Ok(outcome)
+        })
     }
 
     /// Waits until this node has applied the records below `end`.

@@ -7,6 +7,7 @@
 //! 3. It records that these dead letters are done.
 //!
 //! If step 3 is missing, the next redrive covers the same dead letters and leaves out the copies that it finds in the input.
+//! A worker makes steps 2 and 3 one transaction, and needs no step 1.
 //!
 //! A copy that is rejected again becomes a new dead letter. A redrive stops there until the processor has a new version,
 //! so repeated requests cannot form a loop.
@@ -25,7 +26,7 @@ use plugin::running::Deployed;
 
 use super::backlog::{Backlog, Counter, Scan};
 use super::letter::{Letter, copied_offset};
-use crate::changes::Writer;
+use crate::changes::{Copies, Writer};
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 use crate::written::written_bounds;
@@ -172,6 +173,17 @@ impl<'a> Redrive<'a> {
     /// Writes the copies. The plan must have been made during the turn of `writer`.
     pub(crate) async fn apply(mut self, writer: &mut Writer<'_>) -> Result<Redriven, Error> {
         let Deployed { name, deployment, .. } = self.deployed;
+        if !self.copies.is_empty() && self.plugins.placement.is_worker() {
+            self.progress.unconfirmed = None;
+            self.progress.next.append(&mut self.intent.until);
+            let copies = Copies {
+                caller: self.context,
+                input: &deployment.input,
+                records: self.copies,
+            };
+            Box::pin(writer.write_redrive_with(name, &self.progress, copies)).await?;
+            return Ok(self.outcome);
+        }
         if !self.copies.is_empty() {
             let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).gather();
             self.input.retain(|name, _| written.contains(&name.partition));

@@ -89,6 +89,7 @@ impl Job {
         } else {
             encode()
         };
+        self.require_transaction()?;
         let parts = &self.parts;
         let batch = ConditionalBatch {
             partition: self.changelog.clone(),

@@ -69,6 +69,7 @@ impl Job {
     pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
         self.check_join()?;
         self.changelog_topic().await?;
+        self.prepare_on_worker().await?;
         let options = self.options()?;
         let last = self.last_record().await?;
         // The local store does not keep the epochs.
@@ -425,7 +426,9 @@ impl Job {
             partition: PartitionIndex::new(0),
         };
         let key = Some(DeploymentsKey::Processor(self.name.clone()).encode());
-        let end = self.bound(&deployments, Start::Latest).await?;
+        let (end, _) = self
+            .locate(&deployments, Start::Latest, Isolation::ReadCommitted)
+            .await?;
         let limits = FetchLimits::default();
         let (mut position, mut latest) = (self.assignment.deployment_offset, None);
         while position < end {
@@ -437,7 +440,7 @@ impl Job {
             }
         }
         match latest {
-            Some(latest) if revision(&latest) == revision(&self.deployment) => Ok(()),
+            Some(latest) if revision(&self.parts.effective(&latest)) == revision(&self.deployment) => Ok(()),
             _ => {
                 // This is no failure if the supervisor is about to replace the task.
                 self.pause_for(REPLACEMENT_WAIT_MAX).await?;

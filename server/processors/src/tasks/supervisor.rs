@@ -315,7 +315,7 @@ impl Supervision {
             input_epochs: [None; 2],
             transactions: None,
             assignment: wanted.assignment(),
-            deployment: deployed.deployment,
+            deployment: Arc::new(self.parts.effective(&deployed.deployment)),
             name,
             logs,
             measurements,
@@ -372,7 +372,7 @@ impl Supervision {
                 .and_then(|right| layout.topic(right.as_str()));
             let right = right.map(|right| (right.id, [input.partitions, right.partitions]));
             let result_bytes = Self::result_bytes(deployment, layout);
-            for (index, partition) in layout.partitions(deployment.input.as_str()) {
+            for (index, partition) in layout.tasks(name, deployment.input.as_str()) {
                 if partition.leader != Some(self.parts.placement.node()) {
                     continue;
                 }

@@ -61,6 +61,7 @@ impl Transactions {
 impl Job {
     /// Fences the earlier tasks of this partition, and returns when their last transaction has ended.
     pub(super) async fn take_over_transactions(&mut self) -> Result<(), Halt> {
+        self.check_assigned()?;
         let (client, context) = (self.parts.client.clone(), self.parts.context.clone());
         let id = self.name.transactional_id(self.partition());
         let mut starting = TransactionalProducer::init(client, context, producer_options(), &id, TRANSACTION_TIMEOUT);

@@ -1,0 +1,95 @@
+//! What a task does differently on a worker. Apache Kafka ignores the condition of an append, so only the transactional id
+//! can fence an earlier task. On a broker, nothing here has an effect.
+//!
+//! Invariants:
+//! - A task takes over the id before it restores, and each of its commits is a transaction. A commit therefore succeeds only if
+//!   no other task has restored since, whichever of them the group has chosen.
+//! - A task takes over the id only while the group confirms that it is this worker's. A stale worker fences the right one at
+//!   most once, with a request that was already under way.
+
+use model::causes::describe;
+use plugin::Deployment;
+use plugin::deployment::Guarantee;
+
+use super::run::{Halt, Job};
+use super::supervisor::TaskParts;
+
+const POLICY_KEY: &str = "cleanup.policy";
+
+impl TaskParts {
+    /// The deployment that tasks follow. A worker pays for a transaction at each commit anyway. With the results in it, a stale
+    /// worker cannot write old ones after newer ones.
+    pub(super) fn effective(&self, deployment: &Deployment) -> Deployment {
+        let mut deployment = deployment.clone();
+        if self.placement.is_worker() {
+            deployment.guarantee = Guarantee::ExactlyOnce;
+        }
+        deployment
+    }
+}
+
+impl Job {
+    /// Call it before each restore.
+    pub(super) async fn prepare_on_worker(&mut self) -> Result<(), Halt> {
+        if !self.parts.placement.is_worker() {
+            return Ok(());
+        }
+        // The commits carry the epoch that a broker would write, so that Millstream brokers can take the state over. An epoch
+        // of the group would fence them for good.
+        let (layout, input) = (self.parts.placement.layout(), &self.deployment.input);
+        let partition = layout.partition(input.as_str(), self.partition());
+        let partition = partition.ok_or_else(|| Halt::Again(format!("topic {input} does not exist")))?;
+        self.assignment.leader_epoch = partition.leader_epoch;
+        self.check_compacted().await
+    }
+
+    /// Kafka creates a deleted changelog again, with its defaults, when any client asks for it.
+    async fn check_compacted(&self) -> Result<(), Halt> {
+        let (parts, topic) = (&self.parts, &self.changelog.topic);
+        let found = parts
+            .client
+            .topic_values(&parts.context, std::slice::from_ref(topic), &[POLICY_KEY])
+            .await;
+        let found = found.map_err(|error| Halt::Again(describe(&error)))?;
+        match found.get(topic.as_str()).and_then(|values| values.get(POLICY_KEY)) {
+            Some(policy) if policy != "compact" => Err(Halt::Stop(format!(
+                "topic {topic} has {POLICY_KEY}={policy}, which loses state: set it to compact, then resume the processor, \
+                 or replay it if the topic was deleted"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Call it right before taking over the transactional id.
+    pub(super) fn check_assigned(&self) -> Result<(), Halt> {
+        let placement = &self.parts.placement;
+        if !placement.is_worker() {
+            return Ok(());
+        }
+        let tasks = placement.layout().tasks(&self.name, self.deployment.input.as_str());
+        let task = tasks.iter().find(|(partition, _)| *partition == self.partition());
+        if task.is_some_and(|(_, task)| task.leader == Some(placement.node())) {
+            return Ok(());
+        }
+        self.check_commands()?;
+        Err(Halt::Again("the task no longer belongs to this worker".to_owned()))
+    }
+
+    /// Call it before each commit. A task that is leaving this worker may still commit, until its successor fences it.
+    pub(super) fn require_transaction(&mut self) -> Result<(), Halt> {
+        if !self.parts.placement.is_worker() {
+            return Ok(());
+        }
+        if let Some(fault) = self.parts.placement.layout().fault() {
+            return Err(Halt::Again(fault));
+        }
+        self.begin_transaction();
+        match self.open_transaction() {
+            Some(_) => Ok(()),
+            None => Err(Halt::Again(format!(
+                "{} has changed during the restore",
+                self.changelog
+            ))),
+        }
+    }
+}
