@@ -54,12 +54,12 @@ pub(crate) struct Consumers {
 }
 
 impl Consumers {
-    pub(crate) fn new(client: Client, stop: watch::Receiver<bool>) -> Self {
+    pub(crate) fn new(client: Client, peers: Peers, stop: watch::Receiver<bool>) -> Self {
         Consumers {
             running: watch::Sender::default(),
             catalog: Arc::default(),
             fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
-            peers: Peers::new(client.clone()),
+            peers,
             client,
             stop,
         }

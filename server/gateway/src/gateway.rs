@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
+use model::BrokerId;
 use monitor::Monitor;
 use processors::Plugins;
 use processors::coders::Coders;
 use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::compaction::Compaction;
-use crate::consumers::Consumers;
+use crate::consumers::{Consumers, Peers};
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
 use crate::merged_logs::MergedLogs;
@@ -71,6 +72,8 @@ pub enum Readiness {
     /// The node is starting. The string names what it is waiting for.
     Starting(String),
     Ready,
+    /// A worker has lost its cluster. The string says why.
+    Disconnected(String),
     Stopping,
 }
 
@@ -107,6 +110,8 @@ pub type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
 /// State shared by all handlers.
 pub(crate) struct Shared {
     pub(crate) client: Client,
+    /// The id of this broker or worker.
+    pub(crate) node_id: Option<BrokerId>,
     /// Writes as the node. A request must use [`Producer::for_caller`].
     pub(crate) producer: Producer,
     pub(crate) transactional_producers: ProducerPool,
@@ -151,16 +156,26 @@ impl Shared {
         let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let plugins = parts.plugins.clone();
         let processors = Box::new(move || plugins.is_caught_up().then(|| plugins.statuses()));
-        let monitor = Arc::new(Monitor::new(parts.client.clone(), processors, parts.history_file));
+        let plugins = parts.plugins.clone();
+        let monitor = Monitor::new(parts.client.clone(), processors, parts.history_file);
+        let monitor = Arc::new(monitor.completing(move |state| plugins.add_worker_faults(state)));
+        let worker_id = parts.plugins.worker_id();
+        if worker_id.is_some() {
+            // Every release that has workers reads such cursors, and Kafka's brokers would never confirm it.
+            monitor.note_full_cursor();
+        }
+        let node_id = parts.client.local_id().or(worker_id);
+        let peers = Peers::new(parts.client.clone(), parts.plugins.clone(), node_id);
         let coders = Arc::new(Coders::new(parts.plugins.clone()));
         Shared {
             idempotency_keys: IdempotencyKeys::new(parts.client.clone(), producer.clone()),
             producer,
-            transactional_producers: ProducerPool::new(parts.client.clone()),
-            consumers: Consumers::new(parts.client.clone(), stop.clone()),
+            transactional_producers: ProducerPool::new(parts.client.clone(), node_id),
+            consumers: Consumers::new(parts.client.clone(), peers, stop.clone()),
             reads: Reads::new(parts.client.clone(), monitor.clone(), stop.clone()),
             monitor,
             client: parts.client,
+            node_id,
             searches: Arc::new(Searches::new(coders.clone())),
             coders,
             plugins: parts.plugins,

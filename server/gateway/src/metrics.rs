@@ -107,11 +107,7 @@ impl Metrics {
         let mut figures = (gateway.figures)();
         figures.extend(groups::figures(&gateway.monitor.blocking_stats(), now().millis()));
         figures.extend(transactions::figures(&gateway.monitor.blocking_stats()));
-        figures.extend(plugins::figures(
-            &gateway.plugins,
-            &gateway.coders,
-            gateway.client.local_id(),
-        ));
+        figures.extend(plugins::figures(&gateway.plugins, &gateway.coders, gateway.node_id));
         gateway.metrics.text(figures)
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use client::{CallContext, Client, ProducerOptions, TransactionError, TransactionalProducer};
 use futures_util::future::join_all;
-use model::ErrorCode;
+use model::{BrokerId, ErrorCode};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -64,10 +64,10 @@ struct Slot<'a> {
 }
 
 impl ProducerPool {
-    pub(crate) fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Client, node_id: Option<BrokerId>) -> Self {
         // A gateway outside the cluster must not fence another one.
         let random = || format!("{:016x}", RandomState::new().hash_one(0));
-        let node = client.local_id().map_or_else(random, |id| id.to_string());
+        let node = node_id.map_or_else(random, |id| id.to_string());
         ProducerPool {
             client,
             prefix: format!("millstream-http-{node}-"),
@@ -253,17 +253,16 @@ impl Drop for Slot<'_> {
 #[cfg(test)]
 mod tests {
     use client::Options;
-    use model::BrokerId;
 
     use super::*;
     use crate::fake_node::{FakeNode, NODE_ID};
 
     fn pool() -> ProducerPool {
-        ProducerPool::new(Client::in_process(
-            FakeNode::with(&[]),
-            BrokerId::new(NODE_ID),
-            Options::default(),
-        ))
+        let id = BrokerId::new(NODE_ID);
+        ProducerPool::new(
+            Client::in_process(FakeNode::with(&[]), id, Options::default()),
+            Some(id),
+        )
     }
 
     #[tokio::test(start_paused = true)]

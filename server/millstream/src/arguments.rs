@@ -5,6 +5,7 @@ use cli::options::ClusterArgs;
 
 use crate::commands;
 use crate::config::ServeArgs;
+use crate::config::worker::WorkerArgs;
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -23,6 +24,11 @@ const SERVE_EXAMPLES: &str = "\
 Examples:
   millstream serve --data-dir ./data
   millstream serve --config server.properties --set num.partitions=3";
+
+const WORKER_EXAMPLES: &str = "\
+Examples:
+  millstream worker --bootstrap kafka-1:9092
+  millstream worker --bootstrap kafka-1:9092 --data-dir ./second --set millstream.http.listeners=http://127.0.0.1:8081";
 
 /// A Kafka-compatible streaming platform: broker, HTTP API and command-line client in one program.
 #[derive(Parser, Debug)]
@@ -44,6 +50,11 @@ pub(crate) enum Verb {
     /// Writes generated flights and stock prices to the topics `flights` and `stocks`, and aggregates them in windows.
     /// Takes the same options as `serve`. After a restart, the demo continues where it stopped.
     Demo(ServeArgs),
+    /// Run pipelines, processors, the HTTP API and the web UI beside an Apache Kafka cluster.
+    ///
+    /// A worker has no broker, and keeps all state in the cluster of --bootstrap. All workers of a cluster share the tasks.
+    #[command(after_help = WORKER_EXAMPLES)]
+    Worker(WorkerArgs),
     Health(cli::health::HealthArgs),
     /// Manage topics, and produce and consume records.
     #[command(subcommand)]

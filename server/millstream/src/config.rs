@@ -2,6 +2,7 @@
 
 pub(crate) mod controller_port;
 mod placeholders;
+pub(crate) mod worker;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};

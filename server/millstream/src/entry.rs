@@ -26,6 +26,7 @@ pub fn main() -> ExitCode {
     let result = match verb {
         Verb::Serve(args) => serve::run(args, |_| {}).map(|()| ExitCode::SUCCESS),
         Verb::Demo(args) => serve::run(args, cli::demo::spawn).map(|()| ExitCode::SUCCESS),
+        Verb::Worker(args) => serve::worker::run(cluster.bootstrap, args).map(|()| ExitCode::SUCCESS),
         Verb::Log(verb) => commands::log::run(verb),
         verb => command(&cluster, verb).map(|()| ExitCode::SUCCESS),
     };
@@ -56,7 +57,9 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Config(verb) => Command::Config(verb),
             Verb::Wasm(args) => Command::Wasm(args),
             Verb::Health(args) => Command::Health(args),
-            Verb::Serve(_) | Verb::Demo(_) | Verb::Log(_) => unreachable!("main runs these commands itself"),
+            Verb::Serve(_) | Verb::Demo(_) | Verb::Worker(_) | Verb::Log(_) => {
+                unreachable!("main runs these commands itself")
+            }
         };
         command.run(cluster).await
     });

@@ -178,7 +178,7 @@ async fn bind(settings: &[Setting], limits: &ListenerLimits) -> anyhow::Result<V
     Ok(bound)
 }
 
-async fn bind_http(addresses: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
+pub(crate) async fn bind_http(addresses: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
     let mut bound = Vec::new();
     for address in addresses {
         let listener = TcpListener::bind(address).await;

@@ -9,6 +9,7 @@ mod broker_role;
 mod file_limit;
 mod http;
 mod running_listeners;
+pub(crate) mod worker;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -44,14 +45,17 @@ const COPYING_METADATA: &str = "copying the metadata log";
 /// `on_ready` receives the base URL of the HTTP API, or `None` without an HTTP listener. It must not block.
 pub(crate) fn run(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send + 'static) -> anyhow::Result<()> {
     telemetry::install();
-    let config = NodeConfig::load(args)?;
+    block_on(serve(NodeConfig::load(args)?, Authorizer::OPEN, on_ready))
+}
+
+fn block_on(node: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     file_limit::raise();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .build()
         .context("cannot start the async runtime")?;
-    let result = runtime.block_on(serve(config, Authorizer::OPEN, on_ready));
+    let result = runtime.block_on(node);
     runtime.shutdown_timeout(RUNTIME_WAIT_MAX);
     result
 }

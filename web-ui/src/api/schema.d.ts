@@ -1490,6 +1490,13 @@ export interface components {
             id: string;
             /** @description The Millstream version of this node. */
             version: string;
+            /**
+             * Format: int32
+             * @description Null if this node is a broker. A worker runs beside Apache Kafka: it has no validators, and does not change the cluster.
+             */
+            worker_id: number | null;
+            /** @description The ids of the workers that share the tasks. Empty on a broker. */
+            workers: number[];
         };
         /** @description Something that happened. */
         ClusterEvent: {
@@ -1517,8 +1524,8 @@ export interface components {
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
-             *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`
-             *     or `processor_fault`.
+             *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
+             *     `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */

@@ -6,7 +6,7 @@ import { BrokerTable } from "./BrokerTable";
 import { Faults } from "./Faults";
 import { LeaderBalance } from "./LeaderBalance";
 import { Partitions } from "./Partitions";
-import { clusterStatusQuery, type Overview, overviewQuery } from "./queries";
+import { clusterStatusQuery, type Overview, overviewQuery, useIsWorker } from "./queries";
 import { Quorum } from "./Quorum";
 import { Reassignments } from "./Reassignments";
 import { type ClusterStatus, headline, isBroker, isRunning } from "./status";
@@ -29,11 +29,12 @@ function Sections({ status, overview }: { status: ClusterStatus; overview: Overv
   const brokers = status.nodes.filter(isBroker);
   const running = new Set(brokers.filter(isRunning).map(({ id }) => id));
   const topics = status.topics ?? [];
+  const isWorker = useIsWorker();
   return (
     <>
       <Faults faults={status.faults} forecasts={overview?.faults.filter(({ code }) => code === "disk_filling") ?? []} />
       <BrokerTable brokers={brokers} status={status} overview={overview} />
-      {brokers.length > 1 && <LeaderBalance topics={topics} running={running} hasQuorum={status.quorum !== null} />}
+      {brokers.length > 1 && !isWorker && <LeaderBalance topics={topics} running={running} hasQuorum={status.quorum !== null} />}
       <Quorum quorum={status.quorum} />
       <Reassignments topics={topics} />
       <Partitions topics={topics} brokers={brokers} running={running} />

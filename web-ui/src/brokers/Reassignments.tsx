@@ -6,6 +6,7 @@ import { pageOf, Pager } from "../parts/Pager";
 import { Level } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
 import { partitionLink, partitionName } from "./PartitionList";
+import { useIsWorker } from "./queries";
 import { copiedShare, isMoving, type Partition, type PartitionRow, partitionRows, type Topic } from "./replicas";
 
 const MOVES_PER_PAGE = 10;
@@ -22,12 +23,19 @@ const route = getRouteApi("/brokers");
 export function Reassignments({ topics }: { topics: Topic[] }) {
   const search = route.useSearch();
   const navigate = route.useNavigate();
+  const isWorker = useIsWorker();
   const moving = partitionRows(topics).filter(({ partition }) => isMoving(partition));
   if (moving.length === 0) return null;
   const page = pageOf(moving, MOVES_PER_PAGE, search.moves);
   const summary = (
     <>
-      {formatQuantity(moving.length, "partition is", "partitions are")} moving. To cancel, run <code>millstream cluster moves --cancel</code>.
+      {formatQuantity(moving.length, "partition is", "partitions are")} moving.
+      {!isWorker && (
+        <>
+          {" "}
+          To cancel, run <code>millstream cluster moves --cancel</code>.
+        </>
+      )}
     </>
   );
   return (

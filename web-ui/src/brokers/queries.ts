@@ -13,6 +13,11 @@ export const clusterQuery = queryOptions({
   refetchInterval: 10_000,
 });
 
+/** Whether this node is a worker beside Apache Kafka. It has no validators, and does not change the cluster. */
+export function useIsWorker(): boolean {
+  return typeof useQuery(clusterQuery).data?.worker_id === "number";
+}
+
 /** The address of a broker, for commands that the user copies. */
 export function useBootstrap(): string {
   const broker = useQuery(clusterQuery).data?.brokers[0];

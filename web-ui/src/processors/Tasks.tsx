@@ -1,5 +1,6 @@
 // The tasks of a processor, one per input partition.
 import { memo } from "react";
+import { useIsWorker } from "../brokers/queries";
 import { formatCount } from "../format";
 import { Section } from "../parts/Head";
 import { Empty } from "../parts/Notice";
@@ -31,6 +32,7 @@ type NumberColumns = readonly (typeof NUMBERS)[number][];
 
 export function Tasks({ status }: { status: Status }) {
   const numbers: NumberColumns = useProcessor().kind === "join" ? NUMBERS : NUMBERS_WITHOUT_JOIN;
+  const isWorker = useIsWorker();
   const summary = (
     <>
       {status.future_rows > 0 && (
@@ -59,7 +61,7 @@ export function Tasks({ status }: { status: Status }) {
               <th scope="col">Stream time</th>
               {numbers.map(({ header }) => (
                 <th key={header} scope="col" className="num">
-                  {header}
+                  {isWorker && header === "Broker" ? "Worker" : header}
                 </th>
               ))}
             </tr>

@@ -3,6 +3,7 @@ import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, Fragment, useState } from "react";
 import { api, responseBody, type Schemas } from "../api/client";
+import { useIsWorker } from "../brokers/queries";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { Section } from "../parts/Head";
@@ -24,10 +25,14 @@ const ROLES = [
 
 const isEmpty = (binding: Binding) => ROLES.every(({ role }) => !binding[role]);
 
+/** A worker cannot make Apache Kafka run a validator. */
+const rolesOf = (isWorker: boolean) => ROLES.filter(({ role }) => !isWorker || role !== "validator");
+
 export function TopicPlugins({ topic }: { topic: string }) {
   const query = useQuery(topicPluginsQuery(topic));
   const { data: binding } = query;
   const [isEditing, setEditing] = useState(false);
+  const isWorker = useIsWorker();
   const action = (
     <button type="button" className="button" disabled={binding === undefined} onClick={() => setEditing(true)}>
       Bind plugins
@@ -38,7 +43,7 @@ export function TopicPlugins({ topic }: { topic: string }) {
       <QueryState query={query} what="the plugins" />
       {binding !== undefined && !isEmpty(binding) && (
         <dl className="facts settings">
-          {ROLES.map(({ role, label }) => (
+          {rolesOf(isWorker).map(({ role, label }) => (
             <Fragment key={role}>
               <dt>{label}</dt>
               <dd>{binding[role] ? <ModuleLink digest={binding[role]} /> : "none"}</dd>
@@ -63,6 +68,7 @@ function summaryOf(binding: Binding): string {
 function BindDialog({ topic, current, onClose }: { topic: string; current: Binding; onClose: () => void }) {
   const [draft, setDraft] = useState(current);
   const [errors, setErrors] = useState<Errors>(new Map());
+  const isWorker = useIsWorker();
   const uploaded = useQuery(modulesQuery);
   const modules = uploaded.data?.modules ?? [];
   const queries = useQueryClient();
@@ -85,12 +91,14 @@ function BindDialog({ topic, current, onClose }: { topic: string; current: Bindi
     <Dialog title="Bind plugins" onClose={onClose}>
       <form onSubmit={submit}>
         <p>
-          A validator checks the new records of all producers, including Kafka clients and processors. The other plugins apply only
-          to the HTTP API and this UI. Stored messages are not affected. Upload modules on the <Link to="/processors">Processors</Link> page.
+          {isWorker
+            ? "These plugins"
+            : "A validator checks the new records of all producers, including Kafka clients and processors. The other plugins"}{" "}
+          apply only to the HTTP API and this UI. Stored messages are not affected. Upload modules on the <Link to="/processors">Processors</Link> page.
         </p>
         <QueryState query={uploaded} what="modules" />
         <div className="form">
-          {ROLES.map(({ role, label, world }) => (
+          {rolesOf(isWorker).map(({ role, label, world }) => (
             <Field key={role} label={label} isWhole hint={modules.find(({ sha256 }) => sha256 === draft[role])?.doc}>
               {(control) => (
                 <select

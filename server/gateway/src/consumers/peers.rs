@@ -1,7 +1,7 @@
 //! Finds the node that runs a consumer, and forwards HTTP requests to it. Also asks all nodes for their processor logs.
 //!
-//! An address comes only from the metadata and the configuration of a live broker. A request can at most name a broker
-//! id. The receiver checks [`FORWARDED_TO`] and never forwards again.
+//! An address comes only from the metadata and the configuration of a live broker, or from the group of workers. A request
+//! can at most name an id. The receiver checks [`FORWARDED_TO`] and never forwards again.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,9 +11,10 @@ use std::time::Duration;
 use axum::http::header::HOST;
 use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use bytes::Bytes;
-use client::{CallContext, Client, Node};
+use client::{CallContext, Client};
 use http_body_util::{BodyExt, Limited};
 use model::BrokerId;
+use processors::Plugins;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -37,10 +38,12 @@ const OWNERS_MAX: usize = 20_000;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The other brokers of the cluster.
+/// The other brokers of the cluster. On a worker, the other workers take their place.
 #[derive(Clone)]
 pub(crate) struct Peers {
     client: Client,
+    plugins: Arc<Plugins>,
+    own: Option<BrokerId>,
     cluster_id: Arc<OnceCell<String>>,
     cache: Arc<Mutex<Cache>>,
 }
@@ -75,9 +78,11 @@ pub(crate) enum Search {
 }
 
 impl Peers {
-    pub(super) fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Client, plugins: Arc<Plugins>, own: Option<BrokerId>) -> Self {
         Peers {
             client,
+            plugins,
+            own,
             cluster_id: Arc::default(),
             cache: Arc::default(),
         }
@@ -108,7 +113,7 @@ impl Peers {
         let mut asked = JoinSet::new();
         for node in self.others().await? {
             let (peers, probe) = (self.clone(), probe.clone());
-            asked.spawn(async move { (node.id, peers.send(&node, probe, PROBE_WAIT_MAX).await) });
+            asked.spawn(async move { (node, peers.send(node, probe, PROBE_WAIT_MAX).await) });
         }
         let mut outcome = Search::Nowhere;
         while let Some(Ok((broker, answer))) = asked.join_next().await {
@@ -136,46 +141,53 @@ impl Peers {
     ) -> Result<Vec<(BrokerId, Forwarded)>, Error> {
         let mut asked = JoinSet::new();
         for node in self.others().await? {
-            let (peers, request) = (self.clone(), request(node.id));
-            asked.spawn(async move { (node.id, peers.send(&node, request, wait).await) });
+            let (peers, request) = (self.clone(), request(node));
+            asked.spawn(async move { (node, peers.send(node, request, wait).await) });
         }
         Ok(asked.join_all().await)
     }
 
     pub(crate) async fn forward(&self, broker: BrokerId, request: Request<Bytes>) -> Result<Forwarded, Error> {
-        Ok(match self.others().await?.iter().find(|node| node.id == broker) {
-            Some(node) => self.send(node, request, ANSWER_WAIT_MAX).await,
-            None => Forwarded::NotThere,
-        })
+        if !self.others().await?.contains(&broker) {
+            return Ok(Forwarded::NotThere);
+        }
+        Ok(self.send(broker, request, ANSWER_WAIT_MAX).await)
     }
 
-    /// A gateway that runs outside the cluster has no peers.
-    async fn others(&self) -> Result<Vec<Node>, client::Error> {
-        let Some(own) = self.client.local_id() else {
-            return Ok(Vec::new());
-        };
-        let mut nodes = self.client.live_nodes(&CallContext::node()).await?;
-        nodes.retain(|node| node.id != own);
-        Ok(nodes)
+    async fn others(&self) -> Result<Vec<BrokerId>, client::Error> {
+        let mut ids = self.plugins.workers();
+        if self.client.local_id().is_some() {
+            let brokers = self.client.live_nodes(&CallContext::node()).await?;
+            ids.extend(brokers.iter().map(|broker| broker.id));
+        }
+        ids.retain(|id| Some(*id) != self.own);
+        Ok(ids)
     }
 
-    async fn send(&self, node: &Node, request: Request<Bytes>, wait: Duration) -> Forwarded {
+    async fn addresses(&self, node: BrokerId) -> Result<Vec<SocketAddr>, client::Error> {
+        if self.client.local_id().is_none() {
+            return Ok(self.plugins.worker_addresses(node));
+        }
+        let context = CallContext::node();
+        let brokers = self.client.live_nodes(&context).await?;
+        let broker = brokers.iter().find(|it| it.id == node);
+        let broker = broker.ok_or(client::Error::UnknownBroker(node))?;
+        self.client.http_addresses(&context, broker).await
+    }
+
+    async fn send(&self, node: BrokerId, request: Request<Bytes>, wait: Duration) -> Forwarded {
         let exchanged = tokio::select! {
             exchanged = Box::pin(self.exchange(node, request)) => exchanged,
-            () = Box::pin(self.await_departure(node.id)) => Err("it has left the cluster".into()),
+            () = Box::pin(self.await_departure(node)) => Err("it has left the cluster".into()),
             () = sleep(wait) => Err("it does not answer".into()),
         };
-        exchanged.unwrap_or_else(|error| Forwarded::Failed(Error::Unreachable(node.id, error.to_string())))
+        exchanged.unwrap_or_else(|error| Forwarded::Failed(Error::Unreachable(node, error.to_string())))
     }
 
     async fn await_departure(&self, broker: BrokerId) {
         loop {
             sleep(LIVENESS_INTERVAL).await;
-            if self
-                .others()
-                .await
-                .is_ok_and(|nodes| nodes.iter().all(|node| node.id != broker))
-            {
+            if self.others().await.is_ok_and(|nodes| !nodes.contains(&broker)) {
                 return;
             }
         }
@@ -183,15 +195,15 @@ impl Peers {
 
     /// Cancelling this resets the connection, so the other node also learns that the client is gone. The response has a
     /// [`Receipt`] that holds the connection, and resets it if the client's connection breaks.
-    async fn exchange(&self, node: &Node, mut request: Request<Bytes>) -> Result<Forwarded, Failure> {
-        let connection = match self.take_idle(node.id) {
+    async fn exchange(&self, node: BrokerId, mut request: Request<Bytes>) -> Result<Forwarded, Failure> {
+        let connection = match self.take_idle(node) {
             None => timeout(CONNECT_WAIT_MAX, self.connect(node)).await??,
             idle => idle,
         };
         let Some(mut connection) = connection else {
             return Ok(Forwarded::NotThere);
         };
-        let label = HeaderValue::try_from(self.label(node.id).await?)?;
+        let label = HeaderValue::try_from(self.label(node).await?)?;
         request.headers_mut().extend([
             (FORWARDED_TO, label),
             (HOST, connection.address.to_string().try_into()?),
@@ -221,13 +233,13 @@ impl Peers {
     }
 
     /// `None` if the broker has no HTTP listener that other nodes can use.
-    async fn connect(&self, node: &Node) -> Result<Option<Connection>, Failure> {
+    async fn connect(&self, node: BrokerId) -> Result<Option<Connection>, Failure> {
         let mut outcome = Ok(None);
-        for address in self.client.http_addresses(&CallContext::node(), node).await? {
+        for address in self.addresses(node).await? {
             match client::http::Connection::open(self.client.connector(), address).await {
                 Ok(http) => {
                     return Ok(Some(Connection {
-                        broker: node.id,
+                        broker: node,
                         address,
                         http,
                     }));

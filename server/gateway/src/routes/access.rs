@@ -3,6 +3,7 @@
 //! A handler then calls the cluster on behalf of the caller, so the rules of Kafka's APIs apply too.
 
 use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
 use client::CallContext;
@@ -57,6 +58,13 @@ pub(super) async fn admit(
         request = Request::from_parts(head, body);
     }
     guard::require_content_type(&request)?;
+    // These changes rely on checks that only our controller and our leaders make.
+    if matches!(rule, Rule::Cluster(Operation::Alter | Operation::ClusterAction))
+        && gateway.plugins.worker_id().is_some()
+    {
+        let detail = "this node is a worker, which does not manage the cluster beside it; use Apache Kafka's own tools";
+        return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, "not_a_broker", detail));
+    }
     Ok(next.run(request).await)
 }
 

@@ -3,6 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use client::CallContext;
+use client::admin::ClusterState;
+use model::BrokerId;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -21,6 +24,11 @@ pub(crate) struct Cluster {
     brokers: Vec<Broker>,
     /// The Millstream version of this node.
     version: String,
+    /// Null if this node is a broker. A worker runs beside Apache Kafka: it has no validators, and does not change the cluster.
+    #[schema(required)]
+    worker_id: Option<i32>,
+    /// The ids of the workers that share the tasks. Empty on a broker.
+    workers: Vec<i32>,
 }
 
 /// A broker and its address.
@@ -64,6 +72,8 @@ pub(crate) async fn describe(
         controller: cluster.controller.map(|id| id.get()),
         brokers: brokers.collect(),
         version: gateway.build.version.clone(),
+        worker_id: gateway.plugins.worker_id().map(BrokerId::get),
+        workers: gateway.plugins.workers().into_iter().map(BrokerId::get).collect(),
     }))
 }
 
@@ -81,7 +91,7 @@ pub(crate) async fn status(
     Caller(context): Caller,
     Parameters(wanted): Parameters<StatusParameters>,
 ) -> Result<Json<ClusterStatus>, Problem> {
-    let state = gateway.client.cluster_state(&context).await?;
+    let state = survey(&gateway, &context).await?;
     Ok(Json(ClusterStatus::new(&state, wanted.partitions)))
 }
 
@@ -97,8 +107,19 @@ pub(crate) async fn health(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
 ) -> Result<Json<ClusterHealth>, Problem> {
-    let state = gateway.client.cluster_state(&context).await?;
-    Ok(Json(ClusterHealth::from(&state)))
+    // A cluster that does not answer is the fault that matters most to a worker.
+    let faults = tokio::select! {
+        biased;
+        fault = gateway.plugins.disconnected() => vec![fault],
+        state = survey(&gateway, &context) => state?.faults(),
+    };
+    Ok(Json(ClusterHealth::new(faults)))
+}
+
+async fn survey(gateway: &Gateway, context: &CallContext) -> Result<ClusterState, Problem> {
+    let mut state = gateway.client.cluster_state(context).await?;
+    gateway.plugins.add_worker_faults(&mut state);
+    Ok(state)
 }
 
 /// List the voters and observers of the controller quorum

@@ -273,7 +273,7 @@ pub(crate) async fn describe(State(gateway): State<Gateway>, id: ConsumerId) -> 
     Ok(Json(ConsumerDetail {
         group: id.group.to_string(),
         name: id.name,
-        broker: gateway.client.local_id().map(model::BrokerId::get),
+        broker: gateway.node_id.map(model::BrokerId::get),
         topics: consumer.topics().iter().map(ToString::to_string).collect(),
         rebalancing: assignment.is_none(),
         partitions,

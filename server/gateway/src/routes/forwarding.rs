@@ -69,7 +69,7 @@ pub(super) async fn to_owner(
 pub(super) async fn runs_here(gateway: &Shared, id: &ConsumerId, label: Option<HeaderValue>) -> Result<bool, Problem> {
     let is_here = gateway.consumers.contains(id);
     if let Some(label) = label {
-        let own = gateway.client.local_id().filter(|_| is_here).ok_or_else(misdirected)?;
+        let own = gateway.node_id.filter(|_| is_here).ok_or_else(misdirected)?;
         if label != gateway.consumers.peers.label(own).await? {
             return Err(misdirected());
         }
@@ -178,7 +178,7 @@ pub(super) fn percent_encoded(segment: &str) -> String {
 
 /// A unique name that tells other nodes where the consumer runs.
 pub(super) fn generated_name(gateway: &Shared) -> String {
-    let node = gateway.client.local_id().map_or(0, BrokerId::get);
+    let node = gateway.node_id.map_or(0, BrokerId::get);
     format!("{GENERATED_PREFIX}{node}-{:016x}", RandomState::new().hash_one(node))
 }
 

@@ -83,7 +83,7 @@ pub(crate) async fn logs(
     let logs = gateway.plugins.logs(&name).ok_or_else(|| unknown(&name))?;
     // Another broker asks for this one's part of the log.
     if let Some(label) = headers.get(FORWARDED_TO) {
-        let own = gateway.client.local_id().ok_or_else(misdirected)?;
+        let own = gateway.node_id.ok_or_else(misdirected)?;
         if *label != gateway.consumers.peers.label(own).await? {
             return Err(misdirected());
         }
@@ -108,7 +108,7 @@ pub(crate) async fn logs(
 
 async fn read(gateway: &Gateway, name: &ProcessorName, from: Option<u64>, limit: usize) -> Result<LogEntries, Problem> {
     let own = gateway.plugins.logs(name).ok_or_else(|| unknown(name))?;
-    let (peers, own_id) = (&gateway.consumers.peers, gateway.client.local_id());
+    let (peers, own_id) = (&gateway.consumers.peers, gateway.node_id);
     gateway.merged_logs.read(peers, own_id, name, &own, from, limit).await
 }
 

@@ -207,7 +207,7 @@ async fn ask(
         let detail = format!("the task has stopped: {reason}");
         return Err(Problem::conflict("task_failed", detail));
     }
-    if let Some(target) = target.filter(|_| gateway.client.local_id().is_some_and(|own| own != task.broker)) {
+    if let Some(target) = target.filter(|_| gateway.node_id.is_some_and(|own| own != task.broker)) {
         return forward(gateway, task.broker, &target).await;
     }
     let store = query.store.clone();

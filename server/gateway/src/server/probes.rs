@@ -99,6 +99,7 @@ pub(crate) fn check_ready(readiness: &Readiness) -> Result<(), Problem> {
     match readiness {
         Readiness::Ready => Ok(()),
         Readiness::Starting(awaited) => Err(not_ready(format!("starting: {awaited}"))),
+        Readiness::Disconnected(cause) => Err(not_ready(cause.clone())),
         Readiness::Stopping => Err(not_ready("stopping".to_owned())),
     }
 }

@@ -28,9 +28,9 @@ use crate::{connection_quotas, figures, telemetry};
 /// The maximum number of metadata updates queued for the broker. The quorum merges further updates into one.
 const METADATA_UPDATES_MAX: usize = 1;
 /// The subdirectory of the data directory for the compiled code of modules.
-const COMPILED_FOLDER: &str = "compiled";
+pub(super) const COMPILED_FOLDER: &str = "compiled";
 /// The file in the data directory for the history of rates, sizes and lag.
-const HISTORY_FILE: &str = "history.json.gz";
+pub(super) const HISTORY_FILE: &str = "history.json.gz";
 
 /// What the node has prepared before its broker starts.
 pub(super) struct Prepared {

@@ -117,7 +117,11 @@ pub(super) async fn destination(call: &Call) -> Result<TopicName, Problem> {
 }
 
 async fn auto_create(call: &Call, topic: &TopicName) -> Result<bool, client::Error> {
-    let Some(broker) = call.client().local_id().map(ConfigResource::Broker) else {
+    let broker = match call.client().local_id() {
+        None => call.client().nodes(&call.context).await?.first().map(|it| it.id),
+        own => own,
+    };
+    let Some(broker) = broker.map(ConfigResource::Broker) else {
         return Ok(false);
     };
     let entries = call

@@ -1,0 +1,165 @@
+//! A worker's settings and its data directory.
+
+use std::fs::{self, File, TryLockError};
+use std::io::Read;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use clap::Args;
+use config::{BrokerSettings, Scope, ServerProperties, Setting, all, hint, lookup};
+use model::BrokerId;
+use quorum::exchange::LOG_FOLDER;
+
+use super::holds_data;
+use crate::directories::draw;
+
+/// A worker has an HTTP API and nothing else of a broker.
+const KEY_PREFIX: &str = "millstream.http.";
+const ID_FILE: &str = "worker.id";
+const ID_FILE_BYTES_MAX: u64 = 64;
+/// Six digits set a worker's id apart from those of brokers. The group detects two that are equal.
+const ID_MIN: i32 = 100_000;
+const ID_COUNT: i32 = 900_000;
+
+/// The arguments of `worker`.
+#[derive(Args, Debug)]
+pub(crate) struct WorkerArgs {
+    /// Directory for the worker's id, and for its copies of modules and state. Each worker needs its own.
+    #[arg(long, value_name = "DIR", default_value = "./millstream-worker")]
+    pub(crate) data_dir: PathBuf,
+    /// Set a configuration key of the HTTP API, such as millstream.http.listeners. Overrides the environment.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<Setting>,
+}
+
+impl WorkerArgs {
+    /// Only the settings of the HTTP API mean anything.
+    pub(crate) fn settings(&self) -> anyhow::Result<BrokerSettings> {
+        for setting in &self.settings {
+            check_key(&setting.name)?;
+        }
+        // An image or a service may set variables for a broker too.
+        let environment = ServerProperties::single_node().with_environment(std::env::vars_os())?;
+        let inherited = environment.values().clone().into_iter();
+        let inherited = inherited.map(|(name, value)| Setting { name, value });
+        let properties = ServerProperties::single_node()
+            .with_settings(inherited.filter(|it| it.name.starts_with(KEY_PREFIX)))
+            .with_settings(self.settings.iter().cloned());
+        Ok(BrokerSettings::resolve(&properties.load()?.configs)?)
+    }
+}
+
+fn check_key(name: &str) -> anyhow::Result<()> {
+    let keys = Vec::from_iter(
+        all(Scope::Broker)
+            .map(|key| key.name)
+            .filter(|key| key.starts_with(KEY_PREFIX)),
+    );
+    if keys.contains(&name) {
+        return Ok(());
+    }
+    let advice = match hint(Scope::Broker, name) {
+        _ if name == "bootstrap.servers" => "use --bootstrap".to_owned(),
+        _ if ["security.", "sasl.", "ssl."].iter().any(|it| name.starts_with(it)) => {
+            "it connects only to PLAINTEXT listeners".to_owned()
+        }
+        _ if lookup(Scope::Broker, name).is_some() => "that key configures a broker, and a worker runs none".to_owned(),
+        Some(hint) if hint.contains(KEY_PREFIX) => hint,
+        _ => "that key is unknown".to_owned(),
+    };
+    bail!(
+        "a worker does not take {name}: {advice} (its keys are {})",
+        keys.join(", ")
+    )
+}
+
+/// The file with a worker's id. Its lock keeps a second worker out of the directory.
+pub(crate) struct IdFile {
+    file: File,
+    path: PathBuf,
+}
+
+impl IdFile {
+    pub(crate) fn open(directory: &Path) -> anyhow::Result<Self> {
+        ensure!(
+            !holds_data(&directory.join(LOG_FOLDER)),
+            "{} is the data directory of a broker: give the worker another --data-dir",
+            directory.display()
+        );
+        let path = directory.join(ID_FILE);
+        let opened = fs::create_dir_all(directory).and_then(|()| {
+            File::options()
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .open(&path)
+        });
+        let file = opened.with_context(|| format!("cannot open {}", path.display()))?;
+        match file.try_lock() {
+            Ok(()) => Ok(IdFile { file, path }),
+            Err(TryLockError::WouldBlock) => {
+                bail!(
+                    "another worker is using {}: give each its own --data-dir",
+                    directory.display()
+                )
+            }
+            Err(TryLockError::Error(error)) => Err(error).with_context(|| format!("cannot lock {}", path.display())),
+        }
+    }
+
+    /// No state depends on the id, so a missing or damaged one is replaced.
+    pub(crate) fn read(&self) -> anyhow::Result<BrokerId> {
+        let mut text = String::new();
+        let read = (&self.file).take(ID_FILE_BYTES_MAX).read_to_string(&mut text);
+        match read.ok().and_then(|_| BrokerId::from_wire(text.trim().parse().ok()?)) {
+            Some(id) => Ok(id),
+            None => self.renew(),
+        }
+    }
+
+    pub(crate) fn renew(&self) -> anyhow::Result<BrokerId> {
+        let [a, b, c, d, ..] = *draw()?.as_bytes();
+        let id = BrokerId::new(ID_MIN + i32::from_be_bytes([a, b, c, d]).rem_euclid(ID_COUNT));
+        let text = format!("{id}\n");
+        let written = self
+            .file
+            .set_len(0)
+            .and_then(|()| self.file.write_all_at(text.as_bytes(), 0));
+        written.with_context(|| format!("cannot write {}", self.path.display()))?;
+        Ok(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_a_worker_does_not_take_is_refused_with_a_hint() {
+        check_key("millstream.http.listeners").unwrap();
+        for (key, advice) in [
+            ("millstream.http.listener", "did you mean millstream.http.listeners?"),
+            ("num.partitions", "configures a broker"),
+            ("bootstrap.servers", "use --bootstrap"),
+            ("security.protocol", "PLAINTEXT"),
+            ("colour", "is unknown"),
+        ] {
+            let refusal = check_key(key).unwrap_err().to_string();
+            assert!(refusal.contains(advice), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn a_directory_keeps_its_id_and_takes_one_worker_at_a_time() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join(ID_FILE), b"\xffdamaged").unwrap();
+        let first = IdFile::open(directory.path()).unwrap();
+        let id = first.read().unwrap();
+        let refusal = IdFile::open(directory.path()).err().unwrap().to_string();
+        assert!(refusal.contains("another worker"), "{refusal}");
+        drop(first);
+        assert_eq!(IdFile::open(directory.path()).unwrap().read().unwrap(), id);
+    }
+}
