@@ -215,6 +215,34 @@ class Node:
             log.write(f"{time.strftime('%FT%T', time.gmtime(now))}.{int(now % 1 * 1e6):06}Z  TEST {event}\n")
 
 
+class Worker(Node):
+    """A `millstream worker` beside the cluster at `bootstrap`. `id` is only its number in the test."""
+
+    def __init__(self, directory, number, bootstrap):
+        super().__init__(directory, number, roles="")
+        self.bootstrap, self.settings = bootstrap, {"millstream.http.listeners": self.http}
+
+    def __repr__(self):
+        return f"worker {self.id}"
+
+    def command(self):
+        settings = [f"--set={key}={value}" for key, value in self.settings.items() if value is not None]
+        return [server.binary(), "worker", "--bootstrap", self.bootstrap, "--data-dir", self.data_directory, *settings]
+
+    def wait_ready(self):
+        def is_ready():
+            if self.process.poll() is not None:
+                raise ServerError(f"{self} exited with {self.process.returncode}")
+            return self.request("GET", "/health/ready")[0] == 200
+
+        until(is_ready, f"{self} is ready", seconds=server.READY_SECONDS_MAX)
+        return self
+
+    def worker_id(self):
+        """The id under which it runs tasks."""
+        return self.api("GET", "cluster")["worker_id"]
+
+
 class Cluster:
     """A set of nodes in a temporary directory. `settings` apply to the nodes that are added afterwards."""
 
@@ -253,6 +281,11 @@ class Cluster:
         return [node for node in self.nodes if node.is_controller and node.is_up]
 
     @property
+    def workers(self):
+        """The workers that are running and not frozen."""
+        return [node for node in self.nodes if isinstance(node, Worker) and node.is_up]
+
+    @property
     def bootstrap(self):
         return ",".join(node.bootstrap for node in self.brokers)
 
@@ -269,6 +302,12 @@ class Cluster:
         }
         self.nodes.append(node)
         return node
+
+    def add_worker(self, bootstrap):
+        """Defines a worker beside any cluster, such as a `server.Kafka`."""
+        number = 1 + sum(isinstance(node, Worker) for node in self.nodes)
+        self.nodes.append(Worker(self.directory / f"worker-{number}", number, bootstrap))
+        return self.nodes[-1]
 
     def define(self, combined=0, controllers=0, brokers=0, racks=(), settings=None):
         """Defines the nodes of a new cluster and returns them, brokers first. All controllers are voters.

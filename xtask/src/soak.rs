@@ -26,6 +26,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
         &["cargo", "run", "--release", "--package", "simulator", "--"],
         &["--seeds", "20000"],
     ),
+    ("workers", &["tests/cluster/run"], &["--jobs", "1", "workers"]),
 ];
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {

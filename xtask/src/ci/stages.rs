@@ -79,7 +79,8 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("hostile-fields", 600, &["tests/acceptance/hostile-fields.py"])
         .linted()
         .after(&["set-up", "build", "tests"]),
-    Stage::new("beside-kafka", 600, &["tests/acceptance/beside-kafka.py"]).after(&["set-up", "tests"]),
+    // `cargo xtask soak workers` also runs the long scenarios.
+    Stage::black_box("workers", 900, &["tests/cluster/run", "results_are_exact"]),
     Stage::black_box("poison", 600, &["tests/acceptance/poison.py"]),
     Stage::black_box("wasm-refusals", 300, &["tests/acceptance/wasm-refusals.py"]),
     Stage::black_box("kill-9", 300, &["tests/acceptance/kill9.py", "--rounds", "3"]),

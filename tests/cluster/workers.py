@@ -1,0 +1,318 @@
+"""Workers run processors beside Apache Kafka 4.4.0, and lose or repeat no result while they come and go."""
+
+import collections
+import contextlib
+import json
+import random
+import shutil
+import threading
+import types
+
+import server as harness
+from atomic_writes import written
+from beside_kafka import SETTINGS as MIXED_SETTINGS
+from beside_kafka import UNSERVED_FEATURES, add_kafka
+from cluster import BROKER, CONTROLLER, until, until_equal
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from processors import KEEP, WINDOW_MS, at_once, specification
+from steps.load import client_config
+from steps.scenario import contains, equal, extended_scenario, scenario
+from steps.topic import all_topics
+
+MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
+PARTITIONS, USERS, ORDERS_PER_WINDOW = 3, 11, 500
+ORDER_PAUSE_SECONDS = 0.005
+# Kafka's defaults, but for fewer partitions, which only shorten the start.
+KAFKA_SETTINGS = {"transaction.state.log.num.partitions": 4, "group.initial.rebalance.delay.ms": 3000}
+EXACT = {"from": "earliest", "guarantee": "exactly_once"}
+REKEY = {"input": "orders", "output": "by-user", "rekey": {"field": "user"}, **EXACT}
+# The grace period covers the whole test, so the pace of the rekey's tasks makes no order late.
+WINDOW = {"type": "tumbling", "size_ms": WINDOW_MS, "grace_ms": 1000 * WINDOW_MS}
+
+
+@contextlib.contextmanager
+def apache_kafka(cluster, settings=None):
+    kafka = harness.Kafka(cluster.directory / "kafka", KAFKA_SETTINGS | (settings or {}))
+    try:
+        yield kafka.start()
+    finally:
+        kafka.kill()
+
+
+def start_workers(cluster, kafka, count=2):
+    workers = [cluster.add_worker(kafka.bootstrap).launch() for _ in range(count)]
+    for worker in workers:
+        worker.wait_ready()
+    expect_members(cluster)
+    return workers
+
+
+def expect_members(cluster):
+    """Waits until the running workers are the group, and returns their ids."""
+    ids = sorted(worker.worker_id() for worker in cluster.workers)
+    equal(len(ids), len(set(ids)), "the number of distinct ids")
+    for worker in cluster.workers:
+        until_equal(ids, lambda: worker.api("GET", "cluster")["workers"], f"the group according to {worker}")
+        worker.wait_ready()
+    return ids
+
+
+def tasks(worker, name):
+    return worker.api("GET", f"processors/{name}/status")["tasks"]
+
+
+def committed(kafka, topic):
+    """The records that another client reads with read_committed."""
+    settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True}
+    config = client_config(kafka.bootstrap, {"isolation.level": "read_committed", **settings})
+    with contextlib.closing(Consumer(config)) as consumer:
+        unread, records = set(consumer.list_topics(topic, timeout=60).topics[topic].partitions), []
+        consumer.assign([TopicPartition(topic, partition, 0) for partition in unread])
+        while unread:
+            message = consumer.poll(60)
+            assert message is not None, f"partitions {unread} of {topic} do not end"
+            if not message.error():
+                records.append(message)
+            elif message.error().code() == KafkaError._PARTITION_EOF:
+                unread.discard(message.partition())
+        return records
+
+
+class Shop:
+    """Orders arrive without a break. A rekey copies them by user, and a processor counts them per user and window."""
+
+    def __init__(self, cluster, kafka):
+        self.cluster, self.kafka = cluster, kafka
+        self.sent, self.errors, self.is_closed = 0, [], threading.Event()
+        self.thread = threading.Thread(target=self._send, daemon=True)
+        first = cluster.workers[0]
+        first.api("POST", "topics", {"name": "orders", "partitions": PARTITIONS, "configs": KEEP})
+        module = first.api("POST", "modules", MODULE.read_bytes())["sha256"]
+        count = {"module": module, "config": {"aggregate": "count"}, "window": WINDOW, "emit": "update"}
+        self.deploy_everywhere("rekey", REKEY)
+        self.deploy_everywhere("count", {"input": "by-user", "output": "counts", **count, **EXACT})
+        self.thread.start()
+
+    def deploy_everywhere(self, name, deployment):
+        calls = [(worker.request, "PUT", f"processors/{name}", deployment) for worker in self.cluster.workers]
+        answers = at_once(calls)
+        equal([200] * (len(calls) - 1) + [201], sorted(status for status, _ in answers), f"the statuses of {answers}")
+        equal({1}, {json.loads(text)["version"] for _, text in answers}, "the versions")
+
+    @staticmethod
+    def user_and_time(number):
+        return f"user-{number % USERS}", (1 + number // ORDERS_PER_WINDOW) * WINDOW_MS
+
+    def _send(self):
+        producer = Producer(client_config(self.kafka.bootstrap, {"enable.idempotence": True}))
+
+        def note(error, _message):
+            self.errors += [error] if error else []
+
+        while not self.is_closed.wait(ORDER_PAUSE_SECONDS):
+            user, time = self.user_and_time(self.sent)
+            value = json.dumps({"user": user, "number": self.sent})
+            producer.produce("orders", value, f"order-{self.sent}", timestamp=time, on_delivery=note)
+            producer.poll(0)
+            self.sent += 1
+        self.errors += ["undelivered"] * producer.flush(60)
+
+    def expect_shared(self):
+        """Waits until all workers show each task as running, with even shares, and until the count has moved on."""
+        ids = expect_members(self.cluster)
+
+        def is_shared(found):
+            shares = [sum(task["broker"] == it for task in found) for it in ids]
+            is_running = all(task["state"] == "running" for task in found)
+            return is_running and sum(shares) == len(found) and max(shares) - min(shares) <= 1
+
+        for worker in self.cluster.workers:
+            until(lambda: tasks(worker, "rekey") + tasks(worker, "count"), f"{worker} shows even shares", is_shared)
+        worker, sent = self.cluster.workers[0], self.sent
+        until(lambda: sum(it["processed"] for it in tasks(worker, "count")), "the count moves on", lambda it: it > sent)
+
+    def expect_exact(self):
+        self.is_closed.set()
+        self.thread.join()
+        equal([], self.errors, "the producer's errors")
+        until(lambda: len(committed(self.kafka, "counts")), "all orders are counted", lambda it: it >= self.sent)
+        copies = sorted(json.loads(it.value())["number"] for it in committed(self.kafka, "by-user"))
+        equal(list(range(self.sent)), copies, "the copied orders")
+        totals, found = collections.Counter(map(self.user_and_time, range(self.sent))), collections.defaultdict(list)
+        for result in committed(self.kafka, "counts"):
+            found[result.key().decode(), int(dict(result.headers())["window.start"])].append(int(result.value()))
+        equal({key: list(range(1, total + 1)) for key, total in totals.items()}, dict(found), "the counts")
+
+
+def check_requests_across_workers(first, second):
+    """Each request needs something that the other worker has."""
+    for worker in (first, second):
+        for partition in range(PARTITIONS):
+            worker.api("GET", f"processors/count/state?partition={partition}")
+    log = first.api("GET", "processors/count/logs?limit=2000")
+    equal({first.worker_id(), second.worker_id()}, {it["broker"] for it in log["entries"]}, "the workers in the log")
+
+    first.api("POST", "topics", {"name": "notes", "partitions": 1})
+    first.api("POST", "topics/notes/records?value_format=text", {"records": [{"value": "plain"}]})
+    notes = [types.SimpleNamespace(name="notes")]
+    equal(written(first, notes, "atomic"), written(second, notes, "atomic"), "the response to a repeated write")
+    consumer, poll = "groups/readers/consumers/one", {"topics": ["notes"], "value_format": "text"}
+
+    def polled(worker):
+        status, text = worker.request("POST", f"{consumer}/poll", poll)
+        return [it["value"] for it in json.loads(text)["records"]] if status == 200 else text
+
+    until_equal(["plain", "atomic"], lambda: polled(first), "the first poll")
+    equal(first.worker_id(), second.api("GET", consumer)["broker"], "the consumer's worker")
+    second.api("POST", f"{consumer}/commit", {})
+    equal([], polled(second), "the records after the commit")
+    second.api("DELETE", consumer)
+
+
+def check_refusals(worker):
+    module = worker.api("GET", "modules")["modules"][0]["sha256"]
+    status, text = worker.request("PUT", "topics/orders/plugins", {"validator": module})
+    equal(422, status, text)
+    contains(text, "Apache Kafka runs none")
+    status, text = worker.request("POST", "cluster/elections", {})
+    equal(501, status, text)
+    contains(text, "not_a_broker")
+
+
+def freeze_past_session(shop, worker):
+    worker.freeze()
+    shop.expect_shared()
+    worker.thaw()
+    shop.expect_shared()
+
+
+@extended_scenario
+def results_are_exact_while_workers_die_freeze_and_join(cluster, _admin):
+    with apache_kafka(cluster) as kafka:
+        first, second = start_workers(cluster, kafka)
+        shop = Shop(cluster, kafka)
+        shop.expect_shared()
+        check_requests_across_workers(first, second)
+        check_refusals(first)
+        first.kill()
+        shop.expect_shared()
+        # The third worker starts with the id of a running one, and with local state that is out of date.
+        third = cluster.add_worker(kafka.bootstrap)
+        shutil.copytree(first.data_directory, third.data_directory)
+        shutil.copy(second.data_directory / "worker.id", third.data_directory)
+        third.start()
+        shop.expect_shared()
+        freeze_past_session(shop, second)
+        third.stop()
+        shop.expect_shared()
+        shop.expect_exact()
+
+
+@extended_scenario
+def random_faults_and_compaction_change_no_result(cluster, _admin):
+    seed = random.randrange(1 << 32)
+    print(f"seed {seed}")
+    chance = random.Random(seed)
+    with apache_kafka(cluster, {"log.cleaner.backoff.ms": 500}) as kafka:
+        workers = start_workers(cluster, kafka, 3)
+        shop = Shop(cluster, kafka)
+        eager = {"segment.ms": 1000, "min.cleanable.dirty.ratio": 0.01, "delete.retention.ms": 1000}
+        for name in ("rekey-changelog", "count-changelog", "__millstream_deployments"):
+            workers[0].api("PATCH", f"topics/{name}/configs", {"configs": {key: str(it) for key, it in eager.items()}})
+        shop.expect_shared()
+
+        def restart(worker, end, wipes=False):
+            before = worker.worker_id()
+            end()
+            if wipes:
+                worker.wipe()
+            worker.start()
+            assert wipes or worker.worker_id() == before, "the worker has lost its id"
+
+        def restart_kafka(worker):
+            kafka.stop()
+            until_equal(503, lambda: worker.request("GET", "/health/ready")[0], "the readiness without Kafka")
+            equal(["worker_disconnected"], [it["code"] for it in worker.api("GET", "cluster/health")["faults"]], "faults")
+            equal({"backing_off"}, {it["state"] for it in tasks(worker, "count")}, "the states without Kafka")
+            contains(worker.request("GET", "/metrics")[1], "millstream_worker_connected 0")
+            kafka.start()
+
+        def add_partition(worker):
+            count = len(tasks(worker, "rekey")) + 1
+            worker.api("POST", "topics/orders/partitions", {"count": count})
+            until_equal(count, lambda: len(tasks(worker, "rekey")), "the number of tasks")
+
+        faults = [
+            lambda worker: restart(worker, worker.kill),
+            lambda worker: restart(worker, worker.kill, wipes=True),
+            lambda worker: restart(worker, worker.stop),
+            lambda worker: freeze_past_session(shop, worker),
+        ]
+        faults = [*faults * 3, add_partition, restart_kafka]
+        chance.shuffle(faults)
+        for fault in faults:
+            fault(chance.choice(workers))
+            shop.expect_shared()
+        shop.expect_exact()
+        assert min(it.offset() for it in committed(kafka, "count-changelog")) > 0, "Kafka has compacted nothing"
+        until(lambda: workers[0].api("GET", "cluster/health"), "all is healthy", lambda it: it["healthy"])
+
+
+@extended_scenario
+def changes_take_effect_once_whichever_worker_makes_them(cluster, _admin):
+    with apache_kafka(cluster) as kafka:
+        # Asking for a topic makes Kafka create it, with retention.
+        deployments, asking = "__millstream_deployments", Producer(client_config(kafka.bootstrap))
+        until(lambda: asking.list_topics(deployments, timeout=60).topics[deployments].partitions, "Kafka creates it")
+        first, second = workers = start_workers(cluster, kafka)
+        configs = {it["name"]: it["value"] for it in first.api("GET", f"topics/{deployments}/configs")["configs"]}
+        equal("compact", configs["cleanup.policy"], "the cleanup policy of the deployments")
+        first.api("POST", "topics", {"name": "input", "partitions": 2, "configs": KEEP})
+        modules = at_once([(it.request, "POST", "modules", MODULE.read_bytes()) for it in workers])
+        equal([200, 201], sorted(status for status, _ in modules), "the statuses of two uploads")
+
+        def write(value):
+            first.api("POST", "topics/input/records?value_format=text", {"records": [{"key": "a", "value": value}]})
+
+        def values(topic):
+            return [it.value().decode() for it in committed(kafka, topic)]
+
+        write("before")
+        names = [f"copy-{number}" for number in range(6)]
+        copy = {"input": "input", "from": "latest", "rekey": {"field": ""}}
+        at_once([(workers[at % 2].api, "PUT", f"processors/{it}", {**copy, "output": it}) for at, it in enumerate(names)])
+        write("after")
+        for name in names:
+            until_equal(["after"], lambda: values(name), f"the output of {name}, which starts at the end")
+        second.api("POST", "processors/copy-0/replay", {"from": "earliest", "output": "replayed"})
+        until_equal(["before", "after"], lambda: values("replayed"), "the output of the replay")
+        at_once([(workers[at % 2].api, "DELETE", f"processors/{it}") for at, it in enumerate(names)])
+        equal([], first.api("GET", "processors")["processors"], "the processors")
+
+        second.api("PUT", "processors/lists", specification(json.loads(modules[0][1])["sha256"]))
+        until_equal(["before", "after"], lambda: values("lists-dead-letter"), "the dead letters")
+        redrives = at_once([(it.api, "POST", "processors/lists/redrive", {}) for it in workers])
+        equal(2, sum(it["sent"] for it in redrives), "the number of copies")
+        until_equal(["before", "after"] * 2, lambda: values("input"), "the input")
+
+
+@scenario
+def a_worker_refuses_a_millstream_cluster(cluster, _admin):
+    (broker,) = cluster.form(combined=1)
+    equal(None, broker.api("GET", "cluster")["worker_id"], "the worker id of a broker")
+    worker = cluster.add_worker(broker.bootstrap)
+    equal(1, worker.launch().wait_exit(), "the exit code")
+    contains(worker.log(), "broker 1 runs Millstream")
+    equal([], [it.name for it in all_topics(cluster)], "the topics")
+
+
+@extended_scenario
+def a_worker_stops_when_a_millstream_broker_joins(cluster, _admin):
+    cluster.settings |= MIXED_SETTINGS | {"offsets.topic.replication.factor": 1, "transaction.state.log.replication.factor": 1}
+    add_kafka(cluster, 101, CONTROLLER, "--standalone", *(f"--feature={name}=0" for name in UNSERVED_FEATURES))
+    kafka = add_kafka(cluster, 1, BROKER)
+    cluster.start()
+    worker = cluster.add_worker(kafka.bootstrap).start()
+    cluster.add(2, BROKER).start()
+    equal(1, worker.wait_exit(), "the exit code")
+    contains(worker.log(), "broker 2 runs Millstream")
