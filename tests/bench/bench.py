@@ -5,7 +5,7 @@
              [--json FILE] [--check]
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
     bench.py --only rest,search,transforms,windows [--baseline BINARY]
-    bench.py --only transactions,exactly-once [--quick]
+    bench.py --only transactions,exactly-once,pipelines [--quick]
 
 The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
@@ -44,6 +44,7 @@ import cluster_report  # noqa: E402
 import clusters  # noqa: E402
 import exactly_once  # noqa: E402
 import measure  # noqa: E402
+import pipelines  # noqa: E402
 import report  # noqa: E402
 import rest  # noqa: E402
 import search  # noqa: E402
@@ -54,7 +55,7 @@ import windows  # noqa: E402
 # These sections start their own servers and make their own tables.
 SEPARATE_SECTIONS = {
     "rest": rest, "search": search, "transforms": transforms, "windows": windows, "transactions": transactions,
-    "exactly-once": exactly_once,
+    "exactly-once": exactly_once, "pipelines": pipelines,
 }  # fmt: skip
 SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
 RESIDENT_AFTER_SECONDS = 10
@@ -470,7 +471,7 @@ def main():
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
     verdicts += [*rest.verdicts(results), *transforms.verdicts(results), *windows.verdicts(results)]
-    verdicts += [*transactions.verdicts(results), *exactly_once.verdicts(results)]
+    verdicts += [*transactions.verdicts(results), *exactly_once.verdicts(results), *pipelines.verdicts(results)]
     lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
     lines += [line for section in separate_sections for line in section.tables(results)]
     lines += [*cluster_report.tables(results, options.only), ""]
