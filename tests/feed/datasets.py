@@ -9,6 +9,7 @@ Rows are sorted by event time for the same reason: the stocks file is grouped by
 
 import csv
 import datetime
+import fcntl
 import json
 import pathlib
 import subprocess
@@ -27,7 +28,13 @@ class NoData(Exception):
 
 
 def install():
-    """Installs the data files with npm if they are missing or out of date."""
+    """Installs the data files with npm if they are missing or out of date. Tests that run side by side take turns."""
+    with open(DIRECTORY / "package.json") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        _install()
+
+
+def _install():
     if (FILES / "flights-20k.json").exists() and STAMP.stat().st_mtime >= (DIRECTORY / "package-lock.json").stat().st_mtime:
         return
     command = ["npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]

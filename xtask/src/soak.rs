@@ -19,6 +19,11 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),
     ("demo", &["tests/acceptance/demo.py"], &[]),
     ("go-modules", &["tests/clients/go/module-tests"], &[]),
+    (
+        "pipelines",
+        &["tests/cluster/run"],
+        &["--jobs", "1", "pipeline_results"],
+    ),
     ("sandbox", &["tests/acceptance/sandbox.py"], &[]),
     ("languages", &["tests/acceptance/languages.py"], &[]),
     (

@@ -1,0 +1,22 @@
+# Each flight meets the latest arrival at its airport. The module keeps the first of each key for longer than the data spans.
+pipelines:
+  first-turnarounds:
+    from: flights
+    steps:
+      - join:
+          topic: arrivals
+          key: value.airport
+          time: value.at
+          type: stream-table
+          kind: inner
+          as: inbound
+      - key: [value.inbound.origin, value.origin]
+      - wasm:
+          name: first-of-key
+          module: ../../../target/plugins/deduplicate.wasm
+          config: { within_ms: 500000000000 }
+      - map:
+          landed: value.inbound.at
+          left: value.date
+          to: value.destination
+    to: first-turnarounds

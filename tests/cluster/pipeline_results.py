@@ -1,0 +1,122 @@
+"""Ten pipelines give the results of SQL on real data, whatever the pace and whichever process dies.
+
+The default scenario has every seventh flight, and the extended ones have all 20,000.
+"""
+
+import contextlib
+
+from steps.pipelines import Pipelines, Ten
+from steps.scenario import extended_scenario, scenario
+from workers import apache_kafka, expect_members, start_workers
+
+ONE_NODE = {"transaction.state.log.num.partitions": 3}
+THREE_NODES = ONE_NODE | {"default.replication.factor": 3, "min.insync.replicas": 2}
+LIVE_PARTS = 100
+
+
+def on_nodes(cluster, count):
+    cluster.form(combined=count, settings=ONE_NODE if count == 1 else THREE_NODES)
+    return Pipelines(cluster.directory, cluster.bootstrap, lambda: cluster.brokers[0])
+
+
+@contextlib.contextmanager
+def on_two_workers(cluster):
+    with apache_kafka(cluster) as kafka:
+        start_workers(cluster, kafka)
+        yield Pipelines(cluster.directory, kafka.bootstrap, lambda: cluster.workers[0])
+
+
+def live(pipelines):
+    ten = Ten(pipelines, flights_one_in=1, parts=LIVE_PARTS)
+    ten.apply()
+    for _ in range(LIVE_PARTS):
+        ten.write()
+    ten.check()
+
+
+def backlog(pipelines):
+    ten = Ten(pipelines, flights_one_in=1, parts=1)
+    ten.write()
+    ten.apply()
+    ten.check()
+
+
+def killed(cluster, pipelines, flights_one_in, victims):
+    """A third of the input is a backlog. Other nodes get records while a victim is down."""
+    ten = Ten(pipelines, flights_one_in, parts=3 * len(victims))
+    ten.write(len(victims))
+    ten.apply()
+    for victim in victims:
+        ten.write()
+        victim.kill()
+        if not cluster.brokers:
+            cluster.start()
+        ten.write()
+        if not victim.is_up:
+            cluster.start()
+        victim.wait_caught_up()
+    ten.check()
+
+
+@scenario
+def backlog_and_a_kill_on_one_node(cluster, _admin):
+    killed(cluster, on_nodes(cluster, 1), flights_one_in=7, victims=cluster.brokers)
+
+
+@extended_scenario
+def live_on_one_node(cluster, _admin):
+    live(on_nodes(cluster, 1))
+
+
+@extended_scenario
+def backlog_on_one_node(cluster, _admin):
+    backlog(on_nodes(cluster, 1))
+
+
+@extended_scenario
+def kills_on_one_node(cluster, _admin):
+    killed(cluster, on_nodes(cluster, 1), flights_one_in=1, victims=cluster.brokers * 5)
+
+
+@extended_scenario
+def live_on_three_nodes(cluster, _admin):
+    live(on_nodes(cluster, 3))
+
+
+@extended_scenario
+def backlog_on_three_nodes(cluster, _admin):
+    backlog(on_nodes(cluster, 3))
+
+
+@extended_scenario
+def kills_on_three_nodes(cluster, _admin):
+    killed(cluster, on_nodes(cluster, 3), flights_one_in=1, victims=cluster.brokers)
+
+
+@extended_scenario
+def live_on_workers_beside_kafka(cluster, _admin):
+    with on_two_workers(cluster) as pipelines:
+        live(pipelines)
+
+
+@extended_scenario
+def backlog_on_workers_beside_kafka(cluster, _admin):
+    with on_two_workers(cluster) as pipelines:
+        backlog(pipelines)
+
+
+@extended_scenario
+def workers_beside_kafka_are_killed_added_and_frozen(cluster, _admin):
+    with on_two_workers(cluster) as pipelines:
+        first, second = cluster.workers
+        third = cluster.add_worker(pipelines.bootstrap)
+        ten = Ten(pipelines, flights_one_in=1, parts=12)
+        ten.write(4)
+        ten.apply()
+        for event in (first.kill, third.start, second.freeze, second.thaw):
+            ten.write()
+            event()
+            # The group is complete without a frozen worker only once its session has ended.
+            expect_members(cluster)
+            ten.write()
+        ten.check()

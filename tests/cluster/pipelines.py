@@ -1,0 +1,303 @@
+"""A pipeline's results do not depend on the pace of its partitions, and an edit keeps its state or is refused."""
+
+import collections
+import random
+
+from api_client import Problem
+from cluster import BROKER, until, until_equal
+from pipeline_results import ONE_NODE, on_nodes
+from processors import KEEP, upload
+from steps.pipeline_cases import MINUTE_MS, Expected, Record, rfc3339
+from steps.pipelines import Pipelines, Writer, total
+from steps.scenario import contains, equal, scenario
+from steps.topic import Topic
+
+START_MS = 1_700_000_040_000
+REVENUE_TOPICS = """
+topics:
+  orders: { partitions: 6 }
+  countries: { partitions: 1, configs: { cleanup.policy: compact } }
+"""
+REVENUE_PIPELINE = """
+pipelines:
+  revenue:
+    from: orders
+    start: earliest
+    time: timestamp(value.order.placed_at)
+    idle_after: 10s
+    late_topic: late-orders
+    steps:
+      - filter: value.order.total > 0
+      - key: value.order.customer.country
+      - aggregate:
+          name: per-minute
+          window: { type: tumbling, size: 1m, grace: 10s }
+          emit: final
+          fields:
+            orders: count()
+            revenue: sum(value.order.total)
+      - lookup: { topic: countries, key: key, as: country }
+      - map:
+          country: value.country.name
+          minute: window.start
+          revenue: value.revenue
+    to: revenue-by-country
+"""
+COUNTRIES = {"BR": "Brazil", "DE": "Germany", "FR": "France", "JP": "Japan", "KE": "Kenya", "US": "United States"}
+ORDERS = 5690
+
+
+def order(partition, after_ms, country="DE", cents=100):
+    fields = {"placed_at": rfc3339(START_MS + after_ms), "customer": {"country": country}, "total": cents / 100}
+    return Record("orders", partition, None, {"order": fields})
+
+
+def revenue(country, minute, cents):
+    return country, {"country": COUNTRIES[country], "minute": rfc3339(START_MS + minute * MINUTE_MS), "revenue": cents / 100}
+
+
+def apply_to_backlog(cluster, orders):
+    """The table is loaded after the orders. The last order is free, so it only closes the windows."""
+    pipelines = on_nodes(cluster, 1)
+    pipelines.apply(REVENUE_TOPICS)
+    pipelines.writer.write([*orders, order(0, 120 * MINUTE_MS, cents=0)])
+    pipelines.writer.write([Record("countries", 0, code, {"name": name}) for code, name in COUNTRIES.items()])
+    pipelines.apply(REVENUE_TOPICS + REVENUE_PIPELINE)
+    return pipelines
+
+
+@scenario
+def rekeyed_backlog_loses_nothing_as_late_and_a_replay_repeats_its_results(cluster, _admin):
+    dice, orders, sums = random.Random(1), [], collections.Counter()
+    for second in range(ORDERS):
+        country, cents = dice.choice(list(COUNTRIES)), dice.randrange(1, 30_000)
+        orders.append(order(dice.choices(range(6), (200, 40, 10, 3, 1, 0))[0], second * 1000, country, cents))
+        sums[country, second // 60] += cents
+    results = [revenue(*window, cents) for window, cents in sums.items()]
+    pipelines = apply_to_backlog(cluster, orders)
+    for runs in (1, 2):
+        if runs > 1:
+            pipelines.api("POST", "pipelines/revenue/replay")
+        status = pipelines.expect(["revenue"], {"revenue-by-country": Expected(results * runs)})["revenue"]
+        equal([ORDERS + 1, ORDERS, ORDERS, len(results), len(results)], [it["received"] for it in status["steps"]], "received")
+        equal((0, []), (total(status, "late"), status["faults"]), "the late records and the faults")
+
+
+@scenario
+def only_its_own_partition_makes_a_record_late(cluster, _admin):
+    late = order(1, 30_000, cents=8)
+    ahead = [order(0, 0, cents=1), order(0, 30 * MINUTE_MS, cents=2)]
+    past_the_grace = [order(1, 5000, cents=4), order(1, 70_000, cents=0), late]
+    within_the_grace = [order(2, 69_000, cents=16), order(2, 30_000, cents=32)]
+    pipelines = apply_to_backlog(cluster, ahead + past_the_grace + within_the_grace)
+    expected = {
+        "revenue-by-country": Expected([revenue("DE", 0, 1 + 4 + 32), revenue("DE", 1, 16), revenue("DE", 30, 2)]),
+        "late-orders": Expected([("DE", late.value)]),
+    }
+    equal(1, total(pipelines.expect(["revenue"], expected)["revenue"], "late"), "the late records")
+
+
+@scenario
+def repartition_topic_is_trimmed_and_goes_with_its_pipeline(cluster, _admin):
+    pipelines = apply_to_backlog(cluster, [order(number % 6, 0) for number in range(600)])
+    results = {"revenue-by-country": Expected([revenue("DE", 0, 600 * 100)])}
+    pipelines.expect(["revenue"], results)
+
+    def partitions():
+        return pipelines.api("GET", "topics/revenue.per-minute.repartition")["partitions"]
+
+    # Only the progress of the writers follows the orders, and the reader keeps up with that too.
+    assert max(it["end"] for it in partitions()) >= 600
+    until(partitions, "the orders are deleted", lambda found: all(it["start"] >= 600 for it in found if it["end"] >= 600))
+    pipelines.api("DELETE", "pipelines/revenue")
+
+    def own_topics():
+        return [it["name"] for it in pipelines.api("GET", "topics")["topics"] if it["name"].startswith("revenue.")]
+
+    until_equal([], own_topics, "the list of the pipeline's topics")
+    pipelines.expect([], results)
+
+
+CLICKS = """
+pipelines:
+  NAME:
+    from: NAME-clicks
+    idle_after: 1s
+    steps:
+      - key: value.user
+      - aggregate:
+          window: { type: tumbling, size: 1s }
+          emit: final
+          fields:
+            clicks: count()
+    to: NAME
+"""
+SECONDS = range(10)
+
+
+def clicks(name, partition, *after_ms):
+    return [Record(f"{name}-clicks", partition, None, {"user": "ada"}, START_MS + it, True) for it in after_ms]
+
+
+def each_second(partition):
+    return clicks("held", partition, *(second * 1000 + 500 for second in SECONDS))
+
+
+class Control:
+    """A pipeline whose result shows that a silence and `idle_after` would have closed a window by now."""
+
+    def __init__(self, pipelines, admin):
+        self._pipelines, self._results = pipelines, []
+        for name in ("control", "held"):
+            admin.create(f"{name}-clicks", [1], [1], configs=KEEP)
+        pipelines.apply(CLICKS.replace("NAME", "control"))
+
+    def expect_held(self):
+        self._pipelines.writer.write(clicks("control", 0, len(self._results) * 60 * MINUTE_MS))
+        self._results.append(("ada", {"clicks": 1}))
+        self._pipelines.expect(["control"], {"control": Expected(self._results)})
+        equal({"held": []}, self._pipelines.read("held"), "the results while a partition is held back")
+
+
+@scenario
+def open_transaction_holds_the_windows_back_and_the_status_names_its_partition(cluster, admin):
+    pipelines = on_nodes(cluster, 1)
+    control, slow = Control(pipelines, admin), Writer(cluster.bootstrap, "slow")
+    pipelines.writer.write(clicks("held", 1, 0, 100) + each_second(0))
+    slow.begin(each_second(1))
+    pipelines.apply(CLICKS.replace("NAME", "held"))
+    waiting = {"needs_time_ms": START_MS + 1000, "topic": "held-clicks", "partition": 1, "time_ms": START_MS + 100}
+    pipelines.wait("held", f"waits for {waiting}", lambda status: status["steps"][1]["waiting"] == waiting)
+    control.expect_held()
+    slow.commit()
+    pipelines.expect(["held"], {"held": Expected([("ada", {"clicks": 2 if second else 4}) for second in SECONDS])})
+
+
+@scenario
+def stopped_upstream_task_holds_the_windows_back(cluster, admin):
+    single = {f"{topic}.replication.factor": 1 for topic in ("offsets.topic", "transaction.state.log")}
+    (first,) = cluster.form(combined=1, settings=ONE_NODE | single | {"transaction.state.log.min.isr": 1})
+    pipelines = Pipelines(cluster.directory, first.bootstrap, lambda: first)
+    control = Control(pipelines, admin)
+    pipelines.apply(CLICKS.replace("NAME", "held"))
+    # Both partitions have been silent before, which must not count once they have new records.
+    control.expect_held()
+    pipelines.api("POST", "pipelines/held/pause")
+    pipelines.wait("held", "is paused", lambda status: status["state"] == "paused")
+    pipelines.writer.write(each_second(0) + each_second(1))
+    second = cluster.add(2, BROKER)
+    cluster.start()
+    moved = [{"Name": "held-clicks", "Partitions": [{"PartitionIndex": 1, "Replicas": [2]}]}]
+    admin.call("alter_partition_reassignments", 0, Topics=moved)
+    until_equal([[1], [2]], lambda: [it.replicas for it in Topic(cluster, "held-clicks").partitions()], "the replicas")
+    second.stop()
+    pipelines.api("POST", "pipelines/held/resume")
+    pipelines.wait("held", "has read the first partition", lambda status: status["steps"][0]["received"] == len(SECONDS))
+    control.expect_held()
+    cluster.start()
+    pipelines.expect(["held"], {"held": Expected([("ada", {"clicks": 2})] * len(SECONDS))})
+
+
+@scenario
+def paused_upstream_processor_makes_no_record_late_for_one_deployed_by_hand(cluster, admin):
+    pipelines = on_nodes(cluster, 1)
+    control, exactly = Control(pipelines, admin), {"from": "earliest", "guarantee": "exactly_once"}
+
+    def wait_for_first_click(name):
+        def processed():
+            return sum(task["processed"] for task in pipelines.api("GET", f"processors/{name}/status")["tasks"])
+
+        until_equal(1, processed, f"the number of records that {name} has processed")
+
+    pipelines.writer.write(clicks("held", 0, 0))
+    pipelines.api("PUT", "processors/copy", {"input": "held-clicks", "rekey": {"field": "user"}, "output": "by-user", **exactly})
+    wait_for_first_click("copy")
+    pipelines.api("POST", "processors/copy/pause")
+    until_equal("paused", lambda: pipelines.api("GET", "processors/copy/status")["state"], "the state of the copy")
+    pipelines.writer.write(each_second(0) + each_second(1))
+    count = {
+        "module": upload(cluster, "window-aggregates"), "config": {"aggregate": "count"}, "emit": "final",
+        "window": {"type": "tumbling", "size_ms": 1000, "grace_ms": 0}, "idle_after_ms": 1000,
+    }  # fmt: skip
+    pipelines.api("PUT", "processors/count", {"input": "by-user", "output": "held", **count, **exactly})
+    wait_for_first_click("count")
+    control.expect_held()
+    pipelines.api("POST", "processors/copy/resume")
+    pipelines.expect([], {"held": Expected([("ada", 2 if second else 3) for second in SECONDS])})
+
+
+TOTALS = """
+topics:
+  payments: { partitions: 2 }
+pipelines:
+  totals:
+    from: payments
+    steps:
+      - filter: value.amount > 0
+      - key: value.user
+      - aggregate:
+          name: by-user
+          window: { type: global }
+          fields:
+            paid: sum(value.amount)
+    to: totals
+"""
+# Each edit builds on those before it, and is followed by a payment of 10. The last column is that payment's result.
+KEEPING_EDITS = [
+    ("value.amount > 0", "value.amount > 5", {"paid": 20}),
+    ("      - key:", "      - remove: [note]\n      - key:", {"paid": 30}),
+    ("paid: sum", "spent: sum", {"spent": 40}),
+    ("    to: totals", "      - set: { cents: value.spent * 100 }\n    to: totals", {"spent": 50, "cents": 5000}),
+    ("      - filter: value.amount > 5\n", "", {"spent": 60, "cents": 6000}),
+]
+LOSING_EDITS = [
+    ("{ type: global }", "{ type: tumbling, size: 1h }"),
+    ("    steps:", "    time: value.at\n    steps:"),
+    ("key: value.user", "key: value.shop"),
+    ("      - key: value.user\n", ""),
+    ("sum(value.amount)", "max(value.amount)"),
+    ("name: by-user", "name: by-customer"),
+]
+
+
+@scenario
+def edit_keeps_the_state_or_is_refused_with_the_reason(cluster, _admin):
+    pipelines, text, results = on_nodes(cluster, 1), TOTALS, []
+
+    def pay(result):
+        payment = {"user": "ada", "shop": "corner", "amount": 10, "note": ""}
+        pipelines.writer.write([Record("payments", len(results) % 2, None, payment)])
+        results.append(("ada", result))
+        return pipelines.expect(["totals"], {"totals": Expected(results)})["totals"]
+
+    def put(file, query=""):
+        return pipelines.api("PUT", f"pipelines/totals{query}", file[file.index("pipelines:") :])
+
+    pipelines.apply(text)
+    pipelines.apply(text)
+    equal(1, pay({"paid": 10})["version"], "the version after the same file twice")
+    for version, (old, new, result) in enumerate(KEEPING_EDITS, 2):
+        text = text.replace(old, new)
+        plan = put(text, "?dry_run=true")
+        equal(("update", False, []), (plan["action"], plan["needs_replay"], plan["loses_state"]), f"the plan for {new!r}")
+        pipelines.apply(text)
+        equal(version, pay(result)["version"], f"the version after {new!r}")
+
+    for old, new in LOSING_EDITS:
+        plan = put(text.replace(old, new), "?dry_run=true")
+        assert plan["needs_replay"], f"the plan for {new!r}: {plan}"
+        contains(" ".join(plan["loses_state"]), "by-user")
+        try:
+            put(text.replace(old, new))
+        except Problem as problem:
+            equal((409, "needs_replay"), (problem.status, problem.code), f"the answer to {new!r}")
+        else:
+            raise AssertionError(f"{new!r} was accepted without a replay")
+    by_shop = pipelines.save(text.replace("key: value.user", "key: value.shop"))
+    contains(pipelines.command("plan", by_shop), "by-user")
+    contains(pipelines.command("apply", by_shop, code=1), "by-user", "--replay")
+    equal(version, pay({"spent": 70, "cents": 7000})["version"], "the version after the refused edits")
+
+    pipelines.command("apply", by_shop, "--replay")
+    results += [("corner", {"spent": spent, "cents": spent * 100}) for spent in range(10, 80, 10)]
+    pipelines.expect(["totals"], {"totals": Expected(results)})
