@@ -36,18 +36,20 @@ def blocks(name):
 
 
 def commands(name):
-    """Returns the commands of a page. After a `$` prompt, the rest of a block is output."""
-    found = []
-    for text in (text for language, text in blocks(name) if language == "sh"):
-        command = ""
-        for line in re.findall(r"^\$ (.*)", text, re.M) or text.splitlines():
-            command += f"{line}\n"
-            # Bash reports an open quote, loop, pipe or here-document.
-            syntax = subprocess.run(["bash", "-n"], input=command, capture_output=True, text=True)
-            if not line.endswith("\\") and not syntax.stderr:
-                found.append(command.strip())
-                command = ""
-        assert not command, f"{name}: incomplete command: {command}"
+    return [command for language, text in blocks(name) if language == "sh" for command in commands_in(text)]
+
+
+def commands_in(block):
+    """After a `$` prompt, the rest of a block is output."""
+    found, command = [], ""
+    for line in re.findall(r"^\$ (.*)", block, re.M) or block.splitlines():
+        command += f"{line}\n"
+        # Bash reports an open quote, loop, pipe or here-document.
+        syntax = subprocess.run(["bash", "-n"], input=command, capture_output=True, text=True)
+        if not line.endswith("\\") and not syntax.stderr:
+            found.append(command.strip())
+            command = ""
+    assert not command, f"incomplete command: {command}"
     return list(filter(None, found))
 
 

@@ -14,7 +14,7 @@ import tempfile
 
 import server
 from api import call, case, own_node, read, values, wait_ready, write
-from manual import Page, Shell
+from manual import Page, Shell, blocks, commands_in
 from plugin_files import upload
 from raw_transactions import raw_producer
 
@@ -65,18 +65,55 @@ def deployment(name):
     return call("GET", f"/api/v1/processors/{name}", ok=200).json
 
 
+def pipeline_examples(page):
+    """Saves each YAML file of the page, and runs the commands between it and the next output. Returns the names of the files."""
+    names, printed = [], ""
+    for language, text in blocks(page.name):
+        if language == "yaml":
+            names.append(text.split("\n", 1)[0].removeprefix("# "))
+            (page.shell.directory / names[-1]).write_text(text)
+        elif language == "sh" and "millstream apply" in text:
+            outputs = [(it, page.run(it)) for it in commands_in(text)]
+            printed = "".join(output for command, output in outputs if "topic consume" in command)
+        elif language == "text":
+            # The keys of a window have no order.
+            equal(sorted(text.splitlines()), sorted(printed.splitlines()))
+            printed = ""
+    equal("", printed)
+    return names
+
+
 @case
-def the_first_processor_of_the_readme_runs_and_is_reprocessed():
-    with reader() as shell:
-        with Page("README.md", shell) as page:
-            page.skip("cargo install", "millstream demo", "millstream serve", "make run", "make cluster", "make test")
-            first_example(page)
-            shell.until(page.inline("millstream wasm status"), lambda output: "running" in output)
-            equal([2], [it["offset"] for it in page.json("LAX")["offsets"]])
-            wait_for_records(shell, page.take("/records"), [{"delay": 10}, {"delay": 30}, {"delay": 5}])
-            wait_for_records(shell, page.take("/search"), [{"delay": 30}])
-        with Page("docs/reprocessing.md", shell) as page:
-            reprocess(page, shell)
+def the_pipelines_of_the_readme_give_the_results_that_it_shows():
+    def has_totals(*totals):
+        return lambda page: [it["total"] for it in values(page)] == list(totals)
+
+    with reader() as shell, Page("README.md", shell) as page:
+        page.skip("cargo install", "millstream demo", "millstream serve", "make run", "make cluster", "make test")
+        equal(["revenue.yaml", "gifts.yaml"], pipeline_examples(page))
+        shell.until(page.inline("millstream pipeline status"), lambda output: "running" in output)
+        equal([4], [it["offset"] for it in page.json('"records"')["offsets"]])
+        wait_for_json(shell, page.take("/records"), has_totals(19.99, 8, 5.5, 120, 7))
+        wait_for_json(shell, page.take("/search"), has_totals(120))
+
+
+@case
+def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
+    with reader() as shell, Page("docs/pipelines.md", shell) as page:
+        names = pipeline_examples(page)
+        equal(6, len(names))
+        for name in names:
+            shell.run(page.inline("millstream plan").replace("FILE", name))
+            shell.run(page.inline("millstream apply").replace("FILE", name))
+            status = call("GET", f"/api/v1/pipelines/{name.removesuffix('.yaml')}/status", ok=200).json
+            equal((1, [], 0), (status["version"], status["faults"], sum(it["rejected"] for it in status["steps"])))
+
+
+@case
+def the_processor_of_the_page_on_reprocessing_is_replayed_upgraded_and_rolled_back():
+    with reader() as shell, Page("docs/reprocessing.md", shell) as page:
+        first_example(page)
+        reprocess(page, shell)
 
 
 def reprocess(page, shell):
