@@ -106,7 +106,7 @@ def repartition_topic_is_trimmed_and_goes_with_its_pipeline(cluster, _admin):
     def partitions():
         return pipelines.api("GET", "topics/revenue.per-minute.repartition")["partitions"]
 
-    # Only the progress of the writers follows the orders, and the reader keeps up with that too.
+    # All orders have one key. The other partitions have only the progress of the writers.
     assert max(it["end"] for it in partitions()) >= 600
     until(partitions, "the orders are deleted", lambda found: all(it["start"] >= 600 for it in found if it["end"] >= 600))
     pipelines.api("DELETE", "pipelines/revenue")
