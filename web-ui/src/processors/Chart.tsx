@@ -1,4 +1,4 @@
-// Plots one numeric field of one key across its windows. The results table has the same data for screen readers.
+// Plots one numeric field across windows. The results table has the same data for screen readers.
 import { useEffect, useMemo, useRef, useState } from "react";
 import type uPlot from "uplot";
 import { formatQuantity } from "../format";
@@ -16,6 +16,8 @@ const HEIGHT = 240;
 /** Pixel sizes that fit the value axis to its longest label. */
 const LABEL_CHAR_WIDTH = 8;
 const AXIS_PADDING = 24;
+/** A longer label would not fit the legend on a phone. */
+const LABEL_CHARS_MAX = 24;
 
 interface ChartProps {
   resultKey: string;
@@ -31,7 +33,8 @@ export function Chart({ resultKey, view, field, onField, onClose }: ChartProps) 
   const windows = select(view);
   const fields = [...numericFields(windows.at(-1) ?? { value: null }).keys()];
   const shown = field ?? fields[0];
-  const { points, origin, omitted } = useMemo(() => seriesOf(windows, shown), [windows, shown]);
+  const series = useMemo(() => seriesOf(windows, shown), [windows, shown]);
+  const isWindowed = hasWindows(shapeOf(useProcessor()));
 
   // The selected key can be far down the table.
   useEffect(() => {
@@ -47,25 +50,47 @@ export function Chart({ resultKey, view, field, onField, onClose }: ChartProps) 
           <Icon name="close" />
         </button>
       </figcaption>
+      {shown === undefined ? (
+        <p className="quiet">This key has no numeric result to plot.</p>
+      ) : (
+        <Lines field={shown} labels={[shown]} series={series} isWindowed={isWindowed} />
+      )}
+    </figure>
+  );
+}
+
+interface LinesProps {
+  field: string;
+  /** One for each line. */
+  labels: string[];
+  series: Series;
+  isWindowed: boolean;
+  /** Joins a line across the windows of other keys, where keys do not share their windows. */
+  spansGaps?: boolean;
+}
+
+/** Goes into a `.result-chart`. */
+export function Lines(properties: LinesProps) {
+  const { origin, omitted } = properties.series;
+  return (
+    <>
       {origin !== null && (
         <p className="quiet">
           The window start times are outside the supported date range. The axis shows milliseconds after {String(origin)}.
         </p>
       )}
       {omitted > 0 && <p className="quiet">Not plotted: {formatQuantity(omitted, "window")} whose start is not a date.</p>}
-      {shown === undefined ? (
-        <p className="quiet">This key has no numeric result to plot.</p>
-      ) : (
-        <Canvas field={shown} points={points} hasDates={origin === null} />
-      )}
-    </figure>
+      <Canvas {...properties} />
+    </>
   );
 }
 
 /** Unlike the SVG charts, this one draws any number of points and zooms by dragging. */
-function Canvas({ field, points, hasDates }: { field: string; points: Series["points"]; hasDates: boolean }) {
+function Canvas({ field, labels, series: { points, origin }, isWindowed, spansGaps = false }: LinesProps) {
   const [zone] = useZone();
-  const isWindowed = hasWindows(shapeOf(useProcessor()));
+  const hasDates = origin === null;
+  // As text, equal labels do not create the plot again.
+  const labelsJson = JSON.stringify(labels);
   const colorScheme = useColorScheme();
   const container = useRef<HTMLDivElement>(null);
   const [Plot, setLibrary] = useState<typeof uPlot | null>(null);
@@ -85,7 +110,14 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
     const element = container.current;
     if (Plot === null || element === null) return;
     element.style.colorScheme = colorScheme;
-    const { color, accentColor: accent } = getComputedStyle(element);
+    const { color } = getComputedStyle(element);
+    const lines = (JSON.parse(labelsJson) as string[]).map((label, index) => ({
+      label: label.length > LABEL_CHARS_MAX ? `${label.slice(0, LABEL_CHARS_MAX)}…` : label,
+      stroke: resolvedColor(element, `--series-${index + 1}`),
+      width: 2,
+      points: { show: true },
+      spanGaps: spansGaps,
+    }));
     const axis = { stroke: color, grid: { width: 1, stroke: `color-mix(in srgb, ${color} 15%, transparent)` } };
     const created = new Plot(
       {
@@ -96,11 +128,11 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
         scales: { x: { time: hasDates, range: ({ data }, min, max) => axisRange(data[0], min, max) } },
         axes: [
           { ...axis, space: 80 },
-          { ...axis, size: (_, labels) => axisWidth(labels) },
+          { ...axis, size: (_, ticks) => axisWidth(ticks) },
         ],
-        series: [{ label: isWindowed ? "Window start" : "Time" }, { label: field, stroke: accent, width: 2, points: { show: true } }],
+        series: [{ label: isWindowed ? "Window start" : "Time" }, ...lines],
       },
-      [[], []],
+      [[], ...lines.map((): number[] => [])],
       element,
     );
     setPlot(created);
@@ -111,11 +143,20 @@ function Canvas({ field, points, hasDates }: { field: string; points: Series["po
       created.destroy();
       setPlot(null);
     };
-  }, [Plot, field, zone, hasDates, colorScheme, isWindowed]);
+  }, [Plot, labelsJson, zone, hasDates, colorScheme, isWindowed, spansGaps]);
 
-  useEffect(() => plot?.setData(points), [plot, points]);
+  useEffect(() => {
+    // When the lines change, this runs once more with the previous plot.
+    if (plot !== null && plot.series.length === points.length) plot.setData(points);
+  }, [plot, points]);
 
   return <div ref={container} className="canvas" role="img" aria-label={`${field} by ${isWindowed ? "window" : "time"}`} />;
+}
+
+/** A canvas cannot resolve a token, so the element resolves it in a property that it does not use. */
+function resolvedColor(element: HTMLElement, token: string): string {
+  element.style.accentColor = `var(${token})`;
+  return getComputedStyle(element).accentColor;
 }
 
 /** Converts uPlot's US date templates to ISO dates and a 24-hour clock, as in the rest of the UI. */

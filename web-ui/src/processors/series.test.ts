@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { axisRange, seriesOf } from "./series";
+import { axisRange, seriesOf, topSeriesOf } from "./series";
 
 const NANOS = 1_700_000_000_123_456_789n;
 const windowAt = (start: number | bigint, n: string) => ({ start, value: `{"n":${n}}` });
@@ -26,6 +26,29 @@ it("without any date, the axis counts from the first window", () => {
     origin: NANOS,
     omitted: 0,
   });
+});
+
+const keyed = (key: string, start: number, n: string, arrival = 1) => ({ key, arrival, ...windowAt(start, n) });
+
+it("keys share one axis, with a gap where a key has no window", () => {
+  const { keys, points } = topSeriesOf([keyed("b", 1000, "1"), keyed("a", 2000, "0"), keyed("b", 3000, "3")], "n");
+  expect(keys).toEqual(["a", "b"]);
+  expect(points).toEqual([
+    [1, 2, 3],
+    [null, 0, null],
+    [1, null, 3],
+  ]);
+});
+
+it("the keys with the largest totals get a line, whatever their sign", () => {
+  const values = { a: "1", b: "-90", c: "20", d: "30", e: "2", f: "40", g: '"text"' };
+  const results = Object.entries(values).map(([key, n]) => keyed(key, 1000, n));
+  expect(topSeriesOf([...results, keyed("a", 2000, "5")], "n")).toMatchObject({ keys: ["a", "b", "c", "d", "f"], keyCount: 6 });
+});
+
+it("of two windows with one start, the later result is plotted", () => {
+  const results = [keyed("a", 1000, "7", 2), keyed("a", 1000, "5", 1)];
+  for (const order of [results, results.toReversed()]) expect(topSeriesOf(order, "n").points).toEqual([[1], [7]]);
 });
 
 it("a single window is centered on a short axis", () => {

@@ -1,13 +1,15 @@
-// Turns the windows of one key into the points of a chart.
-import { isDate, type Millis } from "../time";
+// Turns the windows of one key, or of the largest keys, into the points of a chart.
+import { compareMillis, isDate, type Millis } from "../time";
 import { plottedValue } from "./fields";
 import type { WindowResult } from "./results";
 
 /** The space on each side of a single point: five minutes on a date axis. */
 const SINGLE_POINT_MARGIN = 300;
+/** One for each `--series` color in tokens.css. */
+const LINES_MAX = 5;
 
 export interface Series {
-  points: [x: number[], y: (number | null)[]];
+  points: [x: number[], ...lines: (number | null)[][]];
   /** Null if x is seconds since 1970. If no window start is a date, x is milliseconds after this timestamp. */
   origin: Millis | null;
   /** The number of windows that do not fit on a date axis. */
@@ -16,12 +18,53 @@ export interface Series {
 
 /** `windows` must be sorted by start. */
 export function seriesOf(windows: Pick<WindowResult, "start" | "value">[], field: string | undefined): Series {
+  const { plotted, x, origin } = axisOf(windows);
+  return { points: [x, plotted.map((result) => plottedValue(result, field))], origin, omitted: windows.length - plotted.length };
+}
+
+type KeyedWindow = Pick<WindowResult, "key" | "start" | "value" | "arrival">;
+
+export interface KeyedSeries extends Series {
+  /** The key of each line. */
+  keys: string[];
+  /** The number of keys that have the field. */
+  keyCount: number;
+}
+
+/** A line for each of the keys with the largest totals of the field. A window without a result is a gap. */
+export function topSeriesOf(results: KeyedWindow[], field: string | undefined): KeyedSeries {
+  const lines = new Map<string, Map<Millis, KeyedWindow>>();
+  for (const result of results) {
+    const line = lines.get(result.key) ?? new Map<Millis, KeyedWindow>();
+    lines.set(result.key, line);
+    // After a change of the window's size, a key has two windows with one start.
+    if (result.arrival >= (line.get(result.start)?.arrival ?? 0)) line.set(result.start, result);
+  }
+  const ranked = [...lines].flatMap(([key, line]) => {
+    const values = [...line.values()].flatMap((result) => plottedValue(result, field) ?? []);
+    return values.length === 0 ? [] : { key, line, total: values.reduce((sum, value) => sum + Math.abs(value), 0) };
+  });
+  const byKey = (a: { key: string }, b: { key: string }) => (a.key < b.key ? -1 : 1);
+  // In the order of their names, lines keep their colors when one overtakes another.
+  const top = ranked.sort((a, b) => b.total - a.total || byKey(a, b)).slice(0, LINES_MAX).sort(byKey);
+  const starts = [...new Set(top.flatMap(({ line }) => Array.from(line.keys())))].sort(compareMillis);
+  const { plotted, x, origin } = axisOf(starts.map((start) => ({ start })));
+  const valueOf = (result: KeyedWindow | undefined) => (result === undefined ? null : plottedValue(result, field));
+  return {
+    points: [x, ...top.map(({ line }) => plotted.map(({ start }) => valueOf(line.get(start))))],
+    origin,
+    omitted: starts.length - plotted.length,
+    keys: top.map(({ key }) => key),
+    keyCount: ranked.length,
+  };
+}
+
+function axisOf<Item extends { start: Millis }>(windows: Item[]): { plotted: Item[]; x: number[]; origin: Millis | null } {
   const dated = windows.filter(({ start }) => isDate(start));
   const origin = dated.length > 0 ? null : (windows[0]?.start ?? null);
   const plotted = origin === null ? dated : windows;
   const x = plotted.map(({ start }) => (origin === null ? Number(start) / 1000 : Number(BigInt(start) - BigInt(origin))));
-  const y = plotted.map((result) => plottedValue(result, field));
-  return { points: [x, y], origin, omitted: windows.length - plotted.length };
+  return { plotted, x, origin };
 }
 
 /** The range of the x axis, given the one that uPlot proposes. For a single point, that proposal spans years. */
