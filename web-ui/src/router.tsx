@@ -6,6 +6,7 @@ import { groupSearch, groupsSearch, resetSearch } from "./groups/search";
 import { messagesSearch } from "./messages/search";
 import { OverviewPage } from "./overview/OverviewPage";
 import { rangeSearch } from "./parts/Throughput";
+import { editorSearch, pipelineSearch, pipelinesSearch } from "./pipelines/search";
 import { logsSearch } from "./processors/logs";
 import { processorSearch, processorsSearch, resultsSearch, stateSearch, windowsSearch } from "./processors/search";
 import { parseSearch, stringifySearch, zoneOf } from "./search";
@@ -62,6 +63,44 @@ const configs = createRoute({
   path: "/configs",
   validateSearch: configsSearch,
   component: lazyRouteComponent(() => import("./topics/ConfigsPage"), "ConfigsPage"),
+});
+const pipelines = createRoute({
+  getParentRoute: () => root,
+  path: "/pipelines",
+  validateSearch: pipelinesSearch,
+  component: lazyRouteComponent(() => import("./pipelines/PipelinesPage"), "PipelinesPage"),
+});
+const newPipeline = createRoute({
+  getParentRoute: () => root,
+  // `/pipelines/new` would hide a pipeline of that name.
+  path: "/pipelines/-/new",
+  validateSearch: editorSearch,
+  component: lazyRouteComponent(() => import("./pipelines/EditorPage"), "NewPipelinePage"),
+});
+const editPipeline = createRoute({
+  getParentRoute: () => root,
+  path: "/pipelines/$pipeline/edit",
+  // A text must not carry over to another pipeline.
+  remountDeps: ({ params }) => params.pipeline,
+  component: lazyRouteComponent(() => import("./pipelines/EditorPage"), "EditPipelinePage"),
+});
+const pipeline = createRoute({
+  getParentRoute: () => root,
+  path: "/pipelines/$pipeline",
+  // Rates and open dialogs must not carry over to another pipeline.
+  remountDeps: ({ params }) => params.pipeline,
+  component: lazyRouteComponent(() => import("./pipelines/PipelinePage"), "PipelinePage"),
+});
+const pipelineStatus = createRoute({
+  getParentRoute: () => pipeline,
+  path: "/",
+  validateSearch: pipelineSearch,
+  component: lazyRouteComponent(() => import("./pipelines/PipelineStatusPage"), "PipelineStatusPage"),
+});
+const pipelineSettings = createRoute({
+  getParentRoute: () => pipeline,
+  path: "/settings",
+  component: lazyRouteComponent(() => import("./pipelines/PipelineSettingsPage"), "PipelineSettingsPage"),
 });
 const processors = createRoute({
   getParentRoute: () => root,
@@ -153,6 +192,10 @@ export const router = createRouter({
     overview,
     topics,
     topic.addChildren([topicIndex, messages, partitions, usage, configs]),
+    pipelines,
+    newPipeline,
+    editPipeline,
+    pipeline.addChildren([pipelineStatus, pipelineSettings]),
     processors,
     processor.addChildren([status, logs, results, state, deadLetters, settings]),
     groups,

@@ -5,6 +5,7 @@ const PATHS = {
   overview: "M1.5 10.5h3l2-6 3 9 2-6h3",
   topics: "M2 3.5h12M2 8h12M2 12.5h7",
   groups: "M2 4h8.5M2 8h5M2 12h7.5M13 2.5v11",
+  pipelines: "M3.5 1.5h9v4h-9zM3.5 10.5h9v4h-9zM8 5.5v5",
   processors: "M1.5 4h3.5l3 4 3-4h3.5M8 8v6",
   transactions: "M4.5 2.5H2v11h2.5M11.5 2.5H14v11h-2.5M5.3 8.2l2 2 3.5-4.2",
   brokers: "M2 2.5h12V7H2zM2 9h12v4.5H2zM4.7 4.75h.01M4.7 11.25h.01",

@@ -1,4 +1,4 @@
-// Links to a topic and to one of its messages.
+// Links to a topic, to one of its messages, and to a pipeline.
 import { Link } from "@tanstack/react-router";
 import { Fragment, type ReactNode } from "react";
 import { formatCount } from "../format";
@@ -10,6 +10,14 @@ export function TopicLink({ topic, className = "wrap" }: { topic: string; classN
   return (
     <Link to="/topics/$topic/messages" params={{ topic }} className={className}>
       {topic}
+    </Link>
+  );
+}
+
+export function PipelineLink({ pipeline, className = "wrap" }: { pipeline: string; className?: string }) {
+  return (
+    <Link to="/pipelines/$pipeline" params={{ pipeline }} className={className}>
+      {pipeline}
     </Link>
   );
 }

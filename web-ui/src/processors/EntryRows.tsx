@@ -45,7 +45,7 @@ export function EntryRows<Row extends Entry>({ label, entries, hasInclusiveEnds,
   );
 }
 
-function Folded({ payload: { kind, text } }: { payload: Payload }) {
+export function Folded({ payload: { kind, text } }: { payload: Payload }) {
   if (text === "") return <i className="quiet">{kind === "null" ? "null" : "empty"}</i>;
   return (
     <>

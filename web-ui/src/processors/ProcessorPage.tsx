@@ -4,13 +4,13 @@ import { getRouteApi, Link, Outlet, useMatches, useNavigate } from "@tanstack/re
 import { api, responseBody } from "../api/client";
 import { formatCount } from "../format";
 import { PageHead } from "../parts/Head";
+import { PipelineLink } from "../parts/Links";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
-import { withCode } from "../parts/Todo";
 import { CurrentProcessor } from "./current";
 import { DeployForm } from "./DeployForm";
-import { guaranteeText, isStalling } from "./describe";
+import { guaranteeText } from "./describe";
+import { FaultNotes } from "./FaultNotes";
 import { lagOf, type Processor, processorQuery, type Status, statusQuery, useModule } from "./queries";
-import { Reason } from "./Reason";
 import { StateBadge } from "./StateBadge";
 
 const route = getRouteApi("/processors/$processor");
@@ -34,7 +34,8 @@ export function ProcessorPage() {
   const { data: status } = useQuery(statusQuery(name));
   const module = useModule(processor?.module);
   const primary = processor?.shadow_of ?? undefined;
-  const canEdit = primary === undefined && (module !== undefined || processor?.module === undefined);
+  const pipeline = processor?.pipeline ?? undefined;
+  const canEdit = primary === undefined && pipeline === undefined && (module !== undefined || processor?.module === undefined);
   const queries = useQueryClient();
   const pausing = useMutation({
     mutationFn: (action: "pause" | "resume") =>
@@ -53,7 +54,7 @@ export function ProcessorPage() {
         documentTitle={[tab, name, "Processors"]}
         summary={status && <Summary status={status} processor={processor} />}
       >
-        {processor !== undefined && (
+        {processor !== undefined && pipeline === undefined && (
           <>
             <button type="button" className="button" disabled={!canEdit} onClick={() => setEdit("yes")}>
               Edit
@@ -70,25 +71,14 @@ export function ProcessorPage() {
         )}
       </PageHead>
       {primary !== undefined && <ShadowNote primary={primary} />}
+      {pipeline !== undefined && (
+        <Note>
+          This processor is part of the pipeline <PipelineLink pipeline={pipeline} />. See the results there, and edit, pause, replay
+          or delete the pipeline as a whole.
+        </Note>
+      )}
       {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the processor`} />}
-      {status?.faults.map((fault) => (
-        <Note key={fault.code} tone={isStalling(fault) ? "bad" : "warn"} role="alert">
-          <b data-fault={fault.code}>{fault.title}:</b>{" "}
-          <span className="wrap">
-            <Reason text={fault.detail} />
-          </span>
-          <p className="wrap">{withCode(fault.remedy)}</p>
-        </Note>
-      ))}
-      {status?.warnings.map(({ code, title, detail, remedy }) => (
-        <Note key={code} tone="warn">
-          <b data-warning={code}>{title}:</b> <span className="wrap">{withCode(detail)}</span>
-          <details className="wrap">
-            <summary>What to do</summary>
-            <p>{withCode(remedy)}</p>
-          </details>
-        </Note>
-      ))}
+      {status !== undefined && <FaultNotes faults={status.faults} warnings={status.warnings} />}
       <QueryState query={query} what="the processor">
         <Link className="button" to="/processors">
           All processors
@@ -97,7 +87,7 @@ export function ProcessorPage() {
       {processor !== undefined && (
         <CurrentProcessor key={name} value={processor}>
           <nav className="tabs" aria-label="Processor tabs">
-            {TABS.map(({ label, to }) => (
+            {TABS.filter(({ label }) => label !== "Results" || pipeline === undefined).map(({ label, to }) => (
               <Link key={to} to={to} params={{ processor: name }} activeOptions={{ exact: true, includeSearch: false }}>
                 {label}
               </Link>

@@ -6,13 +6,13 @@ import { formatCount, formatRate, formatSpan } from "../format";
 import { Choice, Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
-import { NameList, TopicLink } from "../parts/Links";
+import { NameList, PipelineLink, TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
 import { DeployForm } from "./DeployForm";
-import { guaranteeText } from "./describe";
+import { guaranteeText, STATES, statesText } from "./describe";
 import { isDeployable } from "./kinds";
 import { ModuleDialog } from "./ModuleDialog";
 import { Modules } from "./Modules";
@@ -24,8 +24,6 @@ import { Topology } from "./Topology";
 
 const route = getRouteApi("/processors");
 
-/** The worst first. */
-const STATES = ["failed", "rejecting", "backing_off", "running", "paused"] as const;
 const VIEWS = [
   [undefined, "List"],
   ["topology", "Topology"],
@@ -44,7 +42,7 @@ export function ProcessorsPage() {
     void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   return (
     <>
-      <PageHead title="Processors" summary={data && summaryOf(data.processors)}>
+      <PageHead title="Processors" summary={data && statesText(data.processors.map(({ status }) => status.state), "processors")}>
         {data?.processors.length !== 0 && (
           <>
             <Choice label="View" value={search.view} options={VIEWS} onChange={(view) => change({ view })} />
@@ -64,14 +62,6 @@ export function ProcessorsPage() {
       {opened !== undefined && <ModuleDialog module={opened} onClose={() => change({ module: undefined })} />}
     </>
   );
-}
-
-function summaryOf(processors: ProcessorStats[]): string {
-  const counts = STATES.flatMap((state) => {
-    const count = processors.filter(({ status }) => status.state === state).length;
-    return count === 0 ? [] : `${formatCount(count)} ${state.replace("_", " ")}`;
-  });
-  return `${counts.join(", ") || "No processors yet"}.`;
 }
 
 function FirstProcessor() {
@@ -131,11 +121,19 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<ProcessorStats>[] {
   ];
 }
 
-function nameCell({ processor: { name } }: ProcessorStats) {
+function nameCell({ processor: { name, pipeline } }: ProcessorStats) {
   return (
-    <Link className="name" to="/processors/$processor" params={{ processor: name }}>
-      {name}
-    </Link>
+    <>
+      <Link className="name" to="/processors/$processor" params={{ processor: name }}>
+        {name}
+      </Link>
+      {pipeline && (
+        <span className="quiet">
+          {" "}
+          in <PipelineLink pipeline={pipeline} />
+        </span>
+      )}
+    </>
   );
 }
 
@@ -156,7 +154,7 @@ function explanationOf({ processor, status }: ProcessorStats) {
   return (
     <span className="wrap">
       {worst.title}. <Reason text={worst.detail} /> {worst.remedy}{" "}
-      {status.state === "rejecting" && processor.shadow_of === undefined && (
+      {status.state === "rejecting" && processor.shadow_of === undefined && !processor.pipeline && (
         <Link to="/processors/$processor" params={{ processor: processor.name }} search={{ edit: "yes" }}>
           Edit the processor
         </Link>

@@ -26,7 +26,9 @@ const ROWS_PER_PAGE = 100;
 
 export function ResultsPage() {
   const processor = useProcessor();
-  const { output } = processor;
+  const { output, pipeline } = processor;
+  // Only the pipeline's steps tell which results replace each other.
+  if (pipeline) return <Empty>The results are on the pipeline's page.</Empty>;
   const shape = shapeOf(processor);
   const limits = shape === "records" ? { windowsMax: RECORDS_MAX, backlogMax: RECORDS_MAX } : { windowsMax: WINDOWS_MAX };
   return (

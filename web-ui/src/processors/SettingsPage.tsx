@@ -20,7 +20,7 @@ import { Shadow } from "./Shadow";
 
 export function SettingsPage() {
   const processor = useProcessor();
-  if (processor.shadow_of !== undefined) return <Deployment processor={processor} />;
+  if (!isIndependent(processor)) return <Deployment processor={processor} />;
   return (
     <>
       <Deployment processor={processor} />
@@ -31,6 +31,11 @@ export function SettingsPage() {
   );
 }
 
+/** A shadow is changed through its processor, and a pipeline's processor through the pipeline. */
+function isIndependent({ shadow_of: primary, pipeline }: Processor): boolean {
+  return primary === undefined && !pipeline;
+}
+
 function Deployment({ processor }: { processor: Processor }) {
   const [isDeleting, setDeleting] = useState(false);
   const action = (
@@ -39,7 +44,7 @@ function Deployment({ processor }: { processor: Processor }) {
     </button>
   );
   return (
-    <Section title="Deployment" actions={processor.shadow_of === undefined && action}>
+    <Section title="Deployment" actions={isIndependent(processor) && action}>
       <dl className="facts settings">
         <TopicFacts processor={processor} />
         <OperationFacts processor={processor} />
@@ -90,7 +95,7 @@ function OperationFacts({ processor }: { processor: Processor }) {
       <Fact name="Kind">{kind}</Fact>
       <Fact name={kind === "aggregate" ? "Window" : "Operation"}>{kind !== "transform" && operationText(processor)}</Fact>
       <Fact name="Emits">{emitText(processor)}</Fact>
-      <Fact name="Event time">{timeText(processor)}</Fact>
+      <Fact name="Event time">{!processor.pipeline && timeText(processor)}</Fact>
       <Fact name="Idle after">{idle && formatDuration(idle)}</Fact>
       <Fact name="Future event time limit">{maxFuture === null ? "none" : formatDuration(maxFuture)}</Fact>
       <Fact name="Guarantee">{guaranteeText(processor)}</Fact>

@@ -23,7 +23,8 @@ const OTHER_OUTCOMES = [
 ] as const;
 
 export function StatusPage() {
-  const query = useQuery(statusQuery(useProcessor().name));
+  const { name, pipeline } = useProcessor();
+  const query = useQuery(statusQuery(name));
   const { data: status } = query;
   return (
     <>
@@ -31,7 +32,7 @@ export function StatusPage() {
       {status !== undefined && (
         <>
           <Flow status={status} />
-          <LatestResults tasks={status.tasks} />
+          {!pipeline && <LatestResults tasks={status.tasks} />}
           <Rejections />
           <Tasks status={status} />
         </>

@@ -1,8 +1,20 @@
 // Describes what a processor does, and its faults, in words.
 import type { Schemas } from "../api/client";
-import { formatDuration } from "../format";
+import { formatCount, formatDuration } from "../format";
 import { formatTime, isDate, type Zone } from "../time";
 import type { Processor, Status, Window } from "./queries";
+
+/** The worst first. */
+export const STATES = ["failed", "rejecting", "backing_off", "running", "paused"] as const;
+
+/** For example `1 failed, 3 running.` */
+export function statesText(states: Schemas["ProcessorState"][], plural: string): string {
+  const counts = STATES.flatMap((state) => {
+    const count = states.filter((other) => other === state).length;
+    return count === 0 ? [] : `${formatCount(count)} ${state.replace("_", " ")}`;
+  });
+  return `${counts.join(", ") || `No ${plural} yet`}.`;
+}
 
 export function emitText({ emit, emit_interval_ms: interval, window }: Processor): string | undefined {
   const subject = window?.type === "global" ? "key" : "window";
@@ -36,7 +48,7 @@ function joinText({ type, kind, before_ms: before = 0, after_ms: after = 0 }: Sc
   return `${kind} ${type} join${range}`;
 }
 
-export function guaranteeText({ guarantee }: Processor): string {
+export function guaranteeText({ guarantee }: { guarantee: string }): string {
   return guarantee.replaceAll("_", " ");
 }
 

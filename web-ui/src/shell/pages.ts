@@ -4,6 +4,7 @@ export const PAGES = [
   { area: "overview", name: "Overview", to: "/", key: "o" },
   { area: "topics", name: "Topics", to: "/topics", key: "t" },
   { area: "groups", name: "Groups", to: "/groups", key: "g" },
+  { area: "pipelines", name: "Pipelines", to: "/pipelines", key: "l" },
   { area: "processors", name: "Processors", to: "/processors", key: "p" },
   { area: "transactions", name: "Transactions", to: "/transactions", key: "x" },
   { area: "brokers", name: "Brokers", to: "/brokers", key: "b" },

@@ -1,0 +1,86 @@
+// The heading, actions, faults and tabs of a pipeline.
+import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
+import { getRouteApi, Link, Outlet, useMatches } from "@tanstack/react-router";
+import { formatCount } from "../format";
+import { PageHead } from "../parts/Head";
+import { ProblemNotice, QueryState } from "../parts/Notice";
+import { guaranteeText } from "../processors/describe";
+import { FaultNotes } from "../processors/FaultNotes";
+import { StateBadge } from "../processors/StateBadge";
+import "../styles/pipelines.css";
+import { control, type Status, statusQuery } from "./requests";
+
+const route = getRouteApi("/pipelines/$pipeline");
+
+const TABS = [
+  { label: "Status", to: "/pipelines/$pipeline" },
+  { label: "Settings", to: "/pipelines/$pipeline/settings" },
+] as const;
+
+export function PipelinePage() {
+  const { pipeline } = route.useParams();
+  const tab = useMatches({ select: (matches) => TABS.find(({ to }) => to === matches.at(-1)?.routeId)?.label ?? "Status" });
+  const query = useQuery(statusQuery(pipeline));
+  const { data: status } = query;
+  const queries = useQueryClient();
+  const pausing = useMutation({
+    mutationFn: (action: "pause" | "resume") => control(pipeline, action),
+    onSettled: () => queries.invalidateQueries(),
+  });
+  const isStopped = status?.state === "paused" || status?.state === "failed";
+  return (
+    <>
+      <PageHead
+        title={pipeline}
+        parent={<Link to="/pipelines">Pipelines</Link>}
+        documentTitle={[tab, pipeline, "Pipelines"]}
+        summary={status && <Summary status={status} />}
+      >
+        {status !== undefined && (
+          <>
+            <Link className="button" to="/pipelines/$pipeline/edit" params={{ pipeline }}>
+              Edit
+            </Link>
+            <button
+              type="button"
+              className="button"
+              disabled={pausing.isPending}
+              onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
+            >
+              {isStopped ? "Resume" : "Pause"}
+            </button>
+          </>
+        )}
+      </PageHead>
+      {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the pipeline`} />}
+      {status !== undefined && <FaultNotes faults={status.faults} warnings={status.warnings} />}
+      <QueryState query={query} what="the pipeline">
+        <Link className="button" to="/pipelines">
+          All pipelines
+        </Link>
+      </QueryState>
+      {status !== undefined && (
+        <>
+          <nav className="tabs pair" aria-label="Pipeline tabs">
+            {TABS.map(({ label, to }) => (
+              <Link key={to} to={to} params={{ pipeline }} activeOptions={{ exact: true, includeSearch: false }}>
+                {label}
+              </Link>
+            ))}
+          </nav>
+          <Outlet />
+        </>
+      )}
+    </>
+  );
+}
+
+function Summary({ status }: { status: Status }) {
+  return (
+    <>
+      Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
+      <span data-lag={status.lag ?? undefined}>{formatCount(status.lag ?? null)}</span>.
+      <span data-guarantee={status.guarantee}> Guarantee: {guaranteeText(status)}.</span>
+    </>
+  );
+}

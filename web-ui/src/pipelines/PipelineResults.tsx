@@ -1,0 +1,123 @@
+// The latest results of a pipeline. Results of windows also get a chart.
+import { useQuery } from "@tanstack/react-query";
+import { getRouteApi } from "@tanstack/react-router";
+import { useMemo } from "react";
+import { formatCount, formatQuantity } from "../format";
+import { Find } from "../parts/Controls";
+import { Section } from "../parts/Head";
+import { TopicLink } from "../parts/Links";
+import { Empty, Loading, QueryState } from "../parts/Notice";
+import { StreamBadge } from "../parts/StreamBadge";
+import { Lines } from "../processors/Chart";
+import { numericFields } from "../processors/fields";
+import { FieldSelect } from "../processors/FieldSelect";
+import { type Followed, FollowedResults } from "../processors/FollowedResults";
+import { hasWindows, shapeOf, stepOf } from "../processors/kinds";
+import { type Processor, processorQuery } from "../processors/queries";
+import { searchSelector, type WindowResult } from "../processors/results";
+import { topSeriesOf } from "../processors/series";
+import { outputShape } from "./flow";
+import { RecordRows } from "./RecordRows";
+import type { Status } from "./requests";
+import type { PipelineSearch } from "./search";
+
+const route = getRouteApi("/pipelines/$pipeline/");
+
+/** A window can have many updates, so a chart reads more records than it keeps. */
+const CHART_LIMITS = { windowsMax: 10_000, backlogMax: 50_000 };
+const LIST_LIMITS = { windowsMax: 1000, backlogMax: 1000 };
+const ROWS_MAX = 8;
+/** The number of results in which the chart looks for numeric fields. */
+const FIELD_SAMPLES = 100;
+
+export function PipelineResults({ status }: { status: Status }) {
+  const processor = status.processors.at(-1)?.name;
+  return (
+    <Section title="Latest results">
+      {processor === undefined ? <Empty>No processor of the pipeline runs.</Empty> : <Output status={status} processor={processor} />}
+    </Section>
+  );
+}
+
+function Output({ status, processor }: { status: Status; processor: string }) {
+  const { to, steps } = status;
+  const query = useQuery(processorQuery(processor));
+  const { data: last } = query;
+  const shape = last && outputShape(steps, shapeOf(last));
+  return (
+    <>
+      <QueryState query={query} what="the results" />
+      {last !== undefined && shape !== undefined && (
+        <FollowedResults key={`${to} ${shape}`} topic={to} shape={shape} {...(hasWindows(shape) ? CHART_LIMITS : LIST_LIMITS)}>
+          {(followed) => <LiveResults {...followed} status={status} last={last} isWindowed={hasWindows(shape)} />}
+        </FollowedResults>
+      )}
+    </>
+  );
+}
+
+interface LiveResultsProps extends Followed {
+  status: Status;
+  /** The processor that writes the output. */
+  last: Processor;
+  isWindowed: boolean;
+}
+
+function LiveResults({ view, state, isPartial, status, last, isWindowed }: LiveResultsProps) {
+  const { filter, field: wanted } = route.useSearch();
+  const navigate = route.useNavigate();
+  const change = (part: PipelineSearch) =>
+    void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
+  const select = useMemo(() => searchSelector({ filter }), [filter]);
+  const found = select(view);
+  const others = view.others > 0 && `Not shown: ${formatQuantity(view.others, "record")} without a window. `;
+  if (view.results.length === 0) {
+    return view.isCaughtUp ? <Empty>No results yet. {others || reasonOf(status, last)}</Empty> : <Loading what="the results" />;
+  }
+  const samples = isWindowed ? found.slice(0, FIELD_SAMPLES) : [];
+  const fields = [...new Set(samples.flatMap((result) => Array.from(numericFields(result).keys())))];
+  const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
+  return (
+    <div data-results={view.isCaughtUp ? "caught-up" : "reading"} data-windows={found.length} data-records={view.records}>
+      <div className="controls">
+        <FieldSelect fields={fields} value={field} onChange={(chosen) => change({ field: chosen })} />
+        <Find label="Filter by key" value={filter} onChange={(text) => change({ filter: text })} />
+        {state.phase !== "open" && <StreamBadge state={state} />}
+      </div>
+      {field !== undefined && <KeysChart results={found} field={field} spansGaps={stepOf(last) === undefined} />}
+      {found.length === 0 ? (
+        <Empty onClear={() => change({ filter: undefined })}>No keys match in the latest results.</Empty>
+      ) : (
+        <RecordRows label="Latest results, newest first" rows={found.slice(0, ROWS_MAX)} isWindowed={isWindowed} />
+      )}
+      <p className="footnote">
+        {!view.isCaughtUp && "Still reading. "}
+        {(isPartial || view.droppedWindows > 0) && "Older results are left out. "}
+        {others}
+        All results are in <TopicLink topic={status.to} />.
+      </p>
+    </div>
+  );
+}
+
+function KeysChart({ results, field, spansGaps }: { results: WindowResult[]; field: string; spansGaps: boolean }) {
+  const series = useMemo(() => topSeriesOf(results, field), [results, field]);
+  const { keys, keyCount } = series;
+  if (keys.length === 0) return null;
+  return (
+    <figure className="result-chart">
+      <Lines field={field} labels={keys.map((key) => key || "(empty)")} series={series} isWindowed spansGaps={spansGaps} />
+      {keyCount > keys.length && (
+        <figcaption className="footnote">
+          The {keys.length} of {formatCount(keyCount)} keys with the largest totals. Filter by key to see others.
+        </figcaption>
+      )}
+    </figure>
+  );
+}
+
+function reasonOf({ state, from, steps }: Status, { emit }: Processor): string {
+  if (state !== "running") return `The pipeline's state is “${state.replace("_", " ")}”.`;
+  if ((steps[0]?.received ?? 0) === 0) return `No record of ${from} has reached a step.`;
+  return `${emit === "final" ? "A result appears when its window closes. " : ""}The steps show where the records are.`;
+}

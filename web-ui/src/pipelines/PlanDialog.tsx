@@ -1,0 +1,116 @@
+// Shows what applying a text would do, and applies it. Losing state takes a typed confirmation.
+import { useMutation, useQueryClient } from "@tanstack/react-query";
+import { useNavigate } from "@tanstack/react-router";
+import { formatQuantity } from "../format";
+import { Dialog, DialogButtons } from "../parts/Dialog";
+import { Note, ProblemNotice } from "../parts/Notice";
+import { withCode } from "../parts/Todo";
+import { TypedConfirmation } from "../parts/TypedConfirmation";
+import { type Draft, type Plan, putPipeline } from "./requests";
+
+const FAILURE = "Could not apply the pipeline";
+
+interface PlanDialogProps {
+  draft: Draft;
+  plan: Plan;
+  isNew: boolean;
+  onClose: () => void;
+}
+
+export function PlanDialog({ draft, plan, isNew, onClose }: PlanDialogProps) {
+  const { name } = draft;
+  const queries = useQueryClient();
+  const navigate = useNavigate();
+  const applying = useMutation({
+    // Without `replay`, the server refuses a change that has come to need one since the plan.
+    mutationFn: () => putPipeline(draft, { replay: plan.needs_replay }),
+    onSuccess: () => queries.invalidateQueries({ refetchType: "none" }),
+  });
+  // This callback ends with the dialog, so a late answer does not take away a text that is being edited again.
+  const apply = () =>
+    applying.mutate(undefined, {
+      onSuccess: () => void navigate({ to: "/pipelines/$pipeline", params: { pipeline: name }, ignoreBlocker: true }),
+    });
+  const isBusy = applying.isPending || applying.isSuccess;
+  if (isNew && plan.action !== "create") {
+    return (
+      <Dialog title="The name is taken" onClose={onClose}>
+        <p>
+          A pipeline named <b className="wrap">{name}</b> exists already. Choose another name, or edit that pipeline.
+        </p>
+        <form method="dialog" className="controls">
+          <button type="submit" className="button primary">
+            Back to the text
+          </button>
+        </form>
+      </Dialog>
+    );
+  }
+  if (plan.needs_replay || plan.loses_state.length > 0) {
+    return (
+      <TypedConfirmation
+        title="Apply and lose state"
+        name={name}
+        action={plan.needs_replay ? "Apply and replay" : "Apply"}
+        failure={FAILURE}
+        error={applying.error}
+        isPending={isBusy}
+        details={<Details plan={plan} />}
+        onConfirm={apply}
+        onClose={onClose}
+      >
+        This change cannot keep the state.
+        {plan.needs_replay && " Every step starts empty, and the input is read again. The new results follow the earlier ones."}
+      </TypedConfirmation>
+    );
+  }
+  return (
+    <Dialog title="Plan" onClose={onClose}>
+      <p>{summaryOf(plan)}</p>
+      <Details plan={plan} />
+      {applying.isError && <ProblemNotice error={applying.error} title={FAILURE} />}
+      <DialogButtons>
+        <button type="button" className="button primary" disabled={isBusy} onClick={apply}>
+          Apply
+        </button>
+      </DialogButtons>
+    </Dialog>
+  );
+}
+
+function summaryOf({ action }: Plan): string {
+  if (action === "create") return "This creates the pipeline and starts it.";
+  return action === "none" ? "Nothing changes in how the pipeline runs." : "This changes the pipeline. Its state and positions are kept.";
+}
+
+function Details({ plan: { action, changes, loses_state: losses, create_topics: topics, warnings } }: { plan: Plan }) {
+  const created = topics.map(
+    ({ name, partitions, internal }) => `\`${name}\` with ${formatQuantity(partitions, "partition")}${internal ? " (internal)" : ""}`,
+  );
+  return (
+    <div className="plan" data-plan={action}>
+      <List title="State that is lost" items={losses} />
+      <List title="Changes" items={changes} />
+      <List title="New topics" items={created} />
+      {[...new Set(warnings)].map((warning) => (
+        <Note key={warning} tone="warn">
+          {withCode(warning)}
+        </Note>
+      ))}
+    </div>
+  );
+}
+
+function List({ title, items }: { title: string; items: string[] }) {
+  if (items.length === 0) return null;
+  return (
+    <>
+      <h3>{title}</h3>
+      <ul>
+        {[...new Set(items)].map((item) => (
+          <li key={item}>{withCode(item)}</li>
+        ))}
+      </ul>
+    </>
+  );
+}

@@ -1,0 +1,45 @@
+// A short table of records that fits half of a page.
+import type { ReactNode } from "react";
+import { type Column, Rows } from "../parts/Rows";
+import { Time } from "../parts/Time";
+import { Folded } from "../processors/EntryRows";
+import type { Millis } from "../time";
+
+export interface ShownRecord {
+  id: string | number;
+  key: string | null;
+  value: string | null;
+  /** The start of its window, or else its time. */
+  start: Millis | null;
+}
+
+interface RecordRowsProps<Row> {
+  label: string;
+  rows: Row[];
+  isWindowed: boolean;
+  below?: (row: Row) => ReactNode;
+}
+
+const textCell = (text: string | null) => <Folded payload={text === null ? { kind: "null", text: "" } : { kind: "text", text }} />;
+
+export function RecordRows<Row extends ShownRecord>({ label, rows, isWindowed, below }: RecordRowsProps<Row>) {
+  const columns: Column<Row>[] = [
+    { header: "Key", className: "w20 mono wrap", cell: ({ key }) => textCell(key) },
+    {
+      header: isWindowed ? "Window start" : "Time",
+      className: "fit under",
+      cell: ({ start }) => (start === null ? "–" : <Time millis={start} />),
+    },
+    { header: "Value", className: "full mono wrap", cell: ({ value }) => textCell(value) },
+  ];
+  return (
+    <Rows
+      label={label}
+      columns={columns}
+      rows={rows}
+      rowKey={({ id }) => id}
+      marks={({ key, value }) => ({ "data-key": key ?? undefined, "data-value": value ?? "null" })}
+      below={below}
+    />
+  );
+}

@@ -1,0 +1,91 @@
+// The records of a preview: the input, and what each step passes on and rejects.
+import { useState } from "react";
+import { formatCount, formatQuantity } from "../format";
+import { Choice } from "../parts/Controls";
+import { Marked } from "../parts/Mark";
+import { Empty, Note } from "../parts/Notice";
+import { withCode } from "../parts/Todo";
+import { Reason } from "../processors/Reason";
+import { titleOf } from "./flow";
+import { RecordRows, type ShownRecord } from "./RecordRows";
+import type { Preview, Sample } from "./requests";
+
+const LIMITS = [
+  ["3", "3 records"],
+  ["10", "10 records"],
+  ["100", "100 records"],
+] as const;
+
+export function Samples({ preview: { errors, warnings, input, steps } }: { preview: Preview }) {
+  const [limit, setLimit] = useState<(typeof LIMITS)[number][0]>("3");
+  if (errors.length > 0) return <Empty>Records appear when the text has no errors.</Empty>;
+  return (
+    <div className="samples">
+      {[...new Set(warnings)].map((warning) => (
+        <Note key={warning} tone="warn">
+          <span className="wrap">{withCode(warning)}</span>
+        </Note>
+      ))}
+      {input.length === 0 ? (
+        <Empty>The input has no records to try the steps on. Produce some, and they appear here.</Empty>
+      ) : (
+        <>
+          <Choice label="Records shown for each step" value={limit} options={LIMITS} onChange={setLimit} />
+          <Part id="input" title="Input" records={input} rejected={[]} limit={Number(limit)} />
+          {steps.map((step) => (
+            <Part
+              key={step.index}
+              id={String(step.index)}
+              title={`After ${titleOf(step)}, line ${step.line}`}
+              records={step.records}
+              rejected={step.rejected}
+              limit={Number(limit)}
+            />
+          ))}
+        </>
+      )}
+    </div>
+  );
+}
+
+interface PartProps {
+  id: string;
+  title: string;
+  records: Sample[];
+  rejected: Preview["steps"][number]["rejected"];
+  limit: number;
+}
+
+function Part({ id, title, records, rejected, limit }: PartProps) {
+  const rejections = rejected.slice(0, limit).map(({ reason, record }, index) => Object.assign(shown(record, index), { reason }));
+  return (
+    <div data-sample={id} data-records={records.length} data-rejected={rejected.length}>
+      <div className="controls">
+        <h3 className="wrap">{title}</h3>
+        <span className="quiet">{formatQuantity(records.length, "record")}</span>
+        {rejected.length > 0 && <Marked tone="warn">{formatCount(rejected.length)} rejected</Marked>}
+      </div>
+      {records.length > 0 && (
+        <RecordRows label={title} rows={records.slice(0, limit).map(shown)} isWindowed={records.some(({ window }) => window)} />
+      )}
+      {rejections.length > 0 && (
+        <RecordRows
+          label={`${title}: rejected`}
+          rows={rejections}
+          isWindowed={rejected.some(({ record }) => record.window)}
+          below={({ reason }) => (
+            <span className="wrap">
+              <Marked tone="warn">
+                Rejected: <Reason text={reason} />
+              </Marked>
+            </span>
+          )}
+        />
+      )}
+    </div>
+  );
+}
+
+function shown({ key, value, timestamp_ms: time, window }: Sample, index: number): ShownRecord {
+  return { id: index, key: key ?? null, value: value ?? null, start: window?.start_ms ?? time ?? null };
+}

@@ -1,0 +1,179 @@
+// The drawing of a running pipeline, from its input at the top to its output. Other topics are at the side of their step.
+import { Link } from "@tanstack/react-router";
+import { type CSSProperties, useState } from "react";
+import { formatCount, formatRate } from "../format";
+import { NameList, TopicLink } from "../parts/Links";
+import { Marked } from "../parts/Mark";
+import { Time } from "../parts/Time";
+import { Reason } from "../processors/Reason";
+import { StateBadge } from "../processors/StateBadge";
+import { inletsOf, titleOf } from "./flow";
+import { NO_HISTORY, rateOf, withReading } from "./rates";
+import type { Stage, Status, Step } from "./requests";
+
+const ARROW_PIXELS_MIN = 2;
+const ARROW_PIXELS_MAX = 8;
+const OUTCOMES = ["dropped", "routed", "late"] as const;
+/** A `wasm` step can have state too. Its processor is then named after it. */
+const KINDS_WITH_STATE = new Set(["aggregate", "dedupe", "join"]);
+
+/** `at` is when the status arrived. */
+export function Steps({ status, at }: { status: Status; at: number }) {
+  const { name, from, to, steps, processors } = status;
+  const rates = useRates(status, at);
+  const rateMax = Math.max(0, ...rates.map((rate) => rate ?? 0));
+  const inlets = inletsOf(name, steps, processors);
+  const arrow = (index: number) => (
+    <Arrow rate={rates[index] ?? null} rateMax={rateMax} readers={inlets[index]?.readers ?? []} from={from} />
+  );
+  return (
+    <ol className="steps">
+      <li>
+        <Topic topic={from} />
+      </li>
+      {steps.map((step, position) => (
+        <li key={step.index} data-step={step.index} data-received={step.received} data-passed={step.passed}>
+          {arrow(position)}
+          <StepBox pipeline={name} step={step} rejecters={inlets[position]?.rejecters ?? []} />
+          <Side step={step} right={inlets[position]?.right} />
+        </li>
+      ))}
+      <li>
+        {arrow(steps.length)}
+        <Topic topic={to} />
+      </li>
+    </ol>
+  );
+}
+
+/** The rate into each step, and last the one into the output. */
+function useRates({ version, steps }: Status, at: number): (number | null)[] {
+  const [history, setHistory] = useState(NO_HISTORY);
+  const counts = [...steps.slice(0, 1).map(({ received }) => received), ...steps.map(({ passed }) => passed)];
+  if (history.readings.at(-1)?.at !== at) setHistory(withReading(history, { at, version, counts }));
+  return counts.map((_, counter) => rateOf(history, counter));
+}
+
+function Topic({ topic }: { topic: string }) {
+  return (
+    <div className="topic">
+      <TopicLink topic={topic} className="name" />
+    </div>
+  );
+}
+
+function Arrow({ rate, rateMax, readers, from }: { rate: number | null; rateMax: number; readers: Stage[]; from: string }) {
+  const pixels = Math.max(ARROW_PIXELS_MIN, Math.round((ARROW_PIXELS_MAX * (rate ?? 0)) / (rateMax || 1)));
+  return (
+    <div className="down" style={{ "--wide": `${pixels}px` } as CSSProperties}>
+      <span data-rate={rate ?? undefined}>{formatRate(rate)} records/s</span>
+      {readers.map((reader) =>
+        reader.input === from ? (
+          <span key={reader.name}>
+            , <Lag stage={reader} />
+          </span>
+        ) : (
+          <p key={reader.name} data-repartition={reader.input}>
+            Repartitioned through <TopicLink topic={reader.input} />, <Lag stage={reader} />
+          </p>
+        ),
+      )}
+    </div>
+  );
+}
+
+function Lag({ stage: { lag, state } }: { stage: Stage }) {
+  return (
+    <>
+      <span className="nowrap">lag {formatCount(lag ?? null)}</span> {state !== "running" && <StateBadge state={state} />}
+    </>
+  );
+}
+
+function StepBox({ pipeline, step, rejecters }: { pipeline: string; step: Step; rejecters: string[] }) {
+  const { kind, name, line, summary, processor, received, passed, waiting } = step;
+  const hasState = KINDS_WITH_STATE.has(kind) || (kind === "wasm" && processor === `${pipeline}.${name ?? kind}`);
+  const outcomes = OUTCOMES.filter((outcome) => step[outcome] > 0).map((outcome) => `, ${formatCount(step[outcome])} ${outcome}`);
+  return (
+    <div className="step">
+      <div className="title">
+        <b className="wrap">{titleOf(step)}</b>
+        {hasState && processor && (
+          <Link to="/processors/$processor/state" params={{ processor }}>
+            State
+          </Link>
+        )}
+        <span className="quiet nowrap push">line {line}</span>
+      </div>
+      <p className="mono wrap">{summary}</p>
+      <p className="quiet">
+        {formatCount(received)} in, {formatCount(passed)} out{outcomes.join("")}
+      </p>
+      {step.rejected > 0 && <Rejected step={step} rejecters={rejecters} />}
+      {waiting && <Waiting kind={kind} waiting={waiting} />}
+    </div>
+  );
+}
+
+function Rejected({ step: { rejected, last_rejection: reason }, rejecters }: { step: Step; rejecters: string[] }) {
+  return (
+    <p className="wrap" data-rejected={rejected}>
+      <Marked tone="warn">{formatCount(rejected)} rejected.</Marked> See the dead letters of{" "}
+      <NameList names={rejecters}>
+        {(processor) => (
+          <Link to="/processors/$processor/dead-letters" params={{ processor }}>
+            {processor}
+          </Link>
+        )}
+      </NameList>
+      .{" "}
+      {reason && (
+        <span className="quiet">
+          Last rejection: <Reason text={reason} />
+        </span>
+      )}
+    </p>
+  );
+}
+
+function Waiting({ kind, waiting }: { kind: string; waiting: NonNullable<Step["waiting"]> }) {
+  const { needs_time_ms: needed, topic, partition = null, time_ms: reached = null } = waiting;
+  const time = reached === null ? "has no event time yet" : <>is at <Time millis={reached} /></>;
+  return (
+    <p className="quiet" data-waiting={String(needed)}>
+      {kind === "aggregate" ? "The next window closes when event time reaches" : "It waits for event time to reach"}{" "}
+      <Time millis={needed} />.{" "}
+      {partition === null ? (
+        <>
+          <TopicLink topic={topic} /> is read to its end, and {time}.
+        </>
+      ) : (
+        <>
+          Partition {partition} of <TopicLink topic={topic} /> is furthest behind, and {time}.
+        </>
+      )}
+    </p>
+  );
+}
+
+/** Records leave to the topics of a route, and come from those of a lookup or a join. */
+function Side({ step: { kind, topics }, right }: { step: Step; right: Stage | undefined }) {
+  if (topics.length === 0) return null;
+  return (
+    <ul className={kind === "route" ? "side out" : "side"}>
+      {[...new Set(topics)].map((topic) => (
+        <li key={topic}>
+          <div className="topic">
+            <span className="hidden">{kind === "route" ? "Writes to" : "Reads"} </span>
+            <TopicLink topic={topic} className="name" />
+            {right !== undefined && (
+              <p>
+                <Lag stage={right} />
+              </p>
+            )}
+          </div>
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,102 @@
+// Texts to start a new pipeline from.
+
+export interface Recipe {
+  id: string;
+  title: string;
+  text: string;
+}
+
+export const RECIPES: [Recipe, ...Recipe[]] = [
+  {
+    id: "count",
+    title: "Count per minute",
+    text: `# Replace the topics and fields with your own.
+from: orders
+idle_after: 10s
+steps:
+  - key: value.country
+  - aggregate:
+      name: per-minute
+      window: { type: tumbling, size: 1m, grace: 10s }
+      emit: update
+      fields:
+        orders: count()
+        revenue: sum(value.total)
+to: orders-per-minute
+`,
+  },
+  {
+    id: "route",
+    title: "Filter and route",
+    text: `# Large orders leave at the route. The others reach the output.
+from: orders
+steps:
+  - filter: value.total > 0
+  - route:
+      - when: value.total >= 1000
+        to: large-orders
+to: small-orders
+`,
+  },
+  {
+    id: "enrich",
+    title: "Enrich",
+    text: `# The topic of a lookup is compacted, and has one record for each key.
+from: orders
+steps:
+  - lookup:
+      topic: countries
+      key: value.country
+      as: country_details
+to: enriched-orders
+`,
+  },
+  {
+    id: "sessions",
+    title: "Sessions",
+    text: `# A customer's session ends after 30 minutes without an order.
+from: orders
+idle_after: 1m
+steps:
+  - key: value.customer
+  - aggregate:
+      name: visits
+      window: { type: session, gap: 30m }
+      emit: final
+      fields:
+        orders: count()
+        spent: sum(value.total)
+to: customer-sessions
+`,
+  },
+  {
+    id: "dedupe",
+    title: "Remove duplicates",
+    text: `# Keeps the first order with each id within an hour.
+from: orders
+steps:
+  - dedupe:
+      by: value.id
+      within: 1h
+to: unique-orders
+`,
+  },
+  {
+    id: "alert",
+    title: "Alert on a threshold",
+    text: `# Reports customers with more than ten orders in five minutes.
+from: orders
+idle_after: 10s
+steps:
+  - key: value.customer
+  - aggregate:
+      name: recent
+      window: { type: tumbling, size: 5m }
+      emit: final
+      fields:
+        orders: count()
+  - filter: value.orders > 10
+to: order-alerts
+`,
+  },
+];
