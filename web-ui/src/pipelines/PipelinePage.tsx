@@ -28,6 +28,8 @@ export function PipelinePage() {
     onSettled: () => queries.invalidateQueries(),
   });
   const isStopped = status?.state === "paused" || status?.state === "failed";
+  // The fault says how to finish the change.
+  const isUnfinished = status?.faults.some(({ code }) => code === "unfinished_change") ?? false;
   return (
     <>
       <PageHead
@@ -44,7 +46,7 @@ export function PipelinePage() {
             <button
               type="button"
               className="button"
-              disabled={pausing.isPending}
+              disabled={pausing.isPending || isUnfinished}
               onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
             >
               {isStopped ? "Resume" : "Pause"}
@@ -79,7 +81,7 @@ function Summary({ status }: { status: Status }) {
   return (
     <>
       Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
-      <span data-lag={status.lag ?? undefined}>{formatCount(status.lag ?? null)}</span>.
+      <span data-lag={status.lag ?? undefined}>{formatCount(status.lag)}</span>.
       <span data-guarantee={status.guarantee}> Guarantee: {guaranteeText(status)}.</span>
     </>
   );

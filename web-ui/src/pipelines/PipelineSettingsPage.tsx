@@ -60,7 +60,8 @@ function ReplayDialog({ name, onClose }: DialogProps) {
       onConfirm={() => sending.mutate()}
       onClose={onClose}
     >
-      This discards the state of every step and reads the input again. Earlier results are kept, and the new ones follow them.
+      This discards the state of every step and begins again at the pipeline's <code>start</code>, even if it is paused. Earlier
+      results are kept, and the new ones follow them.
     </TypedConfirmation>
   );
 }
@@ -87,7 +88,7 @@ function DeleteDialog({ name, onClose }: DialogProps) {
       onConfirm={() => deleting.mutate()}
       onClose={onClose}
     >
-      This deletes the pipeline's text, its processors, their state and their internal topics. The input and the results are kept.
+      This deletes the pipeline's text, its processors, their state and their dead letters. The input and the results are kept.
     </TypedConfirmation>
   );
 }

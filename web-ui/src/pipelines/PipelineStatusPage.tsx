@@ -23,7 +23,7 @@ const COLUMNS: Column<Stage>[] = [
   },
   { header: "State", cell: ({ state }) => <StateBadge state={state} /> },
   { header: "Input", className: "wide", cell: ({ input }) => <TopicLink topic={input} /> },
-  { header: "Lag", className: "num under", before: "Lag", cell: ({ lag }) => formatCount(lag ?? null) },
+  { header: "Lag", className: "num under", before: "Lag", cell: ({ lag }) => formatCount(lag) },
   {
     header: "Dead letters",
     headerContent: null,

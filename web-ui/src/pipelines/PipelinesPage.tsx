@@ -22,7 +22,7 @@ const COLUMNS: Column<ListedPipeline>[] = [
   { header: "Input", className: "wide", cell: ({ from }) => <TopicLink topic={from} /> },
   { header: "Output", className: "wide", cell: ({ to }) => <TopicLink topic={to} /> },
   { header: "Steps", className: "num wide", cell: ({ steps }) => formatCount(steps) },
-  { header: "Lag", className: "num under", before: "Lag", cell: ({ lag }) => formatCount(lag ?? null) },
+  { header: "Lag", className: "num under", before: "Lag", cell: ({ lag }) => formatCount(lag) },
 ];
 
 export function PipelinesPage() {

@@ -85,7 +85,7 @@ function Arrow({ rate, rateMax, readers, from }: { rate: number | null; rateMax:
 function Lag({ stage: { lag, state } }: { stage: Stage }) {
   return (
     <>
-      <span className="nowrap">lag {formatCount(lag ?? null)}</span> {state !== "running" && <StateBadge state={state} />}
+      <span className="nowrap">lag {formatCount(lag)}</span> {state !== "running" && <StateBadge state={state} />}
     </>
   );
 }
@@ -137,7 +137,7 @@ function Rejected({ step: { rejected, last_rejection: reason }, rejecters }: { s
 }
 
 function Waiting({ kind, waiting }: { kind: string; waiting: NonNullable<Step["waiting"]> }) {
-  const { needs_time_ms: needed, topic, partition = null, time_ms: reached = null } = waiting;
+  const { needs_time_ms: needed, topic, partition, time_ms: reached } = waiting;
   const time = reached === null ? "has no event time yet" : <>is at <Time millis={reached} /></>;
   return (
     <p className="quiet" data-waiting={String(needed)}>
@@ -145,7 +145,7 @@ function Waiting({ kind, waiting }: { kind: string; waiting: NonNullable<Step["w
       <Time millis={needed} />.{" "}
       {partition === null ? (
         <>
-          <TopicLink topic={topic} /> is read to its end, and {time}.
+          <TopicLink topic={topic} /> is read to its end, and {time}. A later record moves its time on.
         </>
       ) : (
         <>

@@ -34,7 +34,7 @@ export function ProcessorPage() {
   const { data: status } = useQuery(statusQuery(name));
   const module = useModule(processor?.module);
   const primary = processor?.shadow_of ?? undefined;
-  const pipeline = processor?.pipeline ?? undefined;
+  const pipeline = processor?.pipeline;
   const canEdit = primary === undefined && pipeline === undefined && (module !== undefined || processor?.module === undefined);
   const queries = useQueryClient();
   const pausing = useMutation({

@@ -15,12 +15,16 @@ type Progress = Schemas["Redriven"];
 
 const GROUP_NAMES_MAX = 5;
 const HOLDS = {
-  rejected_again: "this version rejected a redriven record again. Edit the processor first.",
+  rejected_again: "this version rejected a redriven record again. Edit the processor, or its pipeline, first.",
   right_side: "records from the right side of a join cannot be redriven. Write them again yourself, then pass over them here.",
 };
 
 export function Redrive({ rejections }: { rejections: Rejections }) {
   const [isOpen, setOpen] = useState(false);
+  const { name, input, pipeline } = useProcessor();
+  if (pipeline !== undefined && input === `${name}.repartition`) {
+    return rejections.pending > 0 && <span className="quiet">To process them again, correct the pipeline and replay it.</span>;
+  }
   return (
     <>
       {(rejections.pending > 0 || isOpen) && (
@@ -34,7 +38,7 @@ export function Redrive({ rejections }: { rejections: Rejections }) {
 }
 
 function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejections: Rejections; onClose: () => void }) {
-  const { name, input, version, join } = useProcessor();
+  const { name, input, version, join, pipeline } = useProcessor();
   const [skipsRightSide, setSkipsRightSide] = useState(false);
   const { sending, progress } = useRedrive(name, skipsRightSide);
   const usage = useQuery({ ...usageQuery(input), refetchOnMount: "always" });
@@ -46,7 +50,7 @@ function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejection
       </p>
       {sending.isIdle && latest.some((letter) => letter.version === version) && (
         <Note tone="warn">
-          Records that version {version} rejected will probably be rejected again. Edit the processor first.
+          Records that version {version} rejected will probably be rejected again. Edit the {pipeline ? "pipeline" : "processor"} first.
         </Note>
       )}
       {join !== undefined && (

@@ -10,6 +10,7 @@ const NAMED_USERS_MAX = 8;
 export const ROLE_TEXTS: Record<Schemas["TopicProcessor"]["role"], string> = {
   input: "reads this topic",
   output: "writes its results here",
+  lookup: "looks up keys here",
   dead_letter: "writes its dead letters here",
   changelog: "keeps its state here",
 };
