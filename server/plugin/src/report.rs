@@ -51,6 +51,9 @@ struct Stored {
     right_end_offset: Option<i64>,
     restore: Option<(i64, i64)>,
     stream_time: Option<i64>,
+    /// Only if it is not stream time. -1 stands for none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    closed_time: Option<i64>,
     processed: u64,
     late: u64,
     null_keys: u64,
@@ -99,6 +102,8 @@ impl TaskReport {
             right_end_offset: status.right_end_offset.map(Offset::get),
             restore: status.restore.map(|(at, end)| (at.get(), end.get())),
             stream_time: status.stream_time.map(Timestamp::millis),
+            closed_time: (status.closed_time != status.stream_time)
+                .then(|| status.closed_time.map_or(-1, Timestamp::millis)),
             processed: status.processed,
             late: status.late,
             null_keys: status.null_keys,
@@ -134,6 +139,7 @@ impl TaskReport {
                 .restore
                 .and_then(|(at, end)| Offset::from_wire(at).zip(Offset::from_wire(end))),
             stream_time: stored.stream_time.and_then(Timestamp::from_wire),
+            closed_time: stored.closed_time.or(stored.stream_time).and_then(Timestamp::from_wire),
             processed: stored.processed,
             late: stored.late,
             null_keys: stored.null_keys,

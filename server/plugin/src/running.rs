@@ -57,6 +57,8 @@ pub struct TaskStatus {
     pub restore: Option<(Offset, Offset)>,
     /// The greatest event time seen; `None` before the first row.
     pub stream_time: Option<Timestamp>,
+    /// The stream time up to which the task has written all results.
+    pub closed_time: Option<Timestamp>,
     /// Input records processed.
     pub processed: u64,
     /// Late rows, counted once for each closed window that a row missed.
@@ -97,6 +99,7 @@ impl TaskStatus {
             right_end_offset: None,
             restore: None,
             stream_time: None,
+            closed_time: None,
             processed: 0,
             late: 0,
             null_keys: 0,
@@ -112,6 +115,12 @@ impl TaskStatus {
             stage: None,
             phase,
         }
+    }
+
+    /// The event time that the task has seen, and will move to once the processors upstream have caught up.
+    #[must_use]
+    pub fn withheld_time(&self) -> Option<Timestamp> {
+        self.tally.withheld_time.filter(|_| self.stage.is_none())
     }
 }
 

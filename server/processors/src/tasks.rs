@@ -31,6 +31,7 @@ mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transactions;
+mod upstream;
 
 pub(crate) use board::TaskBoard;
 pub(crate) use changelog::{check_kept, input_id};

@@ -11,7 +11,7 @@
 //!                                                                 └──► Core: progress, state, commits
 //! ```
 //!
-//! The task of a pipeline's [stage] has steps before and after its operator, and takes its time from them.
+//! The task of a pipeline's stage has steps before and after its operator, and takes its time from them.
 //!
 //! Results do not depend on how rows are batched, apart from what follows the clock. Invariants:
 //! - Stream time and positions never decrease, and every commit includes them.
@@ -45,6 +45,7 @@ mod stage;
 mod step;
 mod stepwise;
 mod transform;
+mod upstream;
 mod work;
 
 pub use counters::{Calls, Counters};
@@ -55,6 +56,7 @@ pub use options::{InvalidTimestamps, Limits, StageOptions, TaskOptions};
 pub use restore::{Restoration, RestoreError};
 pub use setback::QueryError;
 pub use stage::{SILENT_AFTER, STAGE_HEADER, TopicEnds};
+pub use upstream::{TimeMark, Upstream};
 
 use std::ops::Range;
 use std::time::Duration;
@@ -67,6 +69,7 @@ use plugin::tally::Tally;
 
 use crate::changelog::ChangelogRecord;
 use crate::definition::Definition;
+use crate::emit::Emit;
 use crate::rejections::Rejections;
 use crate::store::{Store, StoreError};
 use operator::{Core, Operator};
@@ -165,10 +168,11 @@ impl Task {
             self.operator.core_mut().arrivals[batch.input() as usize].clone_from(batch.arrivals());
         }
         self.idle = idle::Idle::since(self.core().schedule.now());
+        self.operator.core_mut().permits.is_idle_allowed = false;
         self.advance(effects, |operator, step| {
-            operator.catch_up(step)?;
+            upstream::catch_up(operator, step)?;
             merge::work(operator, inputs, step)?;
-            operator.emit_if_due(step)
+            upstream::conclude(operator, step)
         });
     }
 
@@ -216,8 +220,8 @@ impl Task {
             return self.resume_stage(effects);
         }
         self.advance(effects, |operator, step| {
-            operator.catch_up(step)?;
-            operator.emit_if_due(step)
+            upstream::catch_up(operator, step)?;
+            upstream::conclude(operator, step)
         });
     }
 
@@ -228,9 +232,12 @@ impl Task {
         }
         let mut idle = self.idle;
         self.advance(effects, |operator, step| {
-            operator.catch_up(step)?;
-            idle.follow_clock(operator, step)?;
-            operator.emit_if_due(step)
+            upstream::catch_up(operator, step)?;
+            if operator.core().may_follow_clock() {
+                idle.follow_clock(operator, step)?;
+            }
+            operator.core_mut().permits.is_idle_allowed = false;
+            upstream::conclude(operator, step)
         });
         self.idle = idle;
     }
@@ -251,6 +258,9 @@ impl Task {
     pub fn flush(&mut self, effects: &mut Vec<Effect>) {
         self.advance(effects, |operator, step| {
             operator.emit_outstanding(step)?;
+            if operator.core().options.definition.emit() == Some(Emit::Interval) {
+                operator.core_mut().note_closed();
+            }
             operator.core_mut().flush(step);
             step.wants_checkpoint = true;
             Ok(())
@@ -291,9 +301,9 @@ impl Task {
     pub fn deadline(&self) -> Option<Monotonic> {
         let core = self.core();
         let wall_timer = core.entries.next_wall_timer().map(|at| core.monotonic(at));
-        let counting = (self.rejected_results > 0).then(|| core.schedule.now());
+        let at_once = (self.rejected_results > 0 || core.released_time().is_some()).then(|| core.schedule.now());
         let idle = self.idle.deadline(&core.options).filter(|_| core.may_follow_clock());
-        [core.deadline(), wall_timer, idle, core.silence_deadline(), counting]
+        [core.deadline(), wall_timer, idle, core.silence_deadline(), at_once]
             .into_iter()
             .flatten()
             .min()

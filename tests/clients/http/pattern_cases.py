@@ -177,6 +177,17 @@ def a_running_total_continues_after_a_crash_and_a_rekey_makes_it_complete():
 
 
 @case
+def a_backlog_that_a_rekey_copies_has_no_late_records():
+    orders, minutes, start = source(3), {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}, 1_500_000_000_000
+    for partition in range(3):
+        write(orders, [{"value": {"country": "fr", "at": start + minute * 60_000}, "partition": partition} for minute in range(50)])
+    fields = counting(upload("window-aggregates"), minutes, emit="final", time="field:at")
+    with Processor(orders, rekey={"field": "country"}) as rekey, Processor(rekey.output, **fields) as totals:
+        server.wait_for(lambda: len(totals.results()) == 49, "all windows but the last have closed")
+        assert ({value for *_, value in totals.results()}, totals.total("late")) == ({3}, 0)
+
+
+@case
 def a_transform_filters_routes_and_rejects_and_keeps_the_order_of_each_key():
     with own_node() as node:
         logs, config = source(3), {"text": "ERROR", "others": "route"}

@@ -220,8 +220,8 @@ impl ProcessorStatus {
             _ if self.deployed.deployment.stage.is_some() => {
                 "Records that are out of order in their partition, or that come after it was silent, can cause this."
             }
-            TimeSource::Field(_) => "A rekey, a redrive, a slow producer or a wrong time field can cause this.",
-            _ => "A rekey, a redrive, a slow producer, or a clock that is slow or fast can cause this.",
+            TimeSource::Field(_) => "A redrive, a slow producer or a wrong time field can cause this.",
+            _ => "A redrive, a slow producer, or a clock that is slow or fast can cause this.",
         };
         Rule {
             allowance: Allowance::Late,
@@ -234,8 +234,8 @@ impl ProcessorStatus {
             ),
             remedy: match (&self.operation().window, &self.operation().join) {
                 (Some(_), _) => {
-                    "Deploy it again with a longer `--grace`, and then replay it with a new `--output-topic`. For a backlog that a \
-                     rekey has copied, the grace period must cover its time span. Against a fast clock, lower `--max-future` instead."
+                    "Deploy it again with a longer `--grace`, and then replay it with a new `--output-topic`. Against a fast \
+                     clock, lower `--max-future` instead."
                 }
                 (_, Some(JoinSpec::StreamStream { .. })) => {
                     "Deploy a new processor with a longer `--grace` and a new output topic."

@@ -418,6 +418,22 @@ fn a_stage_warns_only_of_what_its_windows_wait_for() {
 }
 
 #[test]
+fn a_processor_names_the_paused_one_upstream_that_holds_its_time_back() {
+    let mut status = processor(
+        1,
+        r#""window":{"type":"tumbling","size_ms":1,"grace_ms":0},"emit":"update""#,
+    );
+    status.tasks[0].tally.withheld_time = Some(Timestamp::from_millis(1));
+    let mut source = processor(1, r#""rekey":{"field":"a"}"#);
+    (source.tasks[0].phase, source.tasks[0].position) = (TaskPhase::Paused, Some(model::Offset::new(7)));
+    for (end, expected) in [(7, &[][..]), (8, &["waits_for_upstream"][..])] {
+        source.tasks[0].end_offset = Some(model::Offset::new(end));
+        status.upstream = vec![source.clone()];
+        assert_eq!(warning_codes(&status, 0), expected);
+    }
+}
+
+#[test]
 fn the_join_of_a_stage_has_no_second_input_to_compare_its_keys_with() {
     let mut status = stage(r#""join":{"type":"table-table","kind":"inner","with":"customers"}"#);
     write(&mut status, 0, 0..100, 1);

@@ -64,7 +64,11 @@ impl ProcessorStatus {
     fn waits_for(&self, source: &ProcessorStatus, task: &TaskStatus) -> bool {
         let Some(Source::Repartition { writers, .. }) = self.deployed.deployment.stage.as_ref().map(|it| &it.source)
         else {
-            return false;
+            let has_work = task.position.is_none()
+                || task.position < task.end_offset
+                || task.right_position < task.right_end_offset
+                || task.withheld_time().is_some();
+            return has_work && self.tasks.iter().any(|own| own.withheld_time().is_some());
         };
         let mut laggards = self.tasks.iter().filter_map(|own| own.stage.as_ref()?.waits_for);
         laggards.any(|laggard| {

@@ -127,7 +127,7 @@ impl TaskEntry {
         status.end_offset = status.end_offset.max(status.position);
         status.right_position = task.positions().get(1).copied();
         status.right_end_offset = status.right_end_offset.max(status.right_position);
-        status.stream_time = task.stream_time();
+        (status.stream_time, status.closed_time) = (task.stream_time(), task.closed_time());
         status.processed = counters.processed;
         status.late = counters.late;
         status.null_keys = counters.null_keys;

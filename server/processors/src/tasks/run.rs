@@ -33,6 +33,7 @@ use super::stage::{HOLD_INTERVAL, StageRun, writers};
 use super::step_size::StepSize;
 use super::supervisor::TaskParts;
 use super::transactions::Transactions;
+use super::upstream::UpstreamWatch;
 use crate::back_off::BackOff;
 
 /// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
@@ -111,6 +112,7 @@ pub(super) struct Job {
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
     pub(super) stage: StageRun,
+    pub(super) upstream: UpstreamWatch,
 }
 
 impl Job {
@@ -208,7 +210,9 @@ impl Job {
     async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
         self.refused = 0;
         self.entry.show(&task, self.refused);
-        let task = self.wait_while_paused(task).await?;
+        let mut task = self.wait_while_paused(task).await?;
+        self.upstream = UpstreamWatch::default();
+        self.follow_upstream(&mut task);
         self.learn_epochs(task.positions().to_vec()).await;
         let mut size = StepSize::new(task.options().definition.folds_per_row());
         let task = self.advance(task, Call::Claim, &mut size).await?;
@@ -248,8 +252,11 @@ impl Job {
         if !writers(&self.deployment).is_empty() {
             inputs.follow(&task);
         }
-        let deadline = task.deadline();
+        let again_at = self.follow_upstream(&mut task);
+        let deadline = again_at.into_iter().chain(task.deadline()).min();
         let read = self.read(inputs, deadline, size).await?;
+        // A processor that was deployed meanwhile may have written these rows.
+        self.follow_upstream(&mut task);
         self.input_epochs = inputs.epochs();
         inputs.report_gaps(&mut task);
         if let Err(halt) = self.check_tables() {

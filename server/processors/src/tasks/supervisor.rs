@@ -24,6 +24,7 @@ use super::local_store::{ChangelogEpoch, Stores};
 use super::run::{Command, Job, panic_text};
 use super::stage::StageRun;
 use super::tables::Tables;
+use super::upstream::UpstreamWatch;
 use crate::committer::Committer;
 use crate::deployments::{Deployments, Processor};
 use crate::modules::Modules;
@@ -331,6 +332,7 @@ impl Supervision {
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
             stage: StageRun::default(),
+            upstream: UpstreamWatch::default(),
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

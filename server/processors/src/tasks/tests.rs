@@ -5,6 +5,7 @@ mod exactly_once;
 mod fencing;
 pub(crate) mod node;
 mod pipelines;
+mod upstream;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -20,6 +20,7 @@ use super::schedule::Schedule;
 use super::setback::{Halt, Setback};
 use super::stage::Staging;
 use super::step::Step;
+use super::upstream::Permits;
 use super::{Calls, Commit, Counters, QueryError, TaskOptions};
 use crate::definition::Definition;
 use crate::rejections::Rejections;
@@ -125,6 +126,9 @@ pub(super) struct Core {
     pub stored_time: Option<Timestamp>,
     /// Whether the event times of rows leave stream time as it is.
     pub withholds_time: bool,
+    pub permits: Permits,
+    /// See [`Task::closed_time`](super::Task::closed_time).
+    pub closed_time: Option<Timestamp>,
     /// By input. In a stage, they are the sequence number of the operator's next row.
     pub positions: Vec<Offset>,
     /// The input and offset of the row that was processed last. `None` after a restore and while idle.

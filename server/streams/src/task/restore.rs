@@ -166,6 +166,8 @@ impl Restoration {
             .map(|it| Staging::restore(&options, it, steps, cursor));
         let stage = stage.transpose()?.map(Box::new);
         let mut tally = restored_tally(&mut progress, stage.as_deref(), is_new);
+        // A longer grace period has moved stream time.
+        tally.withheld_time.take_if(|time| Some(*time) <= progress.stream_time);
         tally.set_revision(options.revision);
         tally.set_settings(options.settings, progress.stream_time);
         if progress.revision != options.revision {
@@ -188,6 +190,8 @@ impl Restoration {
             counters: progress.counters,
             stored_time: progress.stream_time.max(tally.withheld_time),
             withholds_time: stage.is_some(),
+            permits: Default::default(),
+            closed_time: progress.stream_time,
             tally,
             gaps: Vec::new(),
             arrivals: Default::default(),

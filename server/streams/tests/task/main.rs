@@ -37,4 +37,6 @@ mod stage_models;
 #[cfg(test)]
 mod stage_properties;
 #[cfg(test)]
+mod upstream;
+#[cfg(test)]
 mod worked_examples;

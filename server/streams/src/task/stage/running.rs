@@ -14,7 +14,7 @@ use crate::task::idle::Idle;
 use crate::task::operator::{Core, Operator};
 use crate::task::setback::Halt;
 use crate::task::step::Step;
-use crate::task::{Effect, Task, work};
+use crate::task::{Effect, Task, upstream, work};
 use crate::window::TIME_MS_MAX;
 
 impl Task {
@@ -198,7 +198,7 @@ fn drain(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
 
 /// Ends a call in which all that was due has fired.
 fn conclude(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
-    operator.emit_if_due(step)?;
+    upstream::conclude(operator, step)?;
     // The global window ends beyond all times.
     let closes_at = operator.next_close()?.filter(|time| time.millis() <= TIME_MS_MAX);
     let core = operator.core_mut();

@@ -47,7 +47,8 @@ impl Core {
     /// Whether `idle_after` may act while the input has no records.
     pub(in crate::task) fn may_follow_clock(&self) -> bool {
         let sequencer = self.stage.as_deref().and_then(|stage| stage.sequencer());
-        sequencer.is_none_or(|it| it.silence().is_some_and(|claim| claim.hold.is_none()))
+        self.is_upstream_caught_up()
+            && sequencer.is_none_or(|it| it.silence().is_some_and(|claim| claim.hold.is_none()))
     }
 
     /// When the task can claim to be silent, unless it has.

@@ -39,7 +39,7 @@ pub(super) struct TopicFront {
     taken: u32,
     /// It shrinks while a trap is isolated.
     rows_per_call: usize,
-    prepared: Option<Prepared>,
+    prepared: Option<Box<Prepared>>,
 }
 
 /// Rows on which the steps have run.
@@ -240,7 +240,7 @@ impl Core {
             changes,
         };
         let released = sorting.releasing.finish();
-        self.topic_front().prepared = Some(prepared);
+        self.topic_front().prepared = Some(Box::new(prepared));
         self.staging_mut().released = released;
         Ok(true)
     }

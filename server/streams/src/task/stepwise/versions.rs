@@ -105,12 +105,12 @@ fn advance_table_time(event: &Event<'_>, history_ms: i64, call: &mut Call<'_>) -
         call.late(event, before);
         return Ok(None);
     }
-    if event.time <= before || !event.has_time {
+    let time = event.time.min(call.core.table_time_ms_max());
+    if time <= before || !event.has_time {
         return Ok(Some(before));
     }
-    call.entries()
-        .put(&Key::new(Table::Time), &Stored::new(event.time, None));
-    Ok(Some(event.time))
+    call.entries().put(&Key::new(Table::Time), &Stored::new(time, None));
+    Ok(Some(time))
 }
 
 fn table_time(call: &mut Call<'_>) -> Result<i64, Setback> {

@@ -1,0 +1,73 @@
+//! A processor that reads the output of others.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{CallContext, ProduceRecord, Producer, ProducerOptions};
+use model::Timestamp;
+use plugin::Deployment;
+use plugin::operation::{EmitSpec, Operation, RekeySpec};
+use plugin::running::TaskStatus;
+
+use super::node::{TestNode, topic_name};
+use super::{await_status, deploy, deployment, run};
+
+async fn produce(node: &TestNode, topic: &str, times_ms: &[i64]) {
+    let record = |time_ms: &i64| ProduceRecord {
+        timestamp: Some(Timestamp::from_millis(*time_ms)),
+        key: Some(Bytes::from_static(b"k")),
+        value: Some(Bytes::from_static(b"1")),
+        ..ProduceRecord::default()
+    };
+    let producer = Producer::new(
+        node.client.clone(),
+        CallContext::anonymous(),
+        ProducerOptions::default(),
+    );
+    let records = times_ms.iter().map(record).collect();
+    let outcomes = producer.send(&topic_name(topic), records).await.unwrap();
+    assert!(outcomes.iter().all(Result::is_ok));
+}
+
+#[test]
+fn a_paused_task_upstream_makes_no_record_late() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        for name in ["fast", "slow", "p"] {
+            node.topics_of(name);
+        }
+        let module = node.upload("count").await;
+        let copy = |name: &str, paused: bool| Deployment {
+            module: None,
+            output: topic_name("p-in"),
+            operation: Operation {
+                rekey: Some(RekeySpec { field: String::new() }),
+                ..Operation::default()
+            },
+            paused,
+            ..deployment(name, module)
+        };
+        produce(&node, "fast-in", &[1, 60_000]).await;
+        produce(&node, "slow-in", &[2, 3]).await;
+        let mut count = deployment("p", module);
+        (count.operation.emit, count.operation.idle_after_ms) = (Some(EmitSpec::Final), Some(1));
+        deploy(&node, "slow", &copy("slow", true)).await;
+        deploy(&node, "fast", &copy("fast", false)).await;
+        deploy(&node, "p", &count).await;
+        await_status(&node, "p", |task| task.processed == 2).await;
+        // Without the paused task, the first window would close by then.
+        tokio::time::sleep(Duration::from_millis(2_500)).await;
+        let held = await_status(&node, "p", |_| true).await;
+        assert_eq!(
+            (held.stream_time, held.withheld_time()),
+            (None, Some(Timestamp::from_millis(60_000)))
+        );
+
+        deploy(&node, "slow", &copy("slow", false)).await;
+        node.await_values("p-out", &["3"]).await;
+        let is_done = |task: &TaskStatus| task.processed == 4 && task.withheld_time().is_none();
+        assert_eq!(await_status(&node, "p", is_done).await.late, 0);
+        node.stop().await;
+    });
+}

@@ -1,0 +1,264 @@
+//! Finds out when a processor that reads the output of others may move its time. See [`streams::task::Upstream`].
+//!
+//! ```text
+//! mark ──► 2 s ──► for each processor upstream, the furthest first: ──► look up the task's own ends ──► read them ──► release
+//!                  look up the ends of its inputs, and wait until
+//!                  its tasks have committed all results for them
+//! ```
+//! Whatever comes after such a round was produced at least 2 seconds after the records of the mark. It would be late without a slow
+//! task too. `idle_after` needs a round for each time that it acts.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Isolation, Start};
+use model::{Monotonic, Offset, PartitionIndex, TopicName, TopicPartition};
+use plugin::running::{Deployed, TaskStatus};
+use plugin::{Deployment, ProcessorName};
+use streams::task::{SILENT_AFTER, TimeMark, Upstream};
+use streams::{Task, TopicEnds};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::ends::high_watermarks;
+use super::run::Job;
+use super::supervisor::TaskParts;
+
+/// How often a task that waits takes a mark and looks at its round, and how often the round looks at the statuses.
+const POLL_INTERVAL: Duration = Duration::from_millis(150);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct UpstreamWatch {
+    /// The generation of the deployments that `chain` is from.
+    generation: Option<u64>,
+    chain: Chain,
+    /// Each with when it was taken. Only the first is old enough for a round.
+    marks: VecDeque<(Monotonic, TimeMark)>,
+    round: Option<Round>,
+}
+
+#[derive(Default)]
+struct Chain {
+    /// Each comes after those that write its inputs.
+    processors: Vec<Deployed>,
+    /// Whether a processor, or the task itself, has several inputs or writers.
+    has_branches: bool,
+}
+
+struct Round {
+    /// `None` in a round for `idle_after`.
+    mark: Option<TimeMark>,
+    /// It holds one future, and aborts that when it is dropped.
+    waiting: JoinSet<Vec<Offset>>,
+    /// Where the task's inputs ended once the processors upstream were done.
+    ends: Option<Vec<Offset>>,
+}
+
+impl Job {
+    /// Tells the task what it may do, and starts the next round. Returns when to call it again.
+    pub(super) fn follow_upstream(&mut self, task: &mut Task) -> Option<Monotonic> {
+        let (parts, watch) = (&self.parts, &mut self.upstream);
+        let generation = Some(*parts.deployments.generations().borrow());
+        if self.deployment.stage.is_none() && std::mem::replace(&mut watch.generation, generation) != generation {
+            let deployed = Vec::from_iter(parts.deployments.processors().into_iter().map(|it| it.deployed));
+            // After a replay, the ends of a round may never be reached.
+            (watch.chain, watch.round) = (Chain::of(&self.name, &self.deployment, &deployed), None);
+        }
+        task.set_upstream(watch.chain.kind(parts));
+        if watch.chain.processors.is_empty() {
+            return None;
+        }
+        let now = crate::clock::monotonic();
+        watch.end_round(task);
+        watch.take_mark(task.time_mark(), now);
+        let is_idle = task.time_mark().is_none() && task.idle_deadline().is_some_and(|at| at <= now);
+        if watch.round.is_none() && (is_idle || watch.has_old_mark(0, now)) {
+            let mut waiting = JoinSet::new();
+            waiting.spawn(round(
+                parts.clone(),
+                watch.chain.processors.clone(),
+                self.inputs.clone(),
+            ));
+            watch.round = Some(Round {
+                mark: watch.marks.pop_front().map(|(_, mark)| mark),
+                waiting,
+                ends: None,
+            });
+        }
+        match watch.round.is_some() || task.time_mark().is_some() {
+            true => Some(now.plus(POLL_INTERVAL)),
+            false => task.idle_deadline(),
+        }
+    }
+}
+
+impl UpstreamWatch {
+    fn end_round(&mut self, task: &mut Task) {
+        let Some(round) = &mut self.round else { return };
+        match round.waiting.try_join_next() {
+            Some(Ok(ends)) => round.ends = Some(ends),
+            Some(Err(_)) => {
+                self.round = None;
+                return;
+            }
+            None => {}
+        }
+        let Some(ends) = &round.ends else { return };
+        if task.positions().iter().zip(ends).all(|(position, end)| position >= end) {
+            match round.mark {
+                Some(mark) => task.release_time(mark),
+                None => task.allow_idle(),
+            }
+            self.round = None;
+        }
+    }
+
+    fn take_mark(&mut self, mark: Option<TimeMark>, now: Monotonic) {
+        let Some(mark) = mark else {
+            return self.marks.clear();
+        };
+        let is_new = |(at, last): &(Monotonic, TimeMark)| *last != mark && now.since(*at) >= POLL_INTERVAL;
+        if self.marks.back().is_none_or(is_new) {
+            self.marks.push_back((now, mark));
+        }
+        while self.has_old_mark(1, now) {
+            self.marks.pop_front();
+        }
+    }
+
+    fn has_old_mark(&self, index: usize, now: Monotonic) -> bool {
+        self.marks
+            .get(index)
+            .is_some_and(|(at, _)| now.since(*at) >= SILENT_AFTER)
+    }
+}
+
+impl Chain {
+    /// Empty for a processor in a loop, which would wait for itself.
+    fn of(name: &ProcessorName, deployment: &Deployment, deployed: &[Deployed]) -> Self {
+        let (mut chain, mut visited) = (Chain::default(), BTreeSet::new());
+        chain.add_writers(deployment, deployed, &mut visited);
+        match visited.contains(name) {
+            true => Chain::default(),
+            false => chain,
+        }
+    }
+
+    /// It recurses at most once for each processor.
+    fn add_writers(&mut self, reader: &Deployment, deployed: &[Deployed], visited: &mut BTreeSet<ProcessorName>) {
+        let is_read = |topic: &TopicName| reader.inputs().any(|input| input == topic);
+        let writers = Vec::from_iter(deployed.iter().filter(|it| it.deployment.outputs().any(is_read)));
+        self.has_branches |= writers.len() > 1 || reader.inputs().count() > 1;
+        for writer in writers {
+            if visited.insert(writer.name.clone()) {
+                self.add_writers(&writer.deployment, deployed, visited);
+                self.processors.push(writer.clone());
+            }
+        }
+    }
+
+    fn kind(&self, parts: &TaskParts) -> Upstream {
+        let has_several_tasks = |it: &Deployed| {
+            let input = parts.placement.layout().topic(it.deployment.input.as_str());
+            input.is_some_and(|topic| topic.partitions > 1)
+        };
+        match &self.processors[..] {
+            [] => Upstream::None,
+            all if self.has_branches || all.iter().any(has_several_tasks) => Upstream::Interleaved,
+            _ => Upstream::InOrder,
+        }
+    }
+}
+
+/// Returns the ends of `inputs` once they have the results of all that is upstream now.
+async fn round(parts: Arc<TaskParts>, chain: Vec<Deployed>, inputs: Vec<TopicPartition>) -> Vec<Offset> {
+    for deployed in &chain {
+        await_results(&parts, deployed).await;
+    }
+    let mut ends = Vec::new();
+    while let Some(input) = inputs.get(ends.len()) {
+        let end = parts
+            .client
+            .position(&parts.context, input, Start::Latest, Isolation::ReadUncommitted);
+        match end.await {
+            Ok(end) => ends.push(end),
+            Err(_) => sleep(RETRY_PAUSE).await,
+        }
+    }
+    ends
+}
+
+/// A status shows only what is committed, and a commit follows its results.
+async fn await_results(parts: &TaskParts, deployed: &Deployed) {
+    let topics = Vec::from_iter(deployed.deployment.inputs().cloned());
+    let mut ends = high_watermarks(parts, topics.clone()).await;
+    while ends.values().flatten().any(Option::is_none) {
+        sleep(RETRY_PAUSE).await;
+        ends = high_watermarks(parts, topics.clone()).await;
+    }
+    let mut tasks = parts.deployments.tasks(deployed);
+    while !have_read(&tasks, &topics, &ends) {
+        sleep(POLL_INTERVAL).await;
+        tasks = parts.deployments.tasks(deployed);
+    }
+    // A task may itself wait for its time, or still be closing windows.
+    let mut latest = BTreeMap::new();
+    for task in &tasks {
+        latest.insert(task.partition, task.stream_time.max(task.withheld_time()));
+    }
+    let is_closing = |task: &TaskStatus| latest.get(&task.partition).is_some_and(|time| task.closed_time < *time);
+    while tasks.iter().any(is_closing) {
+        sleep(POLL_INTERVAL).await;
+        tasks = parts.deployments.tasks(deployed);
+    }
+}
+
+/// `tasks` are sorted by partition. A task that has no status yet has read nothing.
+fn have_read(tasks: &[TaskStatus], topics: &[TopicName], ends: &TopicEnds) -> bool {
+    topics.iter().enumerate().all(|(side, topic)| {
+        let mut partitions = (0..)
+            .map(PartitionIndex::new)
+            .zip(ends.get(topic).into_iter().flatten());
+        partitions.all(|(partition, end)| {
+            let task = tasks.binary_search_by_key(&partition, |task| task.partition).ok();
+            let position = task.and_then(|at| [tasks[at].position, tasks[at].right_position][side]);
+            Some(position.unwrap_or_default()) >= *end
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use plugin::deployment::decode_value;
+
+    use super::*;
+
+    /// The upstream of the first of these processors. Each is given as its input and its output.
+    fn upstream(processors: &[(&str, &str)]) -> (Vec<String>, bool) {
+        let deployed = Vec::from_iter(processors.iter().map(|(input, output)| {
+            let json =
+                format!(r#"{{"version":1,"input":"{input}","from":"earliest","output":"{output}","paused":false}}"#);
+            Deployed {
+                name: ProcessorName::new(format!("{input}-{output}")).unwrap(),
+                deployment: Arc::new(decode_value(json.as_bytes()).unwrap()),
+                since: Timestamp::from_millis(0),
+            }
+        }));
+        let chain = Chain::of(&deployed[0].name, &deployed[0].deployment, &deployed);
+        let names = chain.processors.iter().map(|it| it.name.to_string());
+        (names.collect(), chain.has_branches)
+    }
+
+    #[test]
+    fn the_furthest_processor_comes_first_and_a_loop_does_not_wait_for_itself() {
+        let names = |names: &[&str]| Vec::from_iter(names.iter().map(|it| (*it).to_owned()));
+        let path = [("c", "d"), ("b", "c"), ("a", "b"), ("d", "e")];
+        assert_eq!(upstream(&path), (names(&["a-b", "b-c"]), false));
+        let merged = [("c", "d"), ("b", "c"), ("a", "c")];
+        assert_eq!(upstream(&merged), (names(&["b-c", "a-c"]), true));
+        assert_eq!(upstream(&[("a", "b"), ("b", "a")]), (Vec::new(), false));
+    }
+}
