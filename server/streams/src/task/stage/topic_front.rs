@@ -330,14 +330,13 @@ impl Sorting<'_> {
             let is_future = false;
             return Some(Flaw { reason, is_future });
         }
-        // A time that an earlier row has reached cannot be too far ahead of this later arrival.
-        if has_time && self.time < Some(time) {
+        if has_time {
             let arrival = first_arrival(row, self.arrivals.time_of(row.offset()).or(self.core.wall_clock));
             if let Some(reason) = arrival.and_then(|arrival| self.core.rejection_by_arrival(time, arrival)) {
                 let is_future = true;
                 return Some(Flaw { reason, is_future });
             }
-            self.time = Some(time);
+            self.time = self.time.max(Some(time));
         }
         None
     }
