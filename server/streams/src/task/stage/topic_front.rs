@@ -39,7 +39,7 @@ pub(super) struct TopicFront {
     taken: u32,
     /// It shrinks while a trap is isolated.
     rows_per_call: usize,
-    prepared: Option<Prepared>,
+    prepared: Option<Box<Prepared>>,
 }
 
 /// Rows on which the steps have run.
@@ -240,7 +240,7 @@ impl Core {
             changes,
         };
         let released = sorting.releasing.finish();
-        self.topic_front().prepared = Some(prepared);
+        self.topic_front().prepared = Some(Box::new(prepared));
         self.staging_mut().released = released;
         Ok(true)
     }
@@ -330,14 +330,13 @@ impl Sorting<'_> {
             let is_future = false;
             return Some(Flaw { reason, is_future });
         }
-        // A time that an earlier row has reached cannot be too far ahead of this later arrival.
-        if has_time && self.time < Some(time) {
+        if has_time {
             let arrival = first_arrival(row, self.arrivals.time_of(row.offset()).or(self.core.wall_clock));
             if let Some(reason) = arrival.and_then(|arrival| self.core.rejection_by_arrival(time, arrival)) {
                 let is_future = true;
                 return Some(Flaw { reason, is_future });
             }
-            self.time = Some(time);
+            self.time = self.time.max(Some(time));
         }
         None
     }
