@@ -113,6 +113,7 @@ impl Dispatch for BrokerDispatch {
 }
 
 impl BrokerDispatch {
+    /// Each request copies this future, so only the handlers that readers call all the time are part of it.
     async fn answer(&self, context: &RequestContext, request: Request) -> Answer {
         let (workers, broker) = (&self.workers, &self.workers.broker);
         match request {
@@ -120,29 +121,31 @@ impl BrokerDispatch {
             Request::ListOffsets(request) => list_offsets::handle(broker, context, request).await,
             Request::Metadata(request) => metadata::handle(broker, context, request).await,
             Request::ApiVersions(request) => api_versions::handle(broker, context, &request, &self.versions),
-            Request::FindCoordinator(request) => find_coordinator::handle(broker, context, request).await,
-            Request::DeleteRecords(request) => delete_records::handle(broker, request).await,
+            Request::FindCoordinator(request) => Box::pin(find_coordinator::handle(broker, context, request)).await,
+            Request::DeleteRecords(request) => Box::pin(delete_records::handle(broker, request)).await,
             Request::InitProducerId(it) if it.transactional_id.is_none() => {
-                init_producer_id::handle(workers, &it).await
+                Box::pin(init_producer_id::handle(workers, &it)).await
             }
             Request::InitProducerId(_)
             | Request::AddPartitionsToTxn(_)
             | Request::AddOffsetsToTxn(_)
             | Request::EndTxn(_)
             | Request::DescribeTransactions(_)
-            | Request::ListTransactions(_) => transactions::handle(workers, context, request).await,
-            Request::TxnOffsetCommit(request) => txn_offset_commit::handle(workers, context, request).await,
+            | Request::ListTransactions(_) => Box::pin(transactions::handle(workers, context, request)).await,
+            Request::TxnOffsetCommit(request) => Box::pin(txn_offset_commit::handle(workers, context, request)).await,
             Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),
             Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
-            Request::AlterReplicaLogDirs(request) => alter_replica_log_dirs::handle(workers, request).await,
-            Request::DescribeLogDirs(request) => describe_log_dirs::handle(broker, &self.report, request).await,
+            Request::AlterReplicaLogDirs(request) => Box::pin(alter_replica_log_dirs::handle(workers, request)).await,
+            Request::DescribeLogDirs(request) => {
+                Box::pin(describe_log_dirs::handle(broker, &self.report, request)).await
+            }
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
-            request if forwarded::is_forwarded(&request) => forwarded::handle(broker, context, request).await,
+            request if forwarded::is_forwarded(&request) => Box::pin(forwarded::handle(broker, context, request)).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.
-            request => groups::handle(workers, context, request).await,
+            request => Box::pin(groups::handle(workers, context, request)).await,
         }
     }
 }
