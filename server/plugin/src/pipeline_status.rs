@@ -159,7 +159,8 @@ impl StageStatus {
         tasks.iter().zip(ends).try_fold(0_i64, |sum, (task, end)| {
             let unread = end.since(task.position.filter(|position| position <= end)?);
             let waiting = task.stage.as_ref().map_or(0, |progress| progress.waiting_records);
-            Some(sum.saturating_add(unread).saturating_add_unsigned(waiting))
+            // The offsets include the waiting records, unless the two numbers are from different moments.
+            Some(sum.saturating_add(unread.max(i64::try_from(waiting).unwrap_or(i64::MAX))))
         })
     }
 

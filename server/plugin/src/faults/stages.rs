@@ -8,8 +8,6 @@ impl ProcessorStatus {
         let Some(pipeline) = self.deployed.deployment.pipeline() else {
             return faults;
         };
-        // Steps drop records on purpose, and aggregates skip tombstones. The counts of each step show both.
-        faults.retain(|fault| fault.code != "valueless_records");
         for fault in &mut faults {
             if let Some(remedy) = remedy(fault.code, pipeline) {
                 fault.remedy = remedy;
