@@ -43,7 +43,8 @@ impl Plugins {
                 partitions: Vec::new(),
             }));
         }
-        let pipelines = self.pipelines().into_iter().filter(|_| live.first() == Some(&id));
+        let reports_pipelines = live.first() == Some(&id) || self.placement.is_worker();
+        let pipelines = self.pipelines().into_iter().filter(|_| reports_pipelines);
         found.extend(pipelines.filter_map(|pipeline| {
             let fault = pipeline.record.unfinished?.fault(&pipeline.name);
             Some(ClusterFault {

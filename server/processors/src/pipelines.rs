@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use client::Isolation;
 use client::admin::OffsetSpec;
-use model::{Offset, TopicName, TopicPartition};
+use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
+use plugin::ProcessorName;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
 use plugin::pipeline_status::{PipelineStatus, StageStatus};
+use plugin::placement::Placement;
 use plugin::report::ReportKey;
 use plugin::running::ProcessorStatus;
 
@@ -85,19 +87,17 @@ impl Plugins {
     pub(crate) fn outdated_tasks(&self, pipelines: &[DeployedPipeline]) -> Vec<ReportKey> {
         let stages = pipelines.iter().flat_map(|it| &it.stages);
         let stages = Vec::from_iter(stages.filter_map(|it| self.deployments.processor(&it.name)));
-        let (layout, local, mut outdated) = (self.placement.layout(), self.board.reports(), Vec::new());
-        let (nodes, remote) = (layout.nodes(), self.reports.known.borrow());
+        let (local, mut outdated) = (self.board.reports(), Vec::new());
+        let remote = self.reports.known.borrow();
         for stage in stages {
-            for (partition, found) in layout.partitions(stage.deployed.deployment.input.as_str()) {
-                let Some(node) = nodes.iter().find(|it| Some(it.id) == found.leader && it.runs_plugins) else {
-                    continue;
-                };
+            let (name, input) = (&stage.deployed.name, &stage.deployed.deployment.input);
+            for (partition, broker) in task_nodes(&*self.placement, name, input.as_str()) {
                 let key = ReportKey {
-                    name: stage.deployed.name.clone(),
+                    name: name.clone(),
                     partition,
-                    broker: node.id,
+                    broker,
                 };
-                let reports = if node.id == self.placement.node() {
+                let reports = if broker == self.placement.node() {
                     &local
                 } else {
                     &*remote
@@ -121,4 +121,23 @@ impl Plugins {
             .map(|(index, _)| input.partition(index))
             .collect()
     }
+}
+
+/// The node whose report counts, for each task that can run. A task that waits for a worker has none yet. It is listed under this
+/// one, so that the status of its predecessor does not pass for its own.
+pub(crate) fn task_nodes(
+    placement: &dyn Placement,
+    name: &ProcessorName,
+    input: &str,
+) -> Vec<(PartitionIndex, BrokerId)> {
+    let layout = placement.layout();
+    let nodes = layout.nodes();
+    let node_of = |leader: Option<BrokerId>| match leader {
+        Some(id) => nodes.iter().any(|it| it.id == id && it.runs_plugins).then_some(id),
+        None => placement.is_worker().then_some(placement.node()),
+    };
+    let tasks = layout.tasks(name, input).into_iter();
+    tasks
+        .filter_map(|(index, task)| Some((index, node_of(task.leader)?)))
+        .collect()
 }

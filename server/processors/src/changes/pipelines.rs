@@ -294,7 +294,7 @@ fn changed_stages(pipeline: &DeployedPipeline, change: impl Fn(&mut Deployment))
 
 fn still_runs(task: &ReportKey, outcome: &str) -> Error {
     let detail = format!(
-        "after {} s, broker {} may still run an earlier version of {} on partition {}; {outcome}",
+        "after {} s, node {} may still run an earlier version of {} on partition {}; {outcome}",
         REPLACEMENT_WAIT_MAX.as_secs(),
         task.broker,
         task.name,

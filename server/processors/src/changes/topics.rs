@@ -397,14 +397,18 @@ pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
 
 /// For a change that cannot be taken back once it comes to deleting topics.
 pub(super) async fn check_deletion_enabled(plugins: &Plugins) -> Result<(), Error> {
-    let Some(broker) = plugins.client.local_id() else {
-        return Ok(());
+    let (client, context) = (&plugins.client, &plugins.context);
+    let broker = match client.local_id() {
+        None if plugins.placement.is_worker() => client.live_nodes(context).await?.first().map(|it| it.id),
+        local => local,
     };
+    let Some(broker) = broker else { return Ok(()) };
     let (resource, keys) = (ConfigResource::Broker(broker), [DELETION_KEY.to_owned()]);
-    let described = plugins
-        .client
-        .describe_configs(&plugins.context, &resource, Some(&keys))
-        .await?;
+    let described = match client.describe_configs(context, &resource, Some(&keys)).await {
+        // Some providers hide the settings of their brokers.
+        Err(_) if plugins.placement.is_worker() => return Ok(()),
+        described => described?,
+    };
     if !described
         .iter()
         .any(|it| it.name == DELETION_KEY && it.value.as_deref() == Some("false"))

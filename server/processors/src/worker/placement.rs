@@ -331,4 +331,14 @@ mod tests {
         }
         assert_eq!(owner(&placement), None);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_of_a_pipeline_waits_for_workers_and_not_for_the_leader_of_its_input() {
+        let placement = member();
+        for assigned_or_not in ["p", "new"] {
+            let name = ProcessorName::new(assigned_or_not).unwrap();
+            let nodes = crate::pipelines::task_nodes(&placement, &name, "t");
+            assert_eq!(nodes, [(PartitionIndex::new(0), ID)]);
+        }
+    }
 }
