@@ -14,8 +14,9 @@ pub(crate) mod tests;
 use std::collections::BTreeMap;
 
 use model::TopicName;
-use plugin::deployment::{From as Start, StateSettings};
+use plugin::deployment::{CLOCK_SKEW_MS, From as Start, StateSettings};
 use plugin::operation::{Operation, WindowSpec};
+use plugin::pipeline::REPARTITION_SUFFIX;
 use plugin::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Writer};
 use plugin::{Deployment, Digest, ModuleInfo, ProcessorName};
 
@@ -23,10 +24,6 @@ use self::modules::Modules;
 use crate::file::chain::{Aggregator, Body, Join, MaxFuture, Module, Step, aggregation};
 use crate::file::{FileError, Pipeline, distinct};
 
-/// By default, an event time may be ahead of its record's arrival by the grace period plus this.
-pub const CLOCK_SKEW_MS: i64 = 60_000;
-/// What follows a processor's name in that of the repartition topic which it reads.
-pub const REPARTITION_SUFFIX: &str = ".repartition";
 /// What stands for the step in the name of a first processor without state.
 pub(crate) const SOURCE: &str = "source";
 

@@ -27,6 +27,8 @@ use self::chain::{Body, Located, MaxFuture, Step};
 use self::reader::Reader;
 use crate::yaml::Position;
 
+pub use plugin::pipeline::NAME_LENGTH_MAX;
+
 /// The JSON Schema of a file, for editors.
 pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");
 
@@ -44,8 +46,6 @@ pub const FIELDS_MAX: usize = 256;
 pub const NESTING_MAX: usize = 16;
 /// The most routes in a pipeline.
 pub const ROUTES_MAX: usize = EXTRA_OUTPUTS_MAX;
-/// The longest name of a pipeline or a step. `PIPELINE.STEP.right` is then a valid name for a processor.
-pub const NAME_LENGTH_MAX: usize = 96;
 /// The most errors that are reported.
 pub const ERRORS_MAX: usize = 50;
 

@@ -54,6 +54,8 @@ pub const CONFIG_ENTRIES_MAX: usize = 256;
 pub const CONFIG_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of [`Deployment::extra_outputs`].
 pub const EXTRA_OUTPUTS_MAX: usize = 63;
+/// By default, an event time may be ahead of its record's arrival by the grace period plus this.
+pub const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// A processor name. It follows the rules for topic names, with a lower length limit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -8,13 +8,15 @@ use std::sync::Arc;
 use model::TopicName;
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{Guarantee, NAME_LENGTH_MAX, ProcessorName};
+use crate::deployment::{Guarantee, ProcessorName};
 use crate::running::Deployed;
 use crate::stage::{Action, Source, Stage, Step};
 use crate::string_encoded::{text, texts};
 
 /// Follows the name of the processor that reads a repartition topic.
 pub const REPARTITION_SUFFIX: &str = ".repartition";
+/// The longest name of a pipeline or a step. `PIPELINE.STEP.right` is then a valid name for a processor.
+pub const NAME_LENGTH_MAX: usize = 96;
 
 /// A processor name without a dot. The names of the pipeline's processors and internal topics begin with it and a dot.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -29,9 +31,9 @@ pub struct PipelineNameError;
 
 impl PipelineName {
     /// # Errors
-    /// If the name has a dot, or is no valid processor name.
+    /// If the name is too long, has a dot, or is no valid processor name.
     pub fn new(name: &str) -> Result<Self, PipelineNameError> {
-        if name.contains('.') || ProcessorName::new(name).is_err() {
+        if name.len() > NAME_LENGTH_MAX || name.contains('.') || ProcessorName::new(name).is_err() {
             return Err(PipelineNameError);
         }
         Ok(PipelineName(name.to_owned()))
@@ -166,5 +168,7 @@ mod tests {
         assert_eq!(owner("revenue.per-minute.repartition").as_deref(), Some("revenue"));
         assert_eq!([owner("revenue"), owner(".a"), owner("__a.b")], [None, None, None]);
         assert_eq!(PipelineName::new("a.b"), Err(PipelineNameError));
+        let is_valid = |length: usize| PipelineName::new(&"n".repeat(length)).is_ok();
+        assert!(is_valid(NAME_LENGTH_MAX) && !is_valid(NAME_LENGTH_MAX + 1));
     }
 }

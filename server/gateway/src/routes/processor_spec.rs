@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use model::TopicName;
-use plugin::deployment::{Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
+use plugin::deployment::{CLOCK_SKEW_MS, Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use processors::Omitted;
 use serde::{Deserialize, Deserializer};
@@ -13,9 +13,6 @@ use utoipa::ToSchema;
 use super::processor_operation::{self, ProcessorJoin, ProcessorRekey, ProcessorTable, ProcessorWindow};
 use crate::fields::{config, optional, parsed, required};
 use crate::problem::Problem;
-
-/// By default, an event time may be ahead of its record's arrival by the grace period plus this.
-const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// The specification of a processor. At most one of `window`, `join`, `table` and `rekey` is set. Without any of them,
 /// the processor is a transform.

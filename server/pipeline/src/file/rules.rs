@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::TopicName;
 use plugin::deployment::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX};
 use plugin::operation::{EmitSpec, JoinKind, JoinSpec};
+use plugin::pipeline::REPARTITION_SUFFIX;
 
 use super::chain::{Body, Join, Located, Step};
 use super::{FileError, Pipeline, ROUTES_MAX};
-use crate::compile::REPARTITION_SUFFIX;
 
 pub(super) fn of_steps(steps: &[Step]) -> Vec<FileError> {
     let mut errors = repeated_names(steps, &Step::always_has_state);
