@@ -169,7 +169,12 @@ impl Output {
         if let Some(origin) = row.origin {
             self.check_origin(0, origin)?;
         }
-        self.add(vec![row])
+        let (headers, size_bytes) = (row.headers.len(), row.size_bytes());
+        self.check_limits(1, headers, size_bytes)?;
+        self.size_bytes += size_bytes;
+        self.headers += headers;
+        self.rows.push(row);
+        Ok(())
     }
 
     #[must_use]
@@ -395,6 +400,17 @@ mod tests {
             }
             let _ = output().emit(&columns);
         }
+    }
+
+    #[test]
+    fn single_rows_count_towards_the_limit() {
+        let row = OutputRow {
+            value: Some(vec![0; OUTPUT_BYTES_MAX / 64].into()),
+            ..OutputRow::default()
+        };
+        let mut output = output();
+        let sent = (0..65).filter(|_| output.send(row.clone()).is_ok()).count();
+        assert_eq!((sent, output.rows().len()), (64, 64));
     }
 
     #[test]
