@@ -1,4 +1,4 @@
-//! Calls a transform that has neither stores nor timers, and finds the origin of each result.
+//! Calls a transform that declares no store, and finds the origin of each result.
 
 use std::sync::{Arc, Mutex};
 
@@ -111,7 +111,7 @@ struct NoState {
 }
 
 fn refuse<T>() -> Result<T, StateError> {
-    let reason = "this step runs without state, because its module declares neither stores nor timers";
+    let reason = "this step has neither state nor timers, because its module declares no store; declare one, even for timers alone";
     Err(StateError(reason.to_owned()))
 }
 

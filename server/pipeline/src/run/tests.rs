@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use model::{Offset, PartitionIndex};
 use plugin::stage::{Action, Branch, Fate, StateStep, Stepped, Template};
-use plugin::state::{SharedState, StateQuery};
+use plugin::state::{Clock, SharedState, StateQuery, Timer};
 use plugin::{
     Batch, BatchBuilder, CallError, Firing, FiringReason, Joiner, NULL, Output, OutputBounds, OutputRow, Pane,
     Rejection, Trap, TrapKind, Window, WindowAggregator,
@@ -127,6 +127,16 @@ impl Transform for Words {
             let read = state.lock().unwrap().get("counts", b"");
             read.map_err(|error| Trap::new(TrapKind::Fault, error.0))?;
         }
+        if self.habit == "timer" {
+            let timer = Timer {
+                clock: Clock::EventTime,
+                at: Timestamp::from_millis(1),
+                key: Bytes::new(),
+                tag: String::new(),
+            };
+            let set = state.lock().unwrap().set_timer(&timer);
+            set.map_err(|error| Trap::new(TrapKind::Fault, error.0))?;
+        }
         let mut rejections = Vec::new();
         for row in (0..rows.len() as u32).rev() {
             let input = rows.row(row as usize);
@@ -136,6 +146,7 @@ impl Transform for Words {
                     rejections.push(Rejection { row, reason });
                 }
                 output.send(OutputRow {
+                    output: u32::from(self.habit == "second-output"),
                     origin: (self.habit != "no-origins").then_some(row),
                     partition: Some(PartitionIndex::new(1)),
                     key: input.shared_key(),
@@ -470,13 +481,18 @@ fn a_module_gets_whole_batches_and_its_results_find_their_rows() {
 
 #[test]
 fn a_module_without_state_is_told_so() {
-    let error = run(None, vec![wasm("stateful")], &batch(&[("k", "a", 0)])).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .starts_with("step 1 (wasm): this step runs without state"),
-        "{error}"
-    );
+    for habit in ["stateful", "timer"] {
+        let error = run(None, vec![wasm(habit)], &batch(&[("k", "a", 0)])).unwrap_err();
+        let cause = "step 1 (wasm): this step has neither state nor timers, because its module declares no store";
+        assert!(error.to_string().starts_with(cause), "{error}");
+    }
+}
+
+#[test]
+fn a_module_cannot_write_to_the_topic_of_a_route() {
+    let actions = vec![route(&["false"]), wasm("second-output")];
+    let error = run(None, actions, &batch(&[("k", "a", 0)])).unwrap_err();
+    assert!(error.to_string().starts_with("step 2 (wasm): "), "{error}");
 }
 
 fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>) -> Stage {
