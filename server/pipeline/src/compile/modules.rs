@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use expression::nearest;
 use plugin::operation::Kind;
-use plugin::stage::Action;
 use plugin::{ModuleInfo, World};
 
 use crate::file::chain::{Body, Module, Step};
@@ -26,15 +25,13 @@ impl Modules {
         let paths = pipeline.modules().into_iter();
         let modules = Modules(paths.filter_map(|path| Some((path.to_owned(), find(path)?))).collect());
         let mut errors = rules::repeated_names(&pipeline.steps, &|step: &Step| modules.has_state(step));
-        let (mut follows_state, mut follows_key) = (false, false);
+        let mut follows_state = false;
         for step in &pipeline.steps {
             errors.extend(step.error_after_state.clone().filter(|_| follows_state));
             if let Some(module) = step.module() {
-                errors.extend(modules.check(step, module, follows_key));
+                errors.extend(modules.check(step, module));
             }
-            let has_state = modules.has_state(step);
-            follows_state |= has_state;
-            follows_key = !has_state && (follows_key || matches!(step.body, Body::Stateless(Action::Key(_))));
+            follows_state |= modules.has_state(step);
         }
         match errors.is_empty() {
             true => Ok(modules),
@@ -54,7 +51,7 @@ impl Modules {
         }
     }
 
-    fn check(&self, step: &Step, module: &Module, follows_key: bool) -> Vec<FileError> {
+    fn check(&self, step: &Step, module: &Module) -> Vec<FileError> {
         let refusal = |problem: &str| {
             let message = format!("the module `{}` {problem}", brief(&module.path.value));
             vec![FileError::new(module.path.at, message)]
@@ -71,7 +68,7 @@ impl Modules {
         }
         let mut errors = config_errors(module, info);
         if matches!(info.world, World::KeyedAggregator | World::MigratingAggregator) {
-            errors.extend(keying_errors(module, info, follows_key));
+            errors.extend(keying_errors(module, info));
         }
         errors
     }
@@ -79,14 +76,12 @@ impl Modules {
 
 /// A module chooses keys and times inside a task, after the records have been partitioned and ordered by their own.
 ///
-/// Whether it does so is known only for the usual parameters. Any other keyed aggregator needs a `key` step, with which
-/// the file states the key.
-fn keying_errors(module: &Module, info: &ModuleInfo, follows_key: bool) -> Vec<FileError> {
-    let (mut errors, mut states_keys) = (Vec::new(), follows_key);
+/// Whether it does so is known only for the usual parameters. A task rejects each record that gets another key.
+fn keying_errors(module: &Module, info: &ModuleInfo) -> Vec<FileError> {
+    let mut errors = Vec::new();
     for parameter in &info.descriptor.parameters {
         let name = parameter.name.as_str();
         let problem = if KEY_PARAMETERS.contains(&name) {
-            states_keys |= parameter.fallback.is_none();
             "would give a partial result for each partition; use a `key` step instead"
         } else if name == TIME_PARAMETER {
             "would make results depend on the pace of the partitions; use the pipeline's `time` instead"
@@ -95,11 +90,6 @@ fn keying_errors(module: &Module, info: &ModuleInfo, follows_key: bool) -> Vec<F
         };
         let setting = module.config.get(name);
         errors.extend(setting.map(|setting| FileError::new(setting.at, format!("`{name}` {problem}"))));
-    }
-    if !states_keys {
-        let message = "the module can choose its own keys, which would give a partial result for each partition; add a \
-                       `key` step with the same key before this step";
-        errors.push(FileError::new(module.path.at, message));
     }
     errors
 }

@@ -298,12 +298,7 @@ fn a_module_must_fit_its_step() {
             vec![aggregate("sums, config: { requierd: 1 }")],
             Some("did you mean `required`"),
         ),
-        (vec![aggregate("keyed")], Some("partial result")),
-        (vec![key(), aggregate("keyed")], None),
-        (
-            vec![key(), DEDUPE.to_owned(), aggregate("keyed")],
-            Some("partial result"),
-        ),
+        (vec![aggregate("keyed")], None),
         (vec![aggregate("optionally-keyed")], None),
         (
             vec![key(), aggregate("optionally-keyed, config: { key_field: a }")],

@@ -4,18 +4,21 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex};
+use plugin::builtin::{self, FieldKey, JsonAggregate};
 use plugin::stage::{Action, Branch, Fate, StateStep, Stepped, Template};
 use plugin::state::{Clock, SharedState, StateQuery, Timer};
 use plugin::{
     Batch, BatchBuilder, CallError, Firing, FiringReason, Joiner, NULL, Output, OutputBounds, OutputRow, Pane,
-    Rejection, Trap, TrapKind, Window, WindowAggregator,
+    ProcessorName, Rejection, Trap, TrapKind, Window, WindowAggregator,
 };
 use proptest::prelude::*;
 use streams::definition::Session;
+use streams::pipeline_trial::{TopicRecord, TrialOutput, TrialSettings};
 use streams::trial::Trial;
-use streams::{Definition, Emit, Hopping, TaskOptions, Windows};
+use streams::{Definition, Emit, Hopping, PipelineTrial, TaskOptions, Windows};
 
 use super::*;
+use crate::file::Pipeline;
 
 /// A key, a value and a timestamp. `-` stands for no key or value.
 type Input<'a> = (&'a str, &'a str, i64);
@@ -628,6 +631,57 @@ fn a_join_adds_the_right_value_to_the_left_one() {
     assert_eq!(Vec::from_iter(output.rows().iter().map(shown)), expected);
     let reason = "step 3 (join): the value is list, not a JSON object".to_owned();
     assert_eq!(rejections, [Rejection { row: 4, reason }]);
+}
+
+/// All tasks of a pipeline with one step. `plugin` starts that step, also after a crash.
+fn pipeline_trial(step: &str, mut plugin: impl FnMut() -> Plugin + 'static) -> PipelineTrial<'static> {
+    let file = format!("from: in\nto: out\nsteps:\n- {step}");
+    let stages = crate::compile::tests::stages(&Pipeline::parse("p", file.as_bytes()).unwrap());
+    let start =
+        move |_: &ProcessorName, deployment: &Deployment, _: PartitionIndex| -> Result<(Plugin, StageSteps), String> {
+            let stage = deployment.stage.as_ref().unwrap();
+            let started = if stage.state.is_some() { plugin() } else { Plugin::None };
+            Ok((started, steps(stage, &mut Doubles::default())?))
+        };
+    PipelineTrial::new(&stages, TrialSettings::default(), Box::new(start)).unwrap()
+}
+
+fn feed(trial: &mut PipelineTrial<'_>, rows: &[Input<'_>]) -> TrialOutput {
+    for &(key, value, time) in rows {
+        let record = TopicRecord {
+            key: Some(key.to_owned().into()),
+            value: Some(value.to_owned().into()),
+            timestamp: Timestamp::from_millis(time),
+            headers: Vec::new(),
+        };
+        trial.push(&TopicName::new("in").unwrap(), None, record).unwrap();
+    }
+    trial.run().unwrap();
+    trial.take()
+}
+
+fn keys(output: &TrialOutput) -> Vec<String> {
+    output.records.iter().map(|(_, it)| text(it.key.as_deref())).collect()
+}
+
+#[test]
+fn a_record_to_which_a_module_gives_another_key_is_rejected() {
+    let mut trial = pipeline_trial("aggregate: { window: { type: global }, module: keyed }", || {
+        Plugin::Aggregator(Box::new(JsonAggregate {
+            aggregate: builtin::Aggregate::Count,
+            value_field: None,
+            keying: Some(FieldKey {
+                key_field: Some("k".to_owned()),
+                time_field: None,
+            }),
+        }))
+    });
+    let output = feed(&mut trial, &[("a", r#"{"k":"a"}"#, 1), ("b", r#"{"k":"a"}"#, 2)]);
+    assert_eq!(keys(&output), ["a"]);
+    let [(_, letter)] = &output.dead_letters[..] else {
+        panic!("{output:?}")
+    };
+    assert!(letter.reason.contains("add a `key` step"), "{letter:?}");
 }
 
 fn dedupe(within_ms: i64) -> Trial {

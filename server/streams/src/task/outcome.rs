@@ -226,6 +226,11 @@ impl Core {
                     (Some(key), limit) if key.len() > limit => {
                         format!("the key has {} bytes, the limit is {limit}", key.len())
                     }
+                    (Some(key), _) if assigned.keys.is_some() && self.stage.is_some() && Some(key) != row.key() => {
+                        "the module has chosen another key than the record's, which would give a partial result for each \
+                         partition; add a `key` step with the same key before this step"
+                            .to_owned()
+                    }
                     (key, _) => {
                         outcome.has_changed_keys |= assigned.keys.is_some() && key.is_some() && key != row.key();
                         self.sample(row, key, outcome);
