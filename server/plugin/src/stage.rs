@@ -22,6 +22,11 @@ use crate::host::Digest;
 use crate::output::Output;
 use crate::string_encoded::text;
 
+/// The store of a `dedupe` step.
+pub const DEDUPE_STORE: &str = "kept";
+/// The header that holds a record's own key while its id is the key.
+pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {
     pub pipeline: String,

@@ -12,10 +12,9 @@ use plugin::calendar::parse_millis;
 use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
-use plugin::stage::{self, CountChange, Fate, Stepped, Steps};
+use plugin::stage::{self, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps};
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection};
 
-use super::dedupe::OWN_KEY;
 use super::module::ModuleStep;
 use super::step::{Compiled, EXPLODED_RECORDS_MAX, Effect, Step};
 use super::template::compile;
@@ -183,7 +182,10 @@ impl<'a> Run<'a> {
                 self.pass(rest, &Record { key, ..*record }, budget)?;
             }
             Effect::Id(id) => {
-                let (key, own) = (&Payload::new(id.as_deref()), (OWN_KEY.as_bytes(), record.key.bytes()));
+                let (key, own) = (
+                    &Payload::new(id.as_deref()),
+                    (DEDUPE_KEY_HEADER.as_bytes(), record.key.bytes()),
+                );
                 let headers: Vec<_> = record.headers.iter().copied().chain([own]).collect();
                 let headers = &headers[..];
                 self.pass(

@@ -1,10 +1,10 @@
 //! Drops a record if one with its id was kept within a span of its event time, before or after it. The key of a row is its id.
 //!
 //! A kept record is remembered for at least twice the span of stream time. A record that is behind stream time by up to the span
-//! therefore meets all that it can repeat.
+//! therefore meets all that it can repeat. The task finds any other late.
 //!
 //! ```text
-//! id   ──►   the event times of its kept records: i64, ascending. A timer removes the first.
+//! id   ──►   the event times of its kept records: i64, ascending. A timer is set for the first.
 //! ```
 
 use std::sync::PoisonError;
@@ -12,14 +12,13 @@ use std::sync::PoisonError;
 use bytes::Bytes;
 use model::Timestamp;
 use plugin::error::lossy;
+use plugin::stage::{DEDUPE_KEY_HEADER, DEDUPE_STORE};
 use plugin::state::{Clock, SharedState, State, StateError, Timer};
 use plugin::{Batch, CallError, Header, Output, OutputRow, Rejection, Row, Transform, Trap, TrapKind};
+use streams::window::TIME_MS_MAX;
 
 use super::Label;
 
-/// The header that holds a record's own key while its id is the key.
-pub(super) const OWN_KEY: &str = "dedupe.key";
-const STORE: &str = "kept";
 /// Each time at which timers are due ends a call, so there are only so many such times in one span.
 const EXPIRIES_PER_SPAN: i64 = 4;
 
@@ -48,18 +47,19 @@ impl Dedupe {
         Ok(true)
     }
 
+    /// The timer may be from a time when the span was shorter.
     fn expire(&self, timer: &Timer, state: &mut dyn State) -> Result<(), StateError> {
         let kept = kept_times(&timer.key, state)?;
-        let later = kept.into_iter().skip(1).filter(|it| self.expiry(*it) > timer.at);
+        let later = kept.into_iter().filter(|it| self.expiry(*it) > timer.at);
         self.store(&timer.key, &later.collect::<Vec<_>>(), state)
     }
 
     fn store(&self, id: &[u8], kept: &[i64], state: &mut dyn State) -> Result<(), StateError> {
         let Some(first) = kept.first() else {
-            return state.remove(STORE, id);
+            return state.remove(DEDUPE_STORE, id);
         };
         let bytes: Vec<u8> = kept.iter().flat_map(|it| it.to_be_bytes()).collect();
-        state.put(STORE, id, &bytes, None)?;
+        state.put(DEDUPE_STORE, id, &bytes, None)?;
         state.set_timer(&Timer {
             clock: Clock::EventTime,
             at: self.expiry(*first),
@@ -71,7 +71,9 @@ impl Dedupe {
     fn expiry(&self, time: i64) -> Timestamp {
         let step = (self.within_ms / EXPIRIES_PER_SPAN).max(1);
         let needed_until = time.saturating_add(self.within_ms.saturating_mul(2));
-        Timestamp::from_millis(needed_until.saturating_add(step - needed_until.rem_euclid(step)))
+        let rounded = needed_until.saturating_add(step - needed_until.rem_euclid(step));
+        // A timer beyond this range would fire at its end, and be set again for ever.
+        Timestamp::from_millis(rounded.clamp(0, TIME_MS_MAX))
     }
 
     fn trap(&self, error: &StateError) -> Trap {
@@ -121,7 +123,7 @@ impl Transform for Dedupe {
 }
 
 fn kept_times(id: &[u8], state: &mut dyn State) -> Result<Vec<i64>, StateError> {
-    let stored = state.get(STORE, id)?.unwrap_or_default();
+    let stored = state.get(DEDUPE_STORE, id)?.unwrap_or_default();
     Ok(stored
         .as_chunks::<8>()
         .0
@@ -137,7 +139,7 @@ fn restored(origin: u32, row: &Row<'_>) -> OutputRow {
         let (name, value) = (lossy(name).into_owned().into(), value.map(Bytes::copy_from_slice));
         headers.push(Header { name, value });
     }
-    let key = match headers.iter().rposition(|it| it.name == OWN_KEY) {
+    let key = match headers.iter().rposition(|it| it.name == DEDUPE_KEY_HEADER) {
         Some(at) => headers.remove(at).value,
         None => row.shared_key(),
     };

@@ -722,6 +722,39 @@ fn dedupe_gives_a_record_its_key_back_and_passes_tombstones() {
     );
 }
 
+#[test]
+fn dedupe_finds_a_record_late_whose_first_copy_it_may_have_forgotten() {
+    let plugin = || Plugin::Transform(Box::new(Dedupe::new(0, 10)));
+    let mut trial = pipeline_trial("dedupe: { by: value, within: 10ms }", plugin);
+    let rows = [
+        ("a", "1", 100),
+        ("b", "2", 200),
+        ("c", "1", 100),
+        ("d", "3", 189),
+        ("e", "4", 190),
+    ];
+    let output = feed(&mut trial, &rows);
+    assert_eq!(keys(&output), ["a", "b", "e"]);
+    let late = output.late.iter().map(|(_, it)| text(it.key.as_deref()));
+    assert_eq!(Vec::from_iter(late), ["c", "d"]);
+    assert!(output.late.iter().all(|(_, it)| it.headers.is_empty()));
+    let counts = trial.step_counts()[0];
+    assert_eq!(
+        [counts.received, counts.passed, counts.dropped, counts.late],
+        [5, 3, 0, 2]
+    );
+}
+
+#[test]
+fn dedupe_keeps_its_ids_for_longer_once_its_span_has_grown() {
+    let mut spans_ms = [10, 1_000].into_iter();
+    let plugin = move || Plugin::Transform(Box::new(Dedupe::new(0, spans_ms.next().unwrap())));
+    let mut trial = pipeline_trial("dedupe: { by: value, within: 1s }", plugin);
+    assert_eq!(keys(&feed(&mut trial, &[("a", "1", 100)])), ["a"]);
+    trial.crash(1).unwrap();
+    assert_eq!(keys(&feed(&mut trial, &[("b", "2", 500), ("c", "1", 600)])), ["b"]);
+}
+
 proptest! {
     /// The model remembers every record. No record is behind stream time by more than the span.
     #[test]

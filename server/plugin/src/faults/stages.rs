@@ -33,7 +33,9 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
         "processor_rejecting" | "rejected_records" | "rejected_results" | "keyless_records" => {
             "Correct the step that the dead letters name, or the input."
         }
-        "late_records" => "Give the step a longer `grace`. Against a fast clock, lower `max_future` instead.",
+        "late_records" => {
+            "Give the step a longer `grace`, `history` or `within`. Against a fast clock, lower `max_future` instead."
+        }
         "misordered_records" => "Check the producers' clocks, and the `time` of both sides.",
         "unmatched_records" => {
             "Check that both sides have the same keys, and times that fit. A `lookup` step takes the latest value whatever its time."

@@ -159,7 +159,7 @@ impl Outcome {
     /// Keeps a row that was too late to have any effect, if the task has a late topic.
     pub(super) fn keep_late(&mut self, options: &TaskOptions, row: &Row<'_>, event_time: Timestamp, now: Timestamp) {
         if options.keeps_late_rows {
-            let behind_ms = now.millis() - event_time.millis();
+            let behind_ms = now.millis().saturating_sub(event_time.millis());
             let reason = format!("event time {event_time} is {behind_ms} ms behind stream time {now}");
             self.late.push(letter(row, reason));
         }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use model::{Offset, Timestamp};
 use plugin::output::OUTPUT_BYTES_MAX;
+use plugin::stage::{DEDUPE_KEY_HEADER, StateAction};
 use plugin::state::{Clock, SharedState, StatePage, StateQuery, Timer};
 use plugin::{Batch, CallError, Output, OutputBounds, Row, Transform};
 
@@ -18,7 +19,7 @@ use super::outcome::{Outcome, header_bytes, headers, reasons};
 use super::setback::{Halt, Setback};
 use super::step::Step;
 use super::work::Remedy;
-use super::{DeadLetter, DeadLetterSource, QueryError, ResultRow};
+use super::{DeadLetter, DeadLetterSource, QueryError, Refused, ResultRow};
 use crate::store::StoreError;
 use crate::window::TIME_MS_MAX;
 use stores::Stores;
@@ -89,6 +90,9 @@ impl Transforming {
         if let Some(count) = rows_until(self.core.entries.next_event_timer()?) {
             return Ok(Err(count));
         }
+        if let Some(late) = self.refuse_late(&timed, &counted) {
+            return Ok(late);
+        }
         let mut output = Output::of_rows(self.core.options.outputs, &timed);
         let (rejections, earliest) = self.call(|plugin, state| plugin.transform(&timed, state, &mut output))?;
         plugin::keying::check_rejections(&rejections, rows.len())?;
@@ -145,6 +149,36 @@ impl Transforming {
         }
         self.core.finish_results(&mut outcome)?;
         Ok(Ok(outcome))
+    }
+
+    /// A `dedupe` step may have forgotten what a row repeats that is behind stream time by more than its span. `times` has the
+    /// stream time at each row. Returns `None` if no row is late, and otherwise what [`Transforming::transform`] does.
+    fn refuse_late(&self, rows: &Batch, times: &[Option<Timestamp>]) -> Option<Result<Outcome, usize>> {
+        let &StateAction::Dedupe { within_ms } = self.core.options.state_action()? else {
+            return None;
+        };
+        let late_at = |row: &Row<'_>| {
+            let is_far_ahead = |now: &Timestamp| now.millis().saturating_sub(row.timestamp().millis()) > within_ms;
+            times[row.index()].filter(|now| row.value().is_some() && is_far_ahead(now))
+        };
+        let is_late = late_at(&rows.row(0)).is_some();
+        if let Some(count) = rows.rows().position(|row| late_at(&row).is_some() != is_late) {
+            return Some(Err(count));
+        }
+        let mut outcome = is_late.then(|| self.core.outcome())?;
+        for row in rows.rows() {
+            let now = late_at(&row)?;
+            outcome.stream_time = outcome.stream_time.max(Some(now));
+            outcome.observe(row.timestamp());
+            outcome.refuse(&row, Refused::Late { windows: 1, of: 1 });
+            outcome.keep_late(&self.core.options, &row, row.timestamp(), now);
+        }
+        for letter in &mut outcome.late {
+            if let Some(at) = letter.headers.iter().rposition(|it| it.name == DEDUPE_KEY_HEADER) {
+                letter.key = letter.headers.remove(at).value;
+            }
+        }
+        Some(Ok(outcome))
     }
 
     fn begin_call(&mut self, step: &mut Step<'_>) {
