@@ -27,11 +27,12 @@ use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
+use crate::descriptor::Descriptor;
 use crate::faults::Allowance;
 use crate::host::Digest;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
-use crate::stage::Stage;
+use crate::stage::{DEDUPE_STORE, Stage, StateAction};
 use crate::string_encoded::{optional_text, text, texts};
 
 /// The topic of modules.
@@ -267,6 +268,16 @@ impl Deployment {
 
     pub fn lookup_topics(&self) -> impl Iterator<Item = &TopicName> {
         self.stage.iter().flat_map(Stage::lookup_topics)
+    }
+
+    /// The stores that a query can read. `module` describes its own module.
+    #[must_use]
+    pub fn stores(&self, module: Option<&Descriptor>) -> Vec<String> {
+        let state = self.stage.as_ref().and_then(|stage| stage.state.as_ref());
+        match state.map(|state| &state.action) {
+            Some(StateAction::Dedupe { .. }) => vec![DEDUPE_STORE.to_owned()],
+            _ => self.operation.stores(module),
+        }
     }
 
     /// Where a new task starts. A partition that was added later has only records that came after the deployment.

@@ -226,9 +226,7 @@ impl StateParameters {
     fn query(&self, gateway: &Gateway, status: &ProcessorStatus) -> Result<StateQuery, Problem> {
         let deployment = &status.deployed.deployment;
         let module = deployment.module.and_then(|digest| gateway.plugins.module(&digest));
-        let stores = deployment
-            .operation
-            .stores(module.as_ref().map(|module| &module.descriptor));
+        let stores = deployment.stores(module.as_ref().map(|module| &module.descriptor));
         let Some(store) = stores
             .iter()
             .find(|store| self.store.as_ref().is_none_or(|wanted| wanted == *store))

@@ -173,7 +173,7 @@ impl Processor {
                 Kind::Table => ProcessorKind::Table,
                 Kind::Rekey => ProcessorKind::Rekey,
             },
-            stores: operation.stores(module.iter().flatten().next().map(|module| &module.descriptor)),
+            stores: deployment.stores(module.iter().flatten().next().map(|module| &module.descriptor)),
             module: deployment.module.map(|digest| digest.to_string()).unwrap_or_default(),
             input: deployment.input.to_string(),
             from: deployment.from.to_string(),

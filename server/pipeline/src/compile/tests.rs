@@ -282,6 +282,12 @@ fn a_module_with_state_is_the_module_of_its_processor() {
 }
 
 #[test]
+fn the_state_of_a_built_in_step_can_be_queried() {
+    assert_eq!(last_stage(DEDUPE).stores(None), ["kept"]);
+    assert_eq!(last_stage(COUNT).stores(None).len(), 1);
+}
+
+#[test]
 fn a_module_must_fit_its_step() {
     let aggregate = |fields: &str| format!("- aggregate: {{ window: {{ type: global }}, module: {fields} }}");
     let wasm = |fields: &str| format!("- wasm: {{ module: {fields} }}");
