@@ -112,7 +112,7 @@ struct Label {
 
 impl Label {
     fn blame(self, cause: impl fmt::Display) -> String {
-        format!("step {} ({}): {cause}", u32::from(self.index) + 1, self.kind)
+        plugin::stage::blame(self.index, self.kind, cause)
     }
 }
 

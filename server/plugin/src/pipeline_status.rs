@@ -8,7 +8,7 @@ use crate::deployment::ProcessorName;
 use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
 use crate::running::{ProcessorStatus, TaskStatus};
-use crate::stage::{Source, Stage, StepCounts};
+use crate::stage::{Source, Stage, StepCounts, TIME_BLAME, blamed_step};
 
 /// Behind a repartition topic, these repeat what an earlier stage reports.
 const PASSED_ON_CODES: [&str; 2] = ["upstream_fault", "repeated_input"];
@@ -181,12 +181,16 @@ impl StageStatus {
         all.filter(|it| it.index == index).fold(StepCounts::default(), plus)
     }
 
-    /// A task keeps only its latest reason. It is shown at a step if no other step of the task has rejected a record.
+    /// A task keeps only its latest reason. The module of a step with state, and the task itself, name no step in theirs.
     fn last_rejection(&self, index: u16) -> Option<&str> {
         self.processor.tasks.iter().find_map(|task| {
-            let rejecting = step_counts(task).iter().filter(|it| it.rejected > 0);
-            let is_only = rejecting.map(|it| it.index).eq([index]);
-            task.last_rejection.as_deref().filter(|_| is_only)
+            let reason = task.last_rejection.as_deref()?;
+            let is_own = match blamed_step(reason) {
+                Some(step) => step == index,
+                None => self.has_state_at(index) && !reason.starts_with(TIME_BLAME),
+            };
+            let has_rejected = step_counts(task).iter().any(|it| it.index == index && it.rejected > 0);
+            (is_own && has_rejected).then_some(reason)
         })
     }
 

@@ -10,6 +10,7 @@
 //! A stage has at most one step with state. Without one, all its steps are `before`, and it reads a user's topic.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use bytes::Bytes;
 use model::{Timestamp, TopicName};
@@ -26,6 +27,8 @@ use crate::string_encoded::text;
 pub const DEDUPE_STORE: &str = "kept";
 /// The header that holds a record's own key while its id is the key.
 pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
+/// Begins the reason to reject a record for its event time, which belongs to no step.
+pub const TIME_BLAME: &str = "time: ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {
@@ -179,6 +182,19 @@ impl Stage {
             _ => None,
         })
     }
+}
+
+/// A reason that names its step, counted from 1.
+#[must_use]
+pub fn blame(index: u16, kind: &str, cause: impl Display) -> String {
+    format!("step {} ({kind}): {cause}", u32::from(index) + 1)
+}
+
+/// The index of the step that a reason from [`blame`] names.
+#[must_use]
+pub fn blamed_step(reason: &str) -> Option<u16> {
+    let (number, _) = reason.strip_prefix("step ")?.split_once(" (")?;
+    number.parse::<u16>().ok()?.checked_sub(1)
 }
 
 /// Runs a list of steps without state. A failed call has no effect.

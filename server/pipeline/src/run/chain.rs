@@ -12,7 +12,7 @@ use plugin::calendar::parse_millis;
 use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
-use plugin::stage::{self, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps};
+use plugin::stage::{self, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps, TIME_BLAME};
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection};
 
 use super::module::ModuleStep;
@@ -78,7 +78,7 @@ impl Chain {
                 match time {
                     Ok(time) => record.timestamp = time,
                     Err(error) => {
-                        run.reject(None, format!("time: {error}"));
+                        run.reject(None, format!("{TIME_BLAME}{error}"));
                         continue;
                     }
                 }

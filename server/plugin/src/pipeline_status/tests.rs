@@ -171,12 +171,21 @@ fn a_step_with_state_counts_each_record_once_although_two_stages_see_it() {
 
 #[test]
 fn a_rejection_is_shown_only_at_its_own_step() {
-    let mut status = status();
-    progress(&mut status, 0, 1).steps = vec![counts(0, [3, 3, 0, 0]), counts(1, [3, 2, 0, 1])];
-    let rejecting = task(&mut status, 0, 1);
-    (rejecting.rejected, rejecting.last_rejection) = (1, Some("no field a".to_owned()));
-    let reasons = Vec::from_iter(status.steps().into_iter().map(|it| it.last_rejection));
-    assert_eq!(reasons, [None, Some("no field a"), None]);
+    for (stage, reason, expected) in [
+        (0, crate::stage::blame(0, "filter", "no field a"), Some(0)),
+        (0, crate::stage::blame(1, "key", "no field a"), Some(1)),
+        (0, format!("{TIME_BLAME}no field at"), None),
+        (1, format!("{TIME_BLAME}no field at"), None),
+        (1, "a module's own reason".to_owned(), Some(2)),
+    ] {
+        let mut status = status();
+        progress(&mut status, 0, 1).steps = vec![counts(0, [4, 3, 0, 1]), counts(1, [3, 2, 0, 1])];
+        progress(&mut status, 1, 1).steps = vec![counts(2, [2, 1, 0, 1])];
+        task(&mut status, stage, 1).last_rejection = Some(reason.clone());
+        let shown = Vec::from_iter(status.steps().into_iter().map(|it| it.last_rejection));
+        let expected = [0, 1, 2].map(|index| (expected == Some(index)).then_some(reason.as_str()));
+        assert_eq!(shown, expected, "{reason}");
+    }
 }
 
 #[test]

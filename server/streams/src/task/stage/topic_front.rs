@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, BytesMut};
 use model::{Arrivals, Offset, Timestamp};
-use plugin::stage::{CountChange, Fate};
+use plugin::stage::{CountChange, Fate, TIME_BLAME};
 use plugin::{Batch, OutputRow, Row};
 
 use super::Front;
@@ -327,13 +327,13 @@ impl Sorting<'_> {
     #[inline]
     fn observe(&mut self, row: &Row<'_>, time: Timestamp, has_time: bool) -> Option<Flaw> {
         if let Some(reason) = self.core.range_rejection(time) {
-            let is_future = false;
+            let (reason, is_future) = (format!("{TIME_BLAME}{reason}"), false);
             return Some(Flaw { reason, is_future });
         }
         if has_time {
             let arrival = first_arrival(row, self.arrivals.time_of(row.offset()).or(self.core.wall_clock));
             if let Some(reason) = arrival.and_then(|arrival| self.core.rejection_by_arrival(time, arrival)) {
-                let is_future = true;
+                let (reason, is_future) = (format!("{TIME_BLAME}{reason}"), true);
                 return Some(Flaw { reason, is_future });
             }
             self.time = self.time.max(Some(time));
