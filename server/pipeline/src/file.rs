@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 use model::TopicName;
 use plugin::deployment::{EXTRA_OUTPUTS_MAX, From as Start, Guarantee};
+use plugin::faults::Allowance;
 use serde::Serialize;
 
 use self::chain::{Body, Located, MaxFuture, Step};
@@ -79,6 +80,7 @@ pub struct Pipeline {
     pub(crate) late_topic: Option<Located<TopicName>>,
     pub(crate) idle_after_ms: Option<u64>,
     pub(crate) max_future: MaxFuture,
+    pub(crate) allow: Vec<Allowance>,
     pub(crate) steps: Vec<Step>,
 }
 

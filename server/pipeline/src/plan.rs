@@ -256,9 +256,10 @@ impl Findings {
     }
 }
 
-fn settings(outline: &Outline<'_>) -> [(&'static str, String); 5] {
+fn settings(outline: &Outline<'_>) -> [(&'static str, String); 6] {
     let (first, last) = (outline.first, outline.last);
     let late_topic = last.late_topic.as_ref().map_or("none", |topic| topic.as_str());
+    let allowed = Vec::from_iter(last.allow.iter().map(|it| it.name()));
     [
         ("`to`", last.output.to_string()),
         ("`guarantee`", summary::of_guarantee(last.guarantee)),
@@ -268,6 +269,7 @@ fn settings(outline: &Outline<'_>) -> [(&'static str, String); 5] {
             "`max_future`",
             first.max_future_ms.map_or_else(|| "none".to_owned(), shown),
         ),
+        ("`allow`", format!("[{}]", allowed.join(", "))),
     ]
 }
 

@@ -93,11 +93,11 @@ impl ProcessorStatus {
             (Allowance::Repeated, self.repeated_input()),
         ];
         let always = [self.task_fault(), self.deleted_unread(now), self.unclear_time_unit()];
-        let mut faults = Vec::from_iter(always.into_iter().flatten());
+        let mut faults = Vec::from_iter(always.into_iter().flatten().map(|it| self.adapted_to_pipeline(it)));
         faults.extend(self.unless_allowed((Allowance::SplitKeys, self.split_keys())));
         faults.extend(self.losses(now));
         faults.extend(others.into_iter().filter_map(|it| self.unless_allowed(it)));
-        self.adapted_to_pipeline(faults)
+        faults
     }
 
     /// The losses that are too few or too old for a fault, and the signs of a mistake that the processor cannot be sure of.
@@ -122,11 +122,10 @@ impl ProcessorStatus {
             (Allowance::Idle, self.held_back(now)),
         ];
         let all = self.small_losses(now).into_iter().chain(signs);
-        let warnings = all
-            .filter_map(|it| self.unless_allowed(it))
+        all.filter_map(|it| self.unless_allowed(it))
             .chain(self.partial_totals(now))
-            .chain(self.upstream_fault(now));
-        self.adapted_to_pipeline(warnings.collect())
+            .chain(self.upstream_fault(now))
+            .collect()
     }
 
     /// The counts of all tasks.
@@ -137,10 +136,12 @@ impl ProcessorStatus {
     }
 
     fn unless_allowed(&self, (allowance, fault): (Allowance, Option<Fault>)) -> Option<Fault> {
-        let mut fault = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance))?;
-        if self.deployed.deployment.stage.is_none() {
-            fault.remedy += &format!(" If this is intended, deploy with `--allow {}`.", allowance.name());
-        }
+        let fault = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance))?;
+        let (mut fault, name) = (self.adapted_to_pipeline(fault), allowance.name());
+        fault.remedy += &match self.deployed.deployment.stage {
+            Some(_) => format!(" If this is intended, give the pipeline `allow: [{name}]`."),
+            None => format!(" If this is intended, deploy with `--allow {name}`."),
+        };
         Some(fault)
     }
 

@@ -2,6 +2,7 @@
 pipelines:
   first-turnarounds:
     from: flights
+    allow: [unmatched] # Some flights leave an airport at which nothing has landed.
     steps:
       - join:
           topic: arrivals

@@ -19,8 +19,6 @@ from steps.scenario import equal
 # Longer than a transaction's timeout, which a dead worker's results can wait for.
 RESULT_SECONDS_MAX = 150
 TRANSACTION_TIMEOUT_MS = 600_000
-# Real flights have airports at which nothing has landed yet.
-HARMLESS_FAULTS = {"unmatched_records", "uncorrected_results"}
 
 
 class Writer:
@@ -191,6 +189,6 @@ class Ten:
             letters = [self._expected.get(it["dead_letter_topic"]) for it in status["processors"]]
             rejected = sum(len(it.results) for it in letters if it)
             equal((0, rejected), (total(status, "late"), total(status, "rejected")), f"the late and rejected records of {name}")
-            equal([], [it for it in status["faults"] if it["code"] not in HARMLESS_FAULTS], f"the faults of {name}")
+            equal([], status["faults"], f"the faults of {name}")
         flights = sum(it.topic == "flights" for it in self._input.events)
         equal(flights, statuses["labels"]["steps"][0]["received"], "the flights that the first step has counted")

@@ -1,6 +1,7 @@
 //! The processors of each shape of pipeline, and the rules for modules.
 
 use plugin::deployment::{Guarantee, decode_value, encode_value};
+use plugin::faults::Allowance;
 use plugin::{Descriptor, Parameter, World};
 use serde_json::{Value, json};
 
@@ -135,7 +136,8 @@ fn records_are_repartitioned_only_where_a_step_with_state_needs_it() {
 
 #[test]
 fn each_setting_reaches_the_stages_that_need_it() {
-    let settings = "start: latest\ntime: value.at\nidle_after: 5s\nlate_topic: late\nguarantee: at_least_once";
+    let settings = "start: latest\ntime: value.at\nidle_after: 5s\nlate_topic: late\nguarantee: at_least_once\n\
+                    allow: [unmatched, late, late]";
     let steps = [
         "- lookup: { topic: l, key: key, as: l }",
         "- join: { name: a, topic: t, as: t, grace: 1s, history: 1h, time: timestamp }",
@@ -144,6 +146,7 @@ fn each_setting_reaches_the_stages_that_need_it() {
     let compiled = compiled(settings, &steps).unwrap();
     let line = |(name, it): &(ProcessorName, Deployment)| {
         assert_eq!(it.guarantee, Guarantee::AtLeastOnce);
+        assert_eq!(it.allow, [Allowance::Late, Allowance::Unmatched]);
         assert_eq!(&decode_value::<Deployment>(&encode_value(it)).unwrap(), it);
         let source = match &it.stage.as_ref().unwrap().source {
             Source::Topic { time } => format!("{time:?}"),

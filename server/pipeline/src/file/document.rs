@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::TopicName;
 use plugin::deployment::{From as Start, Guarantee};
+use plugin::faults::Allowance;
 
 use super::chain::MaxFuture;
 use super::expressions::Role;
@@ -26,10 +27,24 @@ pub(super) const PIPELINE_FIELDS: &[&str] = &[
     "late_topic",
     "idle_after",
     "max_future",
+    "allow",
 ];
 pub(super) const GUARANTEES: &[(&str, Guarantee)] = &[
     ("exactly_once", Guarantee::ExactlyOnce),
     ("at_least_once", Guarantee::AtLeastOnce),
+];
+/// A pipeline cannot be part of a loop, and no step of it has the fault of records without a value.
+pub(super) const ALLOWANCES: &[Allowance] = &[
+    Allowance::Late,
+    Allowance::Unmatched,
+    Allowance::WithoutKey,
+    Allowance::Rejected,
+    Allowance::SplitKeys,
+    Allowance::Idle,
+    Allowance::MixedState,
+    Allowance::Misordered,
+    Allowance::Repeated,
+    Allowance::EventTime,
 ];
 
 impl Reader<'_> {
@@ -151,6 +166,7 @@ impl Reader<'_> {
         let late_topic = fields.get("late_topic").and_then(|entry| self.topic(entry));
         let idle_after_ms = fields.get("idle_after").and_then(|entry| self.interval(entry));
         let max_future = fields.get("max_future").and_then(|entry| self.max_future(entry));
+        let allow = fields.get("allow").map(|entry| self.allowances(entry));
         let steps = fields.get("steps").map(|entry| self.steps(&entry.value));
         let steps = steps.unwrap_or_default();
         for error in rules::of_steps(&steps) {
@@ -167,6 +183,7 @@ impl Reader<'_> {
             late_topic,
             idle_after_ms,
             max_future: max_future.unwrap_or(MaxFuture::Default),
+            allow: allow.unwrap_or_default(),
             steps,
         };
         for error in rules::of_topics(&pipeline) {
@@ -180,6 +197,28 @@ impl Reader<'_> {
             Ok(start) => Some(start),
             Err(error) => self.fail(entry.value.at, format!("invalid `start`: {error}")),
         }
+    }
+
+    /// A list, or a single word.
+    fn allowances(&mut self, entry: &Entry) -> Vec<Allowance> {
+        let choices = Vec::from_iter(ALLOWANCES.iter().map(|it| (it.name(), *it)));
+        let items = match entry.value.scalar() {
+            Some(_) if !entry.value.is_null() => std::slice::from_ref(&entry.value),
+            _ => self.items(&entry.value, "`allow`", FIELDS_MAX).unwrap_or_default(),
+        };
+        let mut allowed = Vec::new();
+        for item in items {
+            let word = Entry {
+                name: entry.name.clone(),
+                is_quoted: entry.is_quoted,
+                at: entry.at,
+                value: item.clone(),
+            };
+            allowed.extend(self.choice(&word, &choices[..]));
+        }
+        allowed.sort();
+        allowed.dedup();
+        allowed
     }
 
     fn max_future(&mut self, entry: &Entry) -> Option<MaxFuture> {

@@ -146,6 +146,12 @@ fn edits_that_keep_the_state_say_what_changes() {
             "value .at",
             "only the way in which the steps are written",
         ),
+        (
+            WINDOWED,
+            "to: out",
+            "to: out\nallow: late",
+            "`allow` changes from [] to [late]",
+        ),
         (WINDOWED, "to: out", "to: other", "`to` changes from out to other"),
         (
             WINDOWED,

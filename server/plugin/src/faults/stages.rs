@@ -4,16 +4,12 @@ use super::Fault;
 use crate::running::ProcessorStatus;
 
 impl ProcessorStatus {
-    pub(super) fn adapted_to_pipeline(&self, mut faults: Vec<Fault>) -> Vec<Fault> {
-        let Some(pipeline) = self.deployed.deployment.pipeline() else {
-            return faults;
-        };
-        for fault in &mut faults {
-            if let Some(remedy) = remedy(fault.code, pipeline) {
-                fault.remedy = remedy;
-            }
+    pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
+        let pipeline = self.deployed.deployment.pipeline();
+        match pipeline.and_then(|pipeline| remedy(fault.code, pipeline)) {
+            Some(remedy) => Fault { remedy, ..fault },
+            None => fault,
         }
-        faults
     }
 }
 
@@ -49,7 +45,6 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
         "repeated_input" => "Let the writer start over with a new output topic. Read that topic, and set a new `to`.",
         "abandoned_input" => "Read the topic that has replaced it.",
         "summed_updates" => "Read that processor's input instead, or results with `emit: final`.",
-        "uncorrected_results" => "If that is not done yet, remove the cause.",
         _ => return None,
     };
     Some(format!(

@@ -392,6 +392,21 @@ fn warning_codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
 }
 
 #[test]
+fn a_fault_of_a_stage_says_how_its_pipeline_allows_it() {
+    let join = r#""join":{"type":"stream-table","kind":"inner","with":"customers"}"#;
+    for (allow, is_fault) in [("", true), (r#""unmatched""#, false)] {
+        let mut status = stage(&format!(r#""allow":[{allow}],{join}"#));
+        read(&mut status, 0, 100, r#"{"unmatched":50}"#);
+        let faults = status.faults(Timestamp::from_millis(0));
+        let fits = |it: &Fault| it.remedy.ends_with("`allow: [unmatched]`.") && !it.remedy.contains("--");
+        assert!(
+            faults.len() == usize::from(is_fault) && faults.iter().all(fits),
+            "{faults:?}"
+        );
+    }
+}
+
+#[test]
 fn a_stage_warns_only_of_what_its_windows_wait_for() {
     let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
     status.upstream.push(processor(2, r#""config":{}"#));

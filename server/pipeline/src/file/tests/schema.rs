@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::file::document::{FILE_FIELDS, GUARANTEES, PIPELINE_FIELDS, TOPIC_FIELDS};
+use crate::file::document::{ALLOWANCES, FILE_FIELDS, GUARANTEES, PIPELINE_FIELDS, TOPIC_FIELDS};
 use crate::file::operation::{EMIT_MODES, JOIN_KINDS, JOIN_TYPES, UNITS, WINDOW_FIELDS, WINDOW_TYPES};
 use crate::file::step::{
     AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, WASM_FIELDS,
@@ -52,6 +52,10 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
 fn the_schema_has_the_choices_and_the_limits_of_the_parser() {
     for (pointer, expected) in [
         ("/definitions/pipeline/properties/guarantee/enum", names(GUARANTEES)),
+        (
+            "/definitions/allowance/enum",
+            ALLOWANCES.iter().map(|it| it.name()).collect::<Value>(),
+        ),
         ("/definitions/aggregate/properties/emit/enum", names(EMIT_MODES)),
         ("/definitions/window/properties/type/enum", names(WINDOW_TYPES)),
         ("/definitions/window/properties/unit/enum", names(UNITS)),
