@@ -217,6 +217,10 @@ impl ProcessorStatus {
 
     fn late(&self) -> Rule {
         let cause = match self.operation().time {
+            _ if self.may_get_repeats() => {
+                "With `at_least_once`, these can be copies that a crash has repeated, and are then no loss. Records that are out of \
+                 order in their partition, or that come after it was silent, are lost."
+            }
             _ if self.deployed.deployment.stage.is_some() => {
                 "Records that are out of order in their partition, or that come after it was silent, can cause this."
             }

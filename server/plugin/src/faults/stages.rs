@@ -2,8 +2,18 @@
 
 use super::Fault;
 use crate::running::ProcessorStatus;
+use crate::stage::Stage;
 
 impl ProcessorStatus {
+    /// Whether the writers of its repartition topic may have gone back in time. That is unknown without their status.
+    pub(super) fn may_get_repeats(&self) -> bool {
+        let deployment = &self.deployed.deployment;
+        let mut tasks = self.upstream.iter().flat_map(|source| &source.tasks);
+        !deployment.is_exactly_once()
+            && deployment.stage.as_ref().is_some_and(Stage::is_repartitioned)
+            && (self.upstream.is_empty() || tasks.any(|task| !task.tally.repeated_from.is_empty()))
+    }
+
     pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
         let pipeline = self.deployed.deployment.pipeline();
         match pipeline.and_then(|pipeline| remedy(fault.code, pipeline)) {

@@ -407,6 +407,18 @@ fn a_fault_of_a_stage_says_how_its_pipeline_allows_it() {
 }
 
 #[test]
+fn late_records_of_a_stage_are_no_certain_loss_once_a_writer_has_repeated_some() {
+    let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
+    status.upstream.push(processor(1, r#""config":{}"#));
+    read(&mut status, 0, 100, r#"{"late":50}"#);
+    for (repeated_from, is_doubtful) in [(Vec::new(), false), (vec![7], true)] {
+        status.upstream[0].tasks[0].tally.repeated_from = repeated_from;
+        let detail = status.faults(Timestamp::from_millis(0)).remove(0).detail;
+        assert_eq!(detail.contains("no loss"), is_doubtful, "{detail}");
+    }
+}
+
+#[test]
 fn a_stage_warns_only_of_what_its_windows_wait_for() {
     let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
     status.upstream.push(processor(2, r#""config":{}"#));
