@@ -10,6 +10,7 @@ mod operation;
 pub(crate) mod quoting;
 mod reader;
 pub(crate) mod rules;
+mod secrets;
 mod source;
 mod step;
 pub(crate) mod summary;

@@ -62,8 +62,11 @@ impl fmt::Display for PipelineName {
 pub struct StoredPipeline {
     /// It starts at 1, and increases with each replay and each change of a stage.
     pub version: u64,
-    /// As it was written.
+    /// As it was written, with a placeholder for each secret.
     pub text: String,
+    /// The secret parameters of its modules, by `STEP.PARAMETER`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub secrets: BTreeMap<String, String>,
     pub is_json: bool,
     /// The SHA-256 for each `module:` of the text.
     pub modules: BTreeMap<String, String>,

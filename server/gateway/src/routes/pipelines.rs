@@ -154,7 +154,8 @@ pub(crate) async fn apply(
 
 /// Get a pipeline's text
 ///
-/// The text is as it was written, with its comments and the `config` of its modules.
+/// The text is as it was written, with its comments. Each secret parameter of a module is `"<hidden>"`, and keeps its value if the
+/// text is applied again.
 #[schema_attributes::operation(
     tag = "pipelines",
     operation_id = "read_pipeline",

@@ -90,6 +90,17 @@ impl Step {
         }
     }
 
+    pub(crate) fn module_mut(&mut self) -> Option<&mut Module> {
+        match &mut self.body {
+            Body::Wasm(module)
+            | Body::Aggregate {
+                aggregator: Aggregator::Module(module),
+                ..
+            } => Some(module),
+            _ => None,
+        }
+    }
+
     /// Whether the step has state, whatever its module declares.
     pub(crate) fn always_has_state(&self) -> bool {
         !matches!(self.body, Body::Stateless(_) | Body::Wasm(_))

@@ -6,14 +6,18 @@ use crate::yaml::{Entry, Node, Value};
 
 /// The pipeline's own lines, or its content written anew if those lines alone mean something else.
 pub(super) fn own_text(lines: &[String], pipeline: &Entry) -> String {
-    let content = written(&pipeline.value);
+    same_or_written(own_lines(lines, pipeline), &pipeline.value)
+}
+
+/// `text` if it means the same as `node`, and otherwise that written anew.
+pub(super) fn same_or_written(text: Option<String>, node: &Node) -> String {
+    let content = written(node);
     let is_same = |text: &String| {
         source::read(text.as_bytes()).is_ok_and(|alone| {
             alone.misread.is_empty() && matches!(&alone.documents[..], [root] if written(root) == content)
         })
     };
-    let own = own_lines(lines, pipeline).filter(is_same);
-    own.unwrap_or_else(|| content.join("\n") + "\n")
+    text.filter(is_same).unwrap_or_else(|| content.join("\n") + "\n")
 }
 
 /// The comments above and beside the name, and the lines that are indented below it.

@@ -89,6 +89,7 @@ fn status() -> PipelineStatus {
     let record = StoredPipeline {
         version: 1,
         text: String::new(),
+        secrets: Default::default(),
         is_json: false,
         modules: Default::default(),
         from: topic("in"),

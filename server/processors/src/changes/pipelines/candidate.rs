@@ -27,7 +27,9 @@ impl Candidate {
         let compiled = blocking(move || -> Result<Candidate, Vec<FileError>> {
             let parsed = Pipeline::parse(text.name.as_str(), &text.bytes)?;
             let mut candidate = Candidate::new(&plugins, text.name, &parsed, &text.modules, &[])?;
-            if let Ok(written) = std::str::from_utf8(&text.bytes) {
+            if candidate.record.secrets.is_empty()
+                && let Ok(written) = std::str::from_utf8(&text.bytes)
+            {
                 written.clone_into(&mut candidate.record.text);
             }
             candidate.record.is_json = text.is_json;
@@ -50,7 +52,13 @@ impl Candidate {
             given.or_else(|| stored.as_ref()?.record.modules.get(written)?.parse().ok())
         };
         let info_of = |written: &str| -> Option<ModuleInfo> { module_info(plugins, digest_of(written)?, new_modules) };
-        let compiled = compile(parsed, &info_of)?;
+        let (mut parsed, kept) = (parsed.clone(), stored.as_ref().map(|it| it.record.secrets.clone()));
+        let secrets = parsed.separate_secrets(&kept.unwrap_or_default(), &info_of)?;
+        let compiled = compile(&parsed, &info_of)?;
+        // A text that was written anew has its steps on other lines.
+        if !secrets.is_empty() {
+            parsed = Pipeline::parse(name.as_str(), parsed.text.as_bytes())?;
+        }
         let modules = parsed.modules().into_iter();
         let modules = modules.filter_map(|written| Some((written.to_owned(), digest_of(written)?.to_string())));
         let mut topics: Vec<TopicName> = compiled.repartition_topics.clone();
@@ -69,6 +77,7 @@ impl Candidate {
         let record = StoredPipeline {
             version: 1,
             text: parsed.text.clone(),
+            secrets,
             is_json: false,
             modules: modules.gather(),
             from: parsed.from().clone(),
