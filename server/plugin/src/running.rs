@@ -120,7 +120,10 @@ impl TaskStatus {
     /// The event time that the task has seen, and will move to once the processors upstream have caught up.
     #[must_use]
     pub fn withheld_time(&self) -> Option<Timestamp> {
-        self.tally.withheld_time.filter(|_| self.stage.is_none())
+        match &self.stage {
+            Some(stage) => stage.withheld_time_ms.map(Timestamp::from_millis),
+            None => self.tally.withheld_time,
+        }
     }
 }
 

@@ -273,6 +273,8 @@ pub struct StageProgress {
     pub waiting_records: u64,
     /// The task reads nothing, because it is ahead and its repartition topic is full.
     pub is_held: bool,
+    /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.
+    pub withheld_time_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

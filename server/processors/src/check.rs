@@ -9,7 +9,7 @@ use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, Proce
 use plugin::descriptor::Task;
 use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
-use plugin::operation::FieldError;
+use plugin::operation::{FieldError, JoinSpec};
 use plugin::running::{Deployed, DeploymentError};
 use plugin::stage::StateAction;
 use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
@@ -41,6 +41,7 @@ pub(crate) fn check(
         None => return Err(field("config", "a processor without a module takes no configuration")),
     }
     check_topics(name, deployment, deployed)?;
+    check_no_paced_join(name, deployment, deployed)?;
     let known = deployed.iter().find(|known| known.name == *name);
     // A loop that exists already may go on.
     let adds_outputs = known.is_none_or(|known| !known.deployment.written_topics().eq(deployment.written_topics()));
@@ -48,6 +49,44 @@ pub(crate) fn check(
         check_no_loop(name, deployment, deployed)?;
     }
     known.map_or(Ok(()), |known| check_state(&known.deployment, deployment))
+}
+
+/// The stream-table join of a pipeline takes its two sides in the order of their times. Behind another processor, that order is
+/// the one in which its tasks happen to write.
+fn check_no_paced_join(
+    name: &ProcessorName,
+    deployment: &Deployment,
+    deployed: &[Deployed],
+) -> Result<(), DeploymentError> {
+    let is_join = |it: &&Deployed| matches!(it.deployment.operation.join, Some(JoinSpec::StreamTable { .. }));
+    let joining = Vec::from_iter(
+        deployed
+            .iter()
+            .filter(is_join)
+            .filter_map(|it| it.deployment.pipeline()),
+    );
+    let feeds_join = |reader: &Deployment| {
+        let stage = reader.stage.as_ref();
+        stage.is_some_and(|it| !it.is_repartitioned() && joining.contains(&it.pipeline.as_str()))
+    };
+    for other in deployed.iter().filter(|other| other.name != *name) {
+        let pairs = [
+            ("join", &other.name, &*other.deployment, deployment),
+            ("output", name, deployment, &*other.deployment),
+        ];
+        for (blamed, processor, writer, reader) in pairs {
+            if feeds_join(reader) && writer.outputs().any(|output| *output == reader.input) {
+                let reason = format!(
+                    "processor {processor} writes topic {}, so the stream-table join of pipeline {} would depend on its pace; use \
+                     a `lookup` step or a stream-stream join, or put the steps into one pipeline",
+                    reader.input,
+                    reader.pipeline().unwrap_or_default()
+                );
+                return Err(field(blamed, reason));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Refuses a deployment whose results or dead letters would come back to it through other processors.
@@ -387,6 +426,22 @@ mod tests {
         let stored = [deployed("a", deployment()), deployed("b", looping.clone())];
         let module = module(World::KeyedAggregator);
         assert_eq!(check(&stored[1].name, &looping, Some(&module), &stored), Ok(()));
+    }
+
+    #[test]
+    fn no_processor_writes_a_side_of_a_stream_table_join_in_a_pipeline() {
+        for (fields, is_refused) in [("type: stream-table", true), ("before: 1m", false)] {
+            let text = format!("from: left\nto: joined\nsteps:\n- join: {{ topic: out, as: it, {fields} }}");
+            let parsed = pipeline::file::Pipeline::parse("p", text.as_bytes()).unwrap();
+            let stages = pipeline::compile::compile(&parsed, &|_| None).unwrap().stages;
+            let mut all = Vec::from_iter(stages.into_iter().map(|(name, it)| deployed(name.as_str(), it)));
+            all.push(deployed("a", deployment()));
+            let refused = all
+                .iter()
+                .filter(|it| check_no_paced_join(&it.name, &it.deployment, &all).is_err());
+            let expected: &[&str] = if is_refused { &["p.join.right", "a"] } else { &[] };
+            assert_eq!(Vec::from_iter(refused.map(|it| it.name.as_str())), expected);
+        }
     }
 
     #[test]

@@ -249,6 +249,7 @@ impl Task {
             return self.on_idle(effects);
         }
         self.idle = idle::Idle::since(self.core().schedule.now());
+        self.operator.core_mut().permits.is_idle_allowed = false;
         self.operator.core_mut().defer_silence();
         self.resume(effects);
     }

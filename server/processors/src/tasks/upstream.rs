@@ -7,6 +7,8 @@
 //! ```
 //! Whatever comes after such a round was produced at least 2 seconds after the records of the mark. It would be late without a slow
 //! task too. `idle_after` needs a round for each time that it acts.
+//!
+//! A pipeline counts as one processor. Each of its stages waits for all that is upstream of `from` and of its joins' topics.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,7 +16,9 @@ use std::time::Duration;
 
 use client::{Isolation, Start};
 use model::{Monotonic, Offset, PartitionIndex, TopicName, TopicPartition};
+use plugin::operation::{JoinSpec, WindowSpec};
 use plugin::running::{Deployed, TaskStatus};
+use plugin::stage::{Stage, StateAction};
 use plugin::{Deployment, ProcessorName};
 use streams::task::{SILENT_AFTER, TimeMark, Upstream};
 use streams::{Task, TopicEnds};
@@ -45,6 +49,8 @@ struct Chain {
     processors: Vec<Deployed>,
     /// Whether a processor, or the task itself, has several inputs or writers.
     has_branches: bool,
+    /// The task belongs to a pipeline in which no step can find a record late.
+    takes_any_order: bool,
 }
 
 struct Round {
@@ -61,7 +67,7 @@ impl Job {
     pub(super) fn follow_upstream(&mut self, task: &mut Task) -> Option<Monotonic> {
         let (parts, watch) = (&self.parts, &mut self.upstream);
         let generation = Some(*parts.deployments.generations().borrow());
-        if self.deployment.stage.is_none() && std::mem::replace(&mut watch.generation, generation) != generation {
+        if std::mem::replace(&mut watch.generation, generation) != generation {
             let deployed = Vec::from_iter(parts.deployments.processors().into_iter().map(|it| it.deployed));
             // After a replay, the ends of a round may never be reached.
             (watch.chain, watch.round) = (Chain::of(&self.name, &self.deployment, &deployed), None);
@@ -139,8 +145,18 @@ impl Chain {
     /// Empty for a processor in a loop, which would wait for itself.
     fn of(name: &ProcessorName, deployment: &Deployment, deployed: &[Deployed]) -> Self {
         let (mut chain, mut visited) = (Chain::default(), BTreeSet::new());
-        chain.add_writers(deployment, deployed, &mut visited);
-        match visited.contains(name) {
+        let is_sibling =
+            |it: &&Deployed| deployment.stage.is_some() && it.deployment.pipeline() == deployment.pipeline();
+        let stages = Vec::from_iter(deployed.iter().filter(is_sibling).map(|it| &*it.deployment));
+        let mut readers = stages.clone();
+        readers.retain(|it| !it.stage.as_ref().is_some_and(Stage::is_repartitioned));
+        readers.extend(deployment.stage.is_none().then_some(deployment));
+        chain.has_branches = readers.len() > 1;
+        chain.takes_any_order = deployment.stage.is_some() && !stages.into_iter().any(finds_records_late);
+        for reader in readers {
+            chain.add_writers(reader, deployed, &mut visited);
+        }
+        match visited.contains(name) || chain.processors.iter().any(|it| is_sibling(&it)) {
             true => Chain::default(),
             false => chain,
         }
@@ -166,10 +182,20 @@ impl Chain {
         };
         match &self.processors[..] {
             [] => Upstream::None,
+            _ if self.takes_any_order => Upstream::InOrder,
             all if self.has_branches || all.iter().any(has_several_tasks) => Upstream::Interleaved,
             _ => Upstream::InOrder,
         }
     }
+}
+
+/// A stream-table join has no processor upstream, because a deployment is refused for that.
+fn finds_records_late(deployment: &Deployment) -> bool {
+    let (operation, stage) = (&deployment.operation, deployment.stage.as_ref());
+    let action = stage.and_then(|it| it.state.as_ref()).map(|it| &it.action);
+    matches!(action, Some(StateAction::Dedupe { .. }))
+        || matches!(operation.join, Some(JoinSpec::StreamStream { .. }))
+        || operation.window.as_ref().is_some_and(|it| *it != WindowSpec::Global {})
 }
 
 /// Returns the ends of `inputs` once they have the results of all that is upstream now.
@@ -232,6 +258,8 @@ fn have_read(tasks: &[TaskStatus], topics: &[TopicName], ends: &TopicEnds) -> bo
 #[cfg(test)]
 mod tests {
     use model::Timestamp;
+    use pipeline::compile::compile;
+    use pipeline::file::Pipeline;
     use plugin::deployment::decode_value;
 
     use super::*;
@@ -260,5 +288,33 @@ mod tests {
         let merged = [("c", "d"), ("b", "c"), ("a", "c")];
         assert_eq!(upstream(&merged), (names(&["b-c", "a-c"]), true));
         assert_eq!(upstream(&[("a", "b"), ("b", "a")]), (Vec::new(), false));
+    }
+
+    #[test]
+    fn each_stage_waits_for_what_writes_either_side_of_a_join() {
+        let json = r#"{"version":1,"input":"raw","from":"earliest","output":"right","paused":false}"#;
+        let copy = (
+            ProcessorName::new("copy").unwrap(),
+            decode_value::<Deployment>(json.as_bytes()).unwrap(),
+        );
+        for (fields, takes_any_order) in [("before: 1m", false), ("type: table-table", true)] {
+            let text = format!("from: in\nto: out\nsteps:\n- join: {{ topic: right, as: it, {fields} }}");
+            let parsed = Pipeline::parse("p", text.as_bytes()).unwrap();
+            let all = compile(&parsed, &|_| None)
+                .unwrap()
+                .stages
+                .into_iter()
+                .chain([copy.clone()]);
+            let deployed = Vec::from_iter(all.map(|(name, deployment)| Deployed {
+                name,
+                deployment: Arc::new(deployment),
+                since: Timestamp::from_millis(0),
+            }));
+            for stage in &deployed[..3] {
+                let chain = Chain::of(&stage.name, &stage.deployment, &deployed);
+                assert_eq!(chain.processors, deployed[3..]);
+                assert_eq!((chain.has_branches, chain.takes_any_order), (true, takes_any_order));
+            }
+        }
     }
 }

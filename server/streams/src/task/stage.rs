@@ -141,6 +141,18 @@ impl Staging {
         self.counts.state.is_some()
     }
 
+    pub(super) fn reads_topic(&self) -> bool {
+        matches!(self.front, Front::Topic(_))
+    }
+
+    /// The highest event time that the front has seen and not carried. Stream time may have passed it since.
+    pub(super) fn withheld_time(&self) -> Option<Timestamp> {
+        match &self.front {
+            Front::Topic(front) => front.withheld_time,
+            Front::Repartition(_) => None,
+        }
+    }
+
     /// As of the last [`Staging::update_position`].
     pub(super) fn positions(&self) -> &[Offset] {
         std::slice::from_ref(&self.position)
@@ -209,14 +221,16 @@ impl Staging {
         }
     }
 
-    pub(super) fn progress(&self) -> StageProgress {
+    pub(super) fn progress(&self, stream_time: Option<Timestamp>) -> StageProgress {
         let sequencer = self.sequencer();
+        let withheld = sequencer.map_or(self.withheld_time(), Sequencer::unconfirmed_time);
         StageProgress {
             steps: self.counts.show(),
             closes_at_ms: self.closes_at.map(Timestamp::millis),
             waits_for: sequencer.and_then(Sequencer::laggard),
             waiting_records: sequencer.map_or(0, Sequencer::waiting_records) as u64,
             is_held: false,
+            withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),
         }
     }
 

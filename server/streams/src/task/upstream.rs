@@ -3,6 +3,8 @@
 //!
 //! Rows then do not move stream time. The caller takes a [`TimeMark`], waits until all that was upstream at that moment has been
 //! processed here, and releases the mark. No event times of different processors are compared, because they may have different sources.
+//!
+//! In a pipeline, the stages that read a user's topic withhold the time that they carry.
 
 use model::{Monotonic, Timestamp};
 use plugin::operation::TimeSource;
@@ -36,15 +38,19 @@ pub struct TimeMark {
 #[derive(Default)]
 pub(super) struct Permits {
     is_needed: bool,
+    /// Whether time waits for [`Task::release_time`].
+    pub holds_time: bool,
     released: TimeMark,
     pub is_idle_allowed: bool,
 }
 
 impl Task {
-    /// Call it before the first step, and whenever it changes. It has no effect on the stage of a pipeline.
+    /// Call it before the first step, and whenever it changes.
     pub fn set_upstream(&mut self, upstream: Upstream) {
         let core = self.operator.core_mut();
-        if core.stage.is_some() {
+        if let Some(stage) = core.stage.as_deref() {
+            core.permits.is_needed = upstream != Upstream::None;
+            core.permits.holds_time = upstream == Upstream::Interleaved && stage.reads_topic();
             return;
         }
         let definition = &core.options.definition;
@@ -53,6 +59,7 @@ impl Task {
         // A transform finds no record late, and expects each timer right after the record that makes it due.
         core.withholds_time =
             has_event_time && upstream == Upstream::Interleaved && *definition != Definition::Transform;
+        core.permits.holds_time = core.withholds_time;
     }
 
     /// `None` unless the task has seen a time that has not been released.
@@ -61,11 +68,11 @@ impl Task {
         let (core, released) = (self.core(), self.core().permits.released);
         let has_table = matches!(core.options.definition, Definition::StreamTable(_));
         let mark = TimeMark {
-            rows: core.tally.withheld_time,
+            rows: core.withheld_time(),
             table_ms: if has_table { core.delays[1].latest_time } else { 0 },
         };
         let is_ahead = mark.rows > released.rows || mark.table_ms > released.table_ms;
-        (core.permits.is_needed && core.withholds_time && is_ahead).then_some(mark)
+        (core.permits.holds_time && is_ahead).then_some(mark)
     }
 
     /// Lets stream time go up to a mark in the next call.
@@ -79,7 +86,7 @@ impl Task {
     pub fn idle_deadline(&self) -> Option<Monotonic> {
         let (core, permits) = (self.core(), &self.core().permits);
         let deadline = self.idle.deadline(&core.options);
-        deadline.filter(|_| permits.is_needed && !permits.is_idle_allowed)
+        deadline.filter(|_| permits.is_needed && !permits.is_idle_allowed && core.are_sources_silent())
     }
 
     /// Says that no processor upstream is behind. That holds for the next [`Task::on_idle`], unless rows come first.
@@ -96,13 +103,21 @@ impl Task {
 
 impl Core {
     pub(super) fn is_upstream_caught_up(&self) -> bool {
-        !self.permits.is_needed || (self.permits.is_idle_allowed && self.tally.withheld_time.is_none())
+        !self.permits.is_needed || (self.permits.is_idle_allowed && self.withheld_time().is_none())
+    }
+
+    /// The highest event time that waits for the processors upstream.
+    pub(super) fn withheld_time(&self) -> Option<Timestamp> {
+        match self.stage.as_deref() {
+            Some(stage) => stage.withheld_time().filter(|time| Some(*time) > self.stream_time),
+            None => self.tally.withheld_time,
+        }
     }
 
     /// The time that stream time may now move to.
     pub(super) fn released_time(&self) -> Option<Timestamp> {
-        let withheld = self.tally.withheld_time.filter(|_| self.stage.is_none());
-        let time = match self.withholds_time {
+        let withheld = self.withheld_time();
+        let time = match self.permits.holds_time {
             true => withheld.min(self.permits.released.rows),
             false => withheld,
         };
@@ -111,7 +126,7 @@ impl Core {
 
     /// How far the time of a table with history may go.
     pub(super) fn table_time_ms_max(&self) -> i64 {
-        match self.permits.is_needed && self.withholds_time {
+        match self.permits.holds_time {
             true => self.permits.released.table_ms,
             false => i64::MAX,
         }

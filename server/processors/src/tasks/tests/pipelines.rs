@@ -31,13 +31,20 @@ const READER: &str = "p.aggregate";
 
 /// Creates all topics but that of the lookup.
 async fn deploy_revenue(node: &TestNode) {
+    node.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC]);
+    deploy_pipeline(node, REVENUE).await;
+}
+
+/// The stages come one by one, so the first is deployed last.
+pub(super) async fn deploy_pipeline(node: &TestNode, text: &str) {
     node.broker.enable_transactions();
-    node.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, "orders", "revenue"]);
-    let pipeline = Pipeline::parse("p", REVENUE.as_bytes()).unwrap();
-    for (name, deployment) in compile(&pipeline, &|_| None).unwrap().stages {
+    let pipeline = Pipeline::parse("p", text.as_bytes()).unwrap();
+    node.topics(&[pipeline.from().as_str()]);
+    for (name, deployment) in compile(&pipeline, &|_| None).unwrap().stages.into_iter().rev() {
         let topics = [
             name.changelog_topic(),
             name.dead_letter_topic(),
+            deployment.input.clone(),
             deployment.output.clone(),
         ];
         node.topics(&topics.each_ref().map(|it| it.as_str()));

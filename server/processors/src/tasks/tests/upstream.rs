@@ -5,11 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{CallContext, ProduceRecord, Producer, ProducerOptions};
 use model::Timestamp;
-use plugin::Deployment;
 use plugin::operation::{EmitSpec, Operation, RekeySpec};
 use plugin::running::TaskStatus;
+use plugin::{Deployment, Digest};
 
 use super::node::{TestNode, topic_name};
+use super::pipelines::deploy_pipeline;
 use super::{await_status, deploy, deployment, run};
 
 async fn produce(node: &TestNode, topic: &str, times_ms: &[i64]) {
@@ -29,6 +30,19 @@ async fn produce(node: &TestNode, topic: &str, times_ms: &[i64]) {
     assert!(outcomes.iter().all(Result::is_ok));
 }
 
+fn copy(name: &str, paused: bool) -> Deployment {
+    Deployment {
+        module: None,
+        output: topic_name("p-in"),
+        operation: Operation {
+            rekey: Some(RekeySpec { field: String::new() }),
+            ..Operation::default()
+        },
+        paused,
+        ..deployment(name, Digest::new([0; 32]))
+    }
+}
+
 #[test]
 fn a_paused_task_upstream_makes_no_record_late() {
     run(async {
@@ -38,16 +52,6 @@ fn a_paused_task_upstream_makes_no_record_late() {
             node.topics_of(name);
         }
         let module = node.upload("count").await;
-        let copy = |name: &str, paused: bool| Deployment {
-            module: None,
-            output: topic_name("p-in"),
-            operation: Operation {
-                rekey: Some(RekeySpec { field: String::new() }),
-                ..Operation::default()
-            },
-            paused,
-            ..deployment(name, module)
-        };
         produce(&node, "fast-in", &[1, 60_000]).await;
         produce(&node, "slow-in", &[2, 3]).await;
         let mut count = deployment("p", module);
@@ -68,6 +72,44 @@ fn a_paused_task_upstream_makes_no_record_late() {
         node.await_values("p-out", &["3"]).await;
         let is_done = |task: &TaskStatus| task.processed == 4 && task.withheld_time().is_none();
         assert_eq!(await_status(&node, "p", is_done).await.late, 0);
+        node.stop().await;
+    });
+}
+
+const COUNT: &str = "
+from: p-in
+idle_after: 1ms
+steps:
+  - key: key
+  - aggregate: { window: { type: tumbling, size: 1m }, emit: final, fields: { n: count() } }
+to: p-out
+";
+
+#[test]
+fn a_paused_task_upstream_makes_no_record_of_a_pipeline_late() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        for name in ["fast", "slow", "p"] {
+            node.topics_of(name);
+        }
+        produce(&node, "fast-in", &[1, 119_999]).await;
+        produce(&node, "slow-in", &[2, 3]).await;
+        deploy(&node, "slow", &copy("slow", true)).await;
+        deploy(&node, "fast", &copy("fast", false)).await;
+        deploy_pipeline(&node, COUNT).await;
+        let is_held = |task: &TaskStatus| task.processed == 2 && task.withheld_time().is_some();
+        assert_eq!(await_status(&node, "p.source", is_held).await.stream_time, None);
+        // The copies are not repeated once they are committed.
+        await_status(&node, "fast", |task| task.processed == 2).await;
+        let client = node.client.clone();
+        let node = node.crash(folder.path(), client).await;
+        let restored = await_status(&node, "p.source", is_held).await;
+        assert_eq!(restored.withheld_time(), Some(Timestamp::from_millis(119_999)));
+
+        deploy(&node, "slow", &copy("slow", false)).await;
+        // Only the clock closes the second window.
+        node.await_values("p-out", &[r#"{"n":3}"#, r#"{"n":1}"#]).await;
         node.stop().await;
     });
 }

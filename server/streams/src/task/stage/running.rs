@@ -39,6 +39,7 @@ impl Task {
             conclude(operator, step)
         });
         if is_active {
+            self.operator.core_mut().permits.is_idle_allowed = false;
             self.idle = Idle::since(self.core().schedule.now());
         }
     }
@@ -60,7 +61,8 @@ impl Task {
     /// `None` unless the task belongs to a stage.
     #[must_use]
     pub fn stage_progress(&self) -> Option<StageProgress> {
-        self.core().stage.as_deref().map(Staging::progress)
+        let core = self.core();
+        core.stage.as_deref().map(|stage| stage.progress(core.stream_time))
     }
 
     /// Declares that the input will get no further record. Once it has been read, [`Task::on_idle`] closes all windows.
@@ -94,6 +96,7 @@ impl Task {
             } else if operator.core().may_follow_clock() {
                 idle.follow_clock(operator, step)?;
             }
+            operator.core_mut().permits.is_idle_allowed = false;
             conclude(operator, step)?;
             operator.core_mut().claim_silence();
             Ok(())
@@ -187,13 +190,16 @@ fn drain(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
         Front::Topic(front) => front.prepared_time(),
         Front::Repartition(sequencer) => Some(sequencer.time()),
     };
-    let Some(time) = time else { return Ok(()) };
-    advance_time(operator, time, step)?;
-    if operator.core().staging().sequencer().is_none() {
-        operator.core_mut().pass_rows(None, step);
-        step.has_progressed = true;
+    if let Some(time) = time {
+        advance_time(operator, time, step)?;
+        if operator.core().staging().reads_topic() {
+            operator.core_mut().pass_rows(None, step);
+            step.has_progressed = true;
+        }
     }
-    Ok(())
+    // No row is prepared now that would carry an earlier time.
+    let released = operator.core().released_time();
+    advance_time(operator, released, step)
 }
 
 /// Ends a call in which all that was due has fired.

@@ -178,8 +178,17 @@ impl Sequencer {
 
     /// Stream time once nothing more can be released.
     pub(super) fn time(&self) -> Option<Timestamp> {
+        self.time_if(false)
+    }
+
+    /// The later stream time that follows if the next lookup confirms the claims.
+    pub(super) fn unconfirmed_time(&self) -> Option<Timestamp> {
+        self.time_if(true).filter(|time| Some(*time) > self.time())
+    }
+
+    fn time_if(&self, trusts: bool) -> Option<Timestamp> {
         let highest = self.highest_time().filter(|_| self.knows_sources());
-        match self.first_bound(false) {
+        match self.first_bound(trusts) {
             Some((bound, _)) => Timestamp::from_wire(bound).min(highest),
             None => highest,
         }

@@ -46,9 +46,13 @@ impl Task {
 impl Core {
     /// Whether `idle_after` may act while the input has no records.
     pub(in crate::task) fn may_follow_clock(&self) -> bool {
+        self.is_upstream_caught_up() && self.are_sources_silent()
+    }
+
+    /// Whether the writers of its repartition topic owe nothing. True for a task that reads none.
+    pub(in crate::task) fn are_sources_silent(&self) -> bool {
         let sequencer = self.stage.as_deref().and_then(|stage| stage.sequencer());
-        self.is_upstream_caught_up()
-            && sequencer.is_none_or(|it| it.silence().is_some_and(|claim| claim.hold.is_none()))
+        sequencer.is_none_or(|it| it.silence().is_some_and(|claim| claim.hold.is_none()))
     }
 
     /// When the task can claim to be silent, unless it has.

@@ -18,7 +18,7 @@ use plugin::{Batch, OutputRow, Row};
 
 use super::Front;
 use super::counts::ListCounts;
-use super::envelope::read_offset;
+use super::envelope::{put_time, read_offset, read_time};
 use super::outlet::{Passed, Sealer};
 use super::released::{ReleasedRow, Releasing};
 use super::steps::{Reply, StepList};
@@ -37,6 +37,8 @@ pub(super) struct TopicFront {
     pub position: Offset,
     /// The operator has processed this many of the rows that the record at `position` gives.
     taken: u32,
+    /// The highest event time that was not carried, because processors upstream may still send earlier ones.
+    pub withheld_time: Option<Timestamp>,
     /// It shrinks while a trap is isolated.
     rows_per_call: usize,
     prepared: Option<Box<Prepared>>,
@@ -86,6 +88,7 @@ impl TopicFront {
             has_time_expression,
             position,
             taken: 0,
+            withheld_time: None,
             rows_per_call: usize::MAX,
             prepared: None,
         }
@@ -94,11 +97,13 @@ impl TopicFront {
     pub(super) fn put(&self, bytes: &mut BytesMut) {
         bytes.put_i64(self.position.get());
         bytes.put_u32(self.taken);
+        put_time(bytes, self.withheld_time);
     }
 
     /// `None` if the bytes are malformed.
     pub(super) fn restore(&mut self, bytes: &mut &[u8]) -> Option<()> {
         (self.position, self.taken) = (read_offset(bytes)?, bytes.try_get_u32().ok()?);
+        self.withheld_time = read_time(bytes)?;
         Some(())
     }
 
@@ -225,6 +230,7 @@ impl Core {
             sealer: self.sealer(),
             releasing: Releasing::new(self),
             time: self.stream_time,
+            withheld_time: self.staging().withheld_time(),
             origins: Vec::new(),
             results: VecDeque::new(),
         };
@@ -239,7 +245,8 @@ impl Core {
             results: sorting.results,
             changes,
         };
-        let released = sorting.releasing.finish();
+        let (released, withheld_time) = (sorting.releasing.finish(), sorting.withheld_time);
+        self.topic_front().withheld_time = withheld_time;
         self.topic_front().prepared = Some(Box::new(prepared));
         self.staging_mut().released = released;
         Ok(true)
@@ -277,6 +284,7 @@ struct Sorting<'a> {
     releasing: Releasing,
     /// The carried time so far.
     time: Option<Timestamp>,
+    withheld_time: Option<Timestamp>,
     origins: Vec<Origin>,
     results: VecDeque<ResultRow>,
 }
@@ -336,7 +344,10 @@ impl Sorting<'_> {
                 let (reason, is_future) = (format!("{TIME_BLAME}{reason}"), true);
                 return Some(Flaw { reason, is_future });
             }
-            self.time = self.time.max(Some(time));
+            match self.core.permits.holds_time {
+                true => self.withheld_time = self.withheld_time.max(Some(time)),
+                false => self.time = self.time.max(Some(time)),
+            }
         }
         None
     }
