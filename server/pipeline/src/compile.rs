@@ -268,6 +268,7 @@ impl Draft {
                 previous: None,
                 is_shadow: false,
                 first_partitions: None,
+                first_offsets: Vec::new(),
                 allow: pipeline.allow.clone(),
                 owner: None,
                 stage: None,

@@ -32,7 +32,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner` and `first_partitions`.
+/// `owner`, `first_partitions` and `first_offsets`.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -70,6 +70,7 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         previous: None,
         owner: None,
         first_partitions: None,
+        first_offsets: Vec::new(),
         ..deployment.clone()
     };
     stages.iter().map(|(name, it)| (name, definition(it))).collect()

@@ -219,6 +219,10 @@ pub struct Deployment {
     /// predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub first_partitions: Option<u32>,
+    /// With [`From::Latest`], by input and partition: where it ended at that moment, if its leader has answered. A task may start
+    /// much later.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub first_offsets: Vec<Vec<Option<i64>>>,
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub allow: Vec<Allowance>,
@@ -287,6 +291,13 @@ impl Deployment {
             Some(count) if i64::from(partition.get()) >= i64::from(count) => From::Earliest,
             _ => self.from,
         }
+    }
+
+    /// The offset that `from` has meant for an input, if that is stored.
+    #[must_use]
+    pub fn first_offset(&self, input: usize, partition: PartitionIndex) -> Option<Offset> {
+        let offsets = self.first_offsets.get(input)?;
+        Offset::from_wire((*offsets.get(usize::try_from(partition.get()).ok()?)?)?)
     }
 
     /// The input, then the right side of a join.
@@ -520,6 +531,7 @@ mod tests {
             owner: None,
             stage: None,
             first_partitions: None,
+            first_offsets: Vec::new(),
             allow: Vec::new(),
         }
     }

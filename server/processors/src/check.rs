@@ -373,6 +373,7 @@ mod tests {
             owner: None,
             stage: None,
             first_partitions: None,
+            first_offsets: Vec::new(),
             allow: Vec::new(),
         }
     }

@@ -166,6 +166,7 @@ impl ProcessorSpec<'_> {
             owner: None,
             stage: None,
             first_partitions: None,
+            first_offsets: Vec::new(),
             allow: optional("allow", self.allow)?.unwrap_or_default(),
         };
         check_outputs(&deployment)?;

@@ -10,6 +10,7 @@ use plugin::running::Deployed;
 use plugin::{Deployment, Descriptor, ProcessorName};
 
 use super::shadow::Shadow;
+use super::start::first_offsets;
 use super::topics::{self, check_changelog_exists, prepare_topics};
 use super::{Stored, Writer};
 use crate::dead_letters::dismiss_inherited;
@@ -93,6 +94,7 @@ impl Plugins {
         let partitions = prepare_topics(&writer, name, &deployment, is_first).await?;
         if is_first {
             deployment.first_partitions = partitions;
+            deployment.first_offsets = first_offsets(&writer, &deployment).await?;
         }
         if is_new {
             writer.change_processor(name, Some(&deployment), is_fresh).await?;
@@ -187,6 +189,7 @@ pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
         version: current.version,
         paused: current.paused,
         first_partitions: current.first_partitions,
+        first_offsets: current.first_offsets.clone(),
         ..wanted
     };
     if next != *current {

@@ -33,7 +33,7 @@ use tokio::time::{Instant, sleep};
 use self::candidate::Candidate;
 use self::plan::{Change, Planner};
 use super::deploying::check_transactions;
-use super::start::await_start;
+use super::start::{await_start, first_offsets};
 use super::{ProcessorChange, Writer, topics};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
@@ -270,12 +270,13 @@ impl Writer<'_> {
         }
         let (mut stages, mut noted) = (Vec::new(), Vec::new());
         for (name, deployment) in &change.stages {
-            let mut as_noted = deployment.clone();
+            let (mut stored, mut as_noted) = (deployment.clone(), deployment.clone());
             if is_fresh {
                 as_noted.from = change.start_of(deployment);
+                stored.first_offsets = first_offsets(self, deployment).await?;
             }
             noted.push((name.clone(), Some(as_noted)));
-            stages.push((name.clone(), Some(deployment.clone())));
+            stages.push((name.clone(), Some(stored)));
         }
         self.note_changes(&noted, is_fresh).await?;
         self.write_pipeline(&change.plan.name, Some(&change.record), &stages)

@@ -10,7 +10,7 @@ use plugin::{Deployment, Digest, ProcessorName};
 
 use super::deploying::{after, check, check_room};
 use super::shadow::Shadow;
-use super::start::await_start;
+use super::start::{await_start, first_offsets};
 use super::topics::{self, prepare_topics};
 use super::{Stored, Writer};
 use crate::dead_letters::dismiss_inherited;
@@ -43,6 +43,7 @@ impl Plugins {
         let paused = Deployment {
             version: current.version.saturating_add(1),
             from,
+            first_offsets: Vec::new(),
             paused: true,
             ..Deployment::clone(&current)
         };
@@ -67,6 +68,7 @@ impl Plugins {
             dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }
         next.first_partitions = prepare_topics(&writer, name, &next, false).await?;
+        next.first_offsets = first_offsets(&writer, &next).await?;
         writer.change_processor(name, Some(&next), true).await?;
         await_start(&writer, name).await;
         Ok(next)

@@ -11,7 +11,7 @@ use plugin::deployment::NAME_LENGTH_MAX;
 use plugin::{Deployment, ProcessorName};
 
 use super::Writer;
-use super::start::await_start;
+use super::start::{await_start, first_offsets};
 use super::topics::{self, prepare_topics};
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
@@ -60,6 +60,7 @@ impl Shadow {
             extra_outputs: extra.map(|index| topic(&format!("output-{index}"))).collect(),
             late_topic: deployment.late_topic.as_ref().map(|_| topic("late")),
             previous: None,
+            first_offsets: Vec::new(),
             is_shadow: true,
             paused: false,
             ..deployment
@@ -71,6 +72,7 @@ impl Shadow {
     pub(crate) fn is_like(&self, other: &Shadow) -> bool {
         let mut other = Deployment::clone(&other.deployment);
         other.first_partitions = self.deployment.first_partitions;
+        other.first_offsets.clone_from(&self.deployment.first_offsets);
         *self.deployment == other
     }
 
@@ -99,6 +101,7 @@ impl Shadow {
         }
         let deployment = Deployment {
             first_partitions: prepare_topics(writer, &self.name, &self.deployment, true).await?,
+            first_offsets: first_offsets(writer, &self.deployment).await?,
             ..Deployment::clone(&self.deployment)
         };
         writer.change_processor(&self.name, Some(&deployment), true).await?;

@@ -391,16 +391,16 @@ impl Job {
             [] => self.deployment.start_of(self.partition()),
             _ => From::Earliest,
         };
-        let (position, epoch) = self.start(&self.inputs[0], from).await?;
+        let (position, epoch) = self.start(0, from).await?;
         let mut positions = vec![position];
         self.input_epochs = [epoch, None];
-        if let Some(right) = self.inputs.get(1) {
+        if self.inputs.len() > 1 {
             let from = if self.deployment.operation.joins_table() {
                 From::Earliest
             } else {
                 from
             };
-            let (position, epoch) = self.start(right, from).await?;
+            let (position, epoch) = self.start(1, from).await?;
             positions.push(position);
             self.input_epochs[1] = epoch;
         }
@@ -456,7 +456,12 @@ impl Job {
         }
     }
 
-    async fn start(&self, input: &TopicPartition, from: From) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
+    async fn start(&self, side: usize, from: From) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
+        let input = &self.inputs[side];
+        let from = match (from, self.deployment.first_offset(side, self.partition())) {
+            (From::Latest, Some(offset)) => From::Offset(offset),
+            _ => from,
+        };
         let start = match from {
             From::Earliest => Start::Earliest,
             From::Latest => Start::Latest,

@@ -58,6 +58,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         owner: None,
         stage: None,
         first_partitions: None,
+        first_offsets: Vec::new(),
         allow: Vec::new(),
     }
 }
@@ -122,6 +123,24 @@ fn counts_continue_after_a_restart() {
         node.topics_of("p");
         row(&node, "p", "1").await;
         node.await_values("p-out", &["1", "2", "3"]).await;
+        node.stop().await;
+    });
+}
+
+#[test]
+fn a_task_that_starts_late_begins_where_its_input_ended_at_the_deployment() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        let mut deployed = deployment("p", node.upload("count").await);
+        (deployed.from, deployed.first_offsets) = (From::Latest, vec![vec![Some(1)]]);
+        for _ in 0..3 {
+            row(&node, "p", "1").await;
+        }
+        deploy(&node, "p", &deployed).await;
+        let is_done = |task: &TaskStatus| task.position == Some(Offset::new(3));
+        assert_eq!(await_status(&node, "p", is_done).await.processed, 2);
         node.stop().await;
     });
 }

@@ -292,6 +292,7 @@ impl Change {
                 return true;
             };
             stage.first_partitions = known.first_partitions;
+            stage.first_offsets.clone_from(&known.first_offsets);
             let alike = Deployment {
                 version: known.version,
                 paused: known.paused,
