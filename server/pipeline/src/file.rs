@@ -10,6 +10,7 @@ mod operation;
 pub(crate) mod quoting;
 mod reader;
 pub(crate) mod rules;
+mod secrets;
 mod source;
 mod step;
 pub(crate) mod summary;
@@ -21,11 +22,14 @@ use std::collections::BTreeMap;
 
 use model::TopicName;
 use plugin::deployment::{EXTRA_OUTPUTS_MAX, From as Start, Guarantee};
+use plugin::faults::Allowance;
 use serde::Serialize;
 
 use self::chain::{Body, Located, MaxFuture, Step};
 use self::reader::Reader;
 use crate::yaml::Position;
+
+pub use plugin::pipeline::NAME_LENGTH_MAX;
 
 /// The JSON Schema of a file, for editors.
 pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");
@@ -44,8 +48,6 @@ pub const FIELDS_MAX: usize = 256;
 pub const NESTING_MAX: usize = 16;
 /// The most routes in a pipeline.
 pub const ROUTES_MAX: usize = EXTRA_OUTPUTS_MAX;
-/// The longest name of a pipeline or a step. `PIPELINE.STEP.right` is then a valid name for a processor.
-pub const NAME_LENGTH_MAX: usize = 96;
 /// The most errors that are reported.
 pub const ERRORS_MAX: usize = 50;
 
@@ -79,6 +81,7 @@ pub struct Pipeline {
     pub(crate) late_topic: Option<Located<TopicName>>,
     pub(crate) idle_after_ms: Option<u64>,
     pub(crate) max_future: MaxFuture,
+    pub(crate) allow: Vec<Allowance>,
     pub(crate) steps: Vec<Step>,
 }
 

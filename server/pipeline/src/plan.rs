@@ -32,7 +32,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner` and `first_partitions`.
+/// `owner`, `first_partitions` and `first_offsets`.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -70,6 +70,7 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         previous: None,
         owner: None,
         first_partitions: None,
+        first_offsets: Vec::new(),
         ..deployment.clone()
     };
     stages.iter().map(|(name, it)| (name, definition(it))).collect()
@@ -256,9 +257,10 @@ impl Findings {
     }
 }
 
-fn settings(outline: &Outline<'_>) -> [(&'static str, String); 5] {
+fn settings(outline: &Outline<'_>) -> [(&'static str, String); 6] {
     let (first, last) = (outline.first, outline.last);
     let late_topic = last.late_topic.as_ref().map_or("none", |topic| topic.as_str());
+    let allowed = Vec::from_iter(last.allow.iter().map(|it| it.name()));
     [
         ("`to`", last.output.to_string()),
         ("`guarantee`", summary::of_guarantee(last.guarantee)),
@@ -268,6 +270,7 @@ fn settings(outline: &Outline<'_>) -> [(&'static str, String); 5] {
             "`max_future`",
             first.max_future_ms.map_or_else(|| "none".to_owned(), shown),
         ),
+        ("`allow`", format!("[{}]", allowed.join(", "))),
     ]
 }
 

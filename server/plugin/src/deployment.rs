@@ -27,11 +27,12 @@ use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
+use crate::descriptor::Descriptor;
 use crate::faults::Allowance;
 use crate::host::Digest;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
-use crate::stage::Stage;
+use crate::stage::{DEDUPE_STORE, Stage, StateAction};
 use crate::string_encoded::{optional_text, text, texts};
 
 /// The topic of modules.
@@ -54,6 +55,8 @@ pub const CONFIG_ENTRIES_MAX: usize = 256;
 pub const CONFIG_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of [`Deployment::extra_outputs`].
 pub const EXTRA_OUTPUTS_MAX: usize = 63;
+/// By default, an event time may be ahead of its record's arrival by the grace period plus this.
+pub const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// A processor name. It follows the rules for topic names, with a lower length limit.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -216,6 +219,10 @@ pub struct Deployment {
     /// predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub first_partitions: Option<u32>,
+    /// With [`From::Latest`], by input and partition: where it ended at that moment, if its leader has answered. A task may start
+    /// much later.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub first_offsets: Vec<Vec<Option<i64>>>,
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub allow: Vec<Allowance>,
@@ -267,6 +274,16 @@ impl Deployment {
         self.stage.iter().flat_map(Stage::lookup_topics)
     }
 
+    /// The stores that a query can read. `module` describes its own module.
+    #[must_use]
+    pub fn stores(&self, module: Option<&Descriptor>) -> Vec<String> {
+        let state = self.stage.as_ref().and_then(|stage| stage.state.as_ref());
+        match state.map(|state| &state.action) {
+            Some(StateAction::Dedupe { .. }) => vec![DEDUPE_STORE.to_owned()],
+            _ => self.operation.stores(module),
+        }
+    }
+
     /// Where a new task starts. A partition that was added later has only records that came after the deployment.
     #[must_use]
     pub fn start_of(&self, partition: PartitionIndex) -> From {
@@ -274,6 +291,13 @@ impl Deployment {
             Some(count) if i64::from(partition.get()) >= i64::from(count) => From::Earliest,
             _ => self.from,
         }
+    }
+
+    /// The offset that `from` has meant for an input, if that is stored.
+    #[must_use]
+    pub fn first_offset(&self, input: usize, partition: PartitionIndex) -> Option<Offset> {
+        let offsets = self.first_offsets.get(input)?;
+        Offset::from_wire((*offsets.get(usize::try_from(partition.get()).ok()?)?)?)
     }
 
     /// The input, then the right side of a join.
@@ -507,6 +531,7 @@ mod tests {
             owner: None,
             stage: None,
             first_partitions: None,
+            first_offsets: Vec::new(),
             allow: Vec::new(),
         }
     }

@@ -10,6 +10,7 @@
 //! A stage has at most one step with state. Without one, all its steps are `before`, and it reads a user's topic.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use bytes::Bytes;
 use model::{Timestamp, TopicName};
@@ -21,6 +22,13 @@ use crate::error::{CallError, Rejection};
 use crate::host::Digest;
 use crate::output::Output;
 use crate::string_encoded::text;
+
+/// The store of a `dedupe` step.
+pub const DEDUPE_STORE: &str = "kept";
+/// The header that holds a record's own key while its id is the key.
+pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
+/// Begins the reason to reject a record for its event time, which belongs to no step.
+pub const TIME_BLAME: &str = "time: ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {
@@ -176,6 +184,19 @@ impl Stage {
     }
 }
 
+/// A reason that names its step, counted from 1.
+#[must_use]
+pub fn blame(index: u16, kind: &str, cause: impl Display) -> String {
+    format!("step {} ({kind}): {cause}", u32::from(index) + 1)
+}
+
+/// The index of the step that a reason from [`blame`] names.
+#[must_use]
+pub fn blamed_step(reason: &str) -> Option<u16> {
+    let (number, _) = reason.strip_prefix("step ")?.split_once(" (")?;
+    number.parse::<u16>().ok()?.checked_sub(1)
+}
+
 /// Runs a list of steps without state. A failed call has no effect.
 pub trait Steps: Send {
     /// Each output row has its origin in `rows`, in ascending order, and all its headers. A row that a step rejects has no output.
@@ -252,6 +273,8 @@ pub struct StageProgress {
     pub waiting_records: u64,
     /// The task reads nothing, because it is ahead and its repartition topic is full.
     pub is_held: bool,
+    /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.
+    pub withheld_time_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,18 +4,21 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex};
+use plugin::builtin::{self, FieldKey, JsonAggregate};
 use plugin::stage::{Action, Branch, Fate, StateStep, Stepped, Template};
-use plugin::state::{SharedState, StateQuery};
+use plugin::state::{Clock, SharedState, StateQuery, Timer};
 use plugin::{
     Batch, BatchBuilder, CallError, Firing, FiringReason, Joiner, NULL, Output, OutputBounds, OutputRow, Pane,
-    Rejection, Trap, TrapKind, Window, WindowAggregator,
+    ProcessorName, Rejection, Trap, TrapKind, Window, WindowAggregator,
 };
 use proptest::prelude::*;
 use streams::definition::Session;
+use streams::pipeline_trial::{TopicRecord, TrialOutput, TrialSettings};
 use streams::trial::Trial;
-use streams::{Definition, Emit, Hopping, TaskOptions, Windows};
+use streams::{Definition, Emit, Hopping, PipelineTrial, TaskOptions, Windows};
 
 use super::*;
+use crate::file::Pipeline;
 
 /// A key, a value and a timestamp. `-` stands for no key or value.
 type Input<'a> = (&'a str, &'a str, i64);
@@ -127,6 +130,16 @@ impl Transform for Words {
             let read = state.lock().unwrap().get("counts", b"");
             read.map_err(|error| Trap::new(TrapKind::Fault, error.0))?;
         }
+        if self.habit == "timer" {
+            let timer = Timer {
+                clock: Clock::EventTime,
+                at: Timestamp::from_millis(1),
+                key: Bytes::new(),
+                tag: String::new(),
+            };
+            let set = state.lock().unwrap().set_timer(&timer);
+            set.map_err(|error| Trap::new(TrapKind::Fault, error.0))?;
+        }
         let mut rejections = Vec::new();
         for row in (0..rows.len() as u32).rev() {
             let input = rows.row(row as usize);
@@ -136,6 +149,7 @@ impl Transform for Words {
                     rejections.push(Rejection { row, reason });
                 }
                 output.send(OutputRow {
+                    output: u32::from(self.habit == "second-output"),
                     origin: (self.habit != "no-origins").then_some(row),
                     partition: Some(PartitionIndex::new(1)),
                     key: input.shared_key(),
@@ -470,13 +484,18 @@ fn a_module_gets_whole_batches_and_its_results_find_their_rows() {
 
 #[test]
 fn a_module_without_state_is_told_so() {
-    let error = run(None, vec![wasm("stateful")], &batch(&[("k", "a", 0)])).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .starts_with("step 1 (wasm): this step runs without state"),
-        "{error}"
-    );
+    for habit in ["stateful", "timer"] {
+        let error = run(None, vec![wasm(habit)], &batch(&[("k", "a", 0)])).unwrap_err();
+        let cause = "step 1 (wasm): this step has neither state nor timers, because its module declares no store";
+        assert!(error.to_string().starts_with(cause), "{error}");
+    }
+}
+
+#[test]
+fn a_module_cannot_write_to_the_topic_of_a_route() {
+    let actions = vec![route(&["false"]), wasm("second-output")];
+    let error = run(None, actions, &batch(&[("k", "a", 0)])).unwrap_err();
+    assert!(error.to_string().starts_with("step 2 (wasm): "), "{error}");
 }
 
 fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>) -> Stage {
@@ -614,6 +633,57 @@ fn a_join_adds_the_right_value_to_the_left_one() {
     assert_eq!(rejections, [Rejection { row: 4, reason }]);
 }
 
+/// All tasks of a pipeline with one step. `plugin` starts that step, also after a crash.
+fn pipeline_trial(step: &str, mut plugin: impl FnMut() -> Plugin + 'static) -> PipelineTrial<'static> {
+    let file = format!("from: in\nto: out\nsteps:\n- {step}");
+    let stages = crate::compile::tests::stages(&Pipeline::parse("p", file.as_bytes()).unwrap());
+    let start =
+        move |_: &ProcessorName, deployment: &Deployment, _: PartitionIndex| -> Result<(Plugin, StageSteps), String> {
+            let stage = deployment.stage.as_ref().unwrap();
+            let started = if stage.state.is_some() { plugin() } else { Plugin::None };
+            Ok((started, steps(stage, &mut Doubles::default())?))
+        };
+    PipelineTrial::new(&stages, TrialSettings::default(), Box::new(start)).unwrap()
+}
+
+fn feed(trial: &mut PipelineTrial<'_>, rows: &[Input<'_>]) -> TrialOutput {
+    for &(key, value, time) in rows {
+        let record = TopicRecord {
+            key: Some(key.to_owned().into()),
+            value: Some(value.to_owned().into()),
+            timestamp: Timestamp::from_millis(time),
+            headers: Vec::new(),
+        };
+        trial.push(&TopicName::new("in").unwrap(), None, record).unwrap();
+    }
+    trial.run().unwrap();
+    trial.take()
+}
+
+fn keys(output: &TrialOutput) -> Vec<String> {
+    output.records.iter().map(|(_, it)| text(it.key.as_deref())).collect()
+}
+
+#[test]
+fn a_record_to_which_a_module_gives_another_key_is_rejected() {
+    let mut trial = pipeline_trial("aggregate: { window: { type: global }, module: keyed }", || {
+        Plugin::Aggregator(Box::new(JsonAggregate {
+            aggregate: builtin::Aggregate::Count,
+            value_field: None,
+            keying: Some(FieldKey {
+                key_field: Some("k".to_owned()),
+                time_field: None,
+            }),
+        }))
+    });
+    let output = feed(&mut trial, &[("a", r#"{"k":"a"}"#, 1), ("b", r#"{"k":"a"}"#, 2)]);
+    assert_eq!(keys(&output), ["a"]);
+    let [(_, letter)] = &output.dead_letters[..] else {
+        panic!("{output:?}")
+    };
+    assert!(letter.reason.contains("add a `key` step"), "{letter:?}");
+}
+
 fn dedupe(within_ms: i64) -> Trial {
     trial(Definition::Transform, StateAction::Dedupe { within_ms })
 }
@@ -650,6 +720,39 @@ fn dedupe_gives_a_record_its_key_back_and_passes_tombstones() {
             .iter()
             .all(|it| it.headers.len() == 1 && it.headers[0].name == "h")
     );
+}
+
+#[test]
+fn dedupe_finds_a_record_late_whose_first_copy_it_may_have_forgotten() {
+    let plugin = || Plugin::Transform(Box::new(Dedupe::new(0, 10)));
+    let mut trial = pipeline_trial("dedupe: { by: value, within: 10ms }", plugin);
+    let rows = [
+        ("a", "1", 100),
+        ("b", "2", 200),
+        ("c", "1", 100),
+        ("d", "3", 189),
+        ("e", "4", 190),
+    ];
+    let output = feed(&mut trial, &rows);
+    assert_eq!(keys(&output), ["a", "b", "e"]);
+    let late = output.late.iter().map(|(_, it)| text(it.key.as_deref()));
+    assert_eq!(Vec::from_iter(late), ["c", "d"]);
+    assert!(output.late.iter().all(|(_, it)| it.headers.is_empty()));
+    let counts = trial.step_counts()[0];
+    assert_eq!(
+        [counts.received, counts.passed, counts.dropped, counts.late],
+        [5, 3, 0, 2]
+    );
+}
+
+#[test]
+fn dedupe_keeps_its_ids_for_longer_once_its_span_has_grown() {
+    let mut spans_ms = [10, 1_000].into_iter();
+    let plugin = move || Plugin::Transform(Box::new(Dedupe::new(0, spans_ms.next().unwrap())));
+    let mut trial = pipeline_trial("dedupe: { by: value, within: 1s }", plugin);
+    assert_eq!(keys(&feed(&mut trial, &[("a", "1", 100)])), ["a"]);
+    trial.crash(1).unwrap();
+    assert_eq!(keys(&feed(&mut trial, &[("b", "2", 500), ("c", "1", 600)])), ["b"]);
 }
 
 proptest! {

@@ -2,18 +2,24 @@
 
 use super::Fault;
 use crate::running::ProcessorStatus;
+use crate::stage::Stage;
 
 impl ProcessorStatus {
-    pub(super) fn adapted_to_pipeline(&self, mut faults: Vec<Fault>) -> Vec<Fault> {
-        let Some(pipeline) = self.deployed.deployment.pipeline() else {
-            return faults;
-        };
-        for fault in &mut faults {
-            if let Some(remedy) = remedy(fault.code, pipeline) {
-                fault.remedy = remedy;
-            }
+    /// Whether the writers of its repartition topic may have gone back in time. That is unknown without their status.
+    pub(super) fn may_get_repeats(&self) -> bool {
+        let deployment = &self.deployed.deployment;
+        let mut tasks = self.upstream.iter().flat_map(|source| &source.tasks);
+        !deployment.is_exactly_once()
+            && deployment.stage.as_ref().is_some_and(Stage::is_repartitioned)
+            && (self.upstream.is_empty() || tasks.any(|task| !task.tally.repeated_from.is_empty()))
+    }
+
+    pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
+        let pipeline = self.deployed.deployment.pipeline();
+        match pipeline.and_then(|pipeline| remedy(fault.code, pipeline)) {
+            Some(remedy) => Fault { remedy, ..fault },
+            None => fault,
         }
-        faults
     }
 }
 
@@ -33,7 +39,9 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
         "processor_rejecting" | "rejected_records" | "rejected_results" | "keyless_records" => {
             "Correct the step that the dead letters name, or the input."
         }
-        "late_records" => "Give the step a longer `grace`. Against a fast clock, lower `max_future` instead.",
+        "late_records" => {
+            "Give the step a longer `grace`, `history` or `within`. Against a fast clock, lower `max_future` instead."
+        }
         "misordered_records" => "Check the producers' clocks, and the `time` of both sides.",
         "unmatched_records" => {
             "Check that both sides have the same keys, and times that fit. A `lookup` step takes the latest value whatever its time."
@@ -47,7 +55,6 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
         "repeated_input" => "Let the writer start over with a new output topic. Read that topic, and set a new `to`.",
         "abandoned_input" => "Read the topic that has replaced it.",
         "summed_updates" => "Read that processor's input instead, or results with `emit: final`.",
-        "uncorrected_results" => "If that is not done yet, remove the cause.",
         _ => return None,
     };
     Some(format!(

@@ -159,7 +159,7 @@ impl Outcome {
     /// Keeps a row that was too late to have any effect, if the task has a late topic.
     pub(super) fn keep_late(&mut self, options: &TaskOptions, row: &Row<'_>, event_time: Timestamp, now: Timestamp) {
         if options.keeps_late_rows {
-            let behind_ms = now.millis() - event_time.millis();
+            let behind_ms = now.millis().saturating_sub(event_time.millis());
             let reason = format!("event time {event_time} is {behind_ms} ms behind stream time {now}");
             self.late.push(letter(row, reason));
         }
@@ -225,6 +225,11 @@ impl Core {
                 future => match (assigned.key(row), self.key_bytes_max()) {
                     (Some(key), limit) if key.len() > limit => {
                         format!("the key has {} bytes, the limit is {limit}", key.len())
+                    }
+                    (Some(key), _) if assigned.keys.is_some() && self.stage.is_some() && Some(key) != row.key() => {
+                        "the module has chosen another key than the record's, which would give a partial result for each \
+                         partition; add a `key` step with the same key before this step"
+                            .to_owned()
                     }
                     (key, _) => {
                         outcome.has_changed_keys |= assigned.keys.is_some() && key.is_some() && key != row.key();
