@@ -5,4 +5,5 @@ pub mod duration;
 pub mod file;
 pub mod plan;
 pub mod run;
+pub mod trial;
 pub mod yaml;

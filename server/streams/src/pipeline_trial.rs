@@ -271,6 +271,23 @@ impl<'a> PipelineTrial<'a> {
         Ok(())
     }
 
+    /// Gives a stage another deployment with the same input. Its tasks go on from their last commit, as after a crash.
+    ///
+    /// # Errors
+    /// If there is no such stage, or a task cannot take over its state.
+    pub fn redeploy(&mut self, name: &ProcessorName, deployment: &Deployment) -> Result<(), TrialError> {
+        let mut stages = self.stages.iter();
+        let stage = stages.position(|(known, it)| known == name && it.input == deployment.input);
+        let stage = stage.ok_or_else(|| TrialError(format!("no processor {name} reads {}", deployment.input)))?;
+        self.stages[stage].1 = deployment.clone();
+        for index in 0..self.runs.len() {
+            if self.runs[index].stage == stage {
+                self.crash(index)?;
+            }
+        }
+        Ok(())
+    }
+
     fn restore(
         &mut self,
         stage: usize,

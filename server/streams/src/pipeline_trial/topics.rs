@@ -33,7 +33,9 @@ impl TopicRecord {
         Some(Window { start, end })
     }
 
-    pub(super) fn size_bytes(&self) -> usize {
+    /// The size of its key, its value and the values of its headers.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
         let headers = self.headers.iter().map(|header| &header.value);
         let parts = [&self.key, &self.value].into_iter().chain(headers);
         parts.flatten().map(Bytes::len).sum()

@@ -1,0 +1,170 @@
+//! Runs a compiled pipeline in memory, with the tasks and the plugins of a node. Tests and previews use it.
+
+pub mod preview;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use bytes::Bytes;
+use model::causes::describe;
+use model::{PartitionIndex, Timestamp, TopicName};
+use plugin::stage::{LookupTable, StageSteps};
+use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Logs, Module, ProcessorName, Task, Transform};
+use streams::trial::TrialError;
+use streams::{DeadLetter, Definition, PipelineTrial, Plugin};
+
+use crate::run::{self, Resources};
+
+pub use streams::pipeline_trial::{TopicRecord, TrialSettings};
+
+/// The modules and the lookup tables that a node would give the tasks. A clone shares them.
+#[derive(Clone, Default)]
+pub struct Environment {
+    modules: Vec<Arc<dyn Module>>,
+    logs: Arc<Logs>,
+    tables: Arc<RwLock<BTreeMap<TopicName, Keys>>>,
+}
+
+type Keys = BTreeMap<Bytes, Versions>;
+/// The last record of a key in each partition. As on a node, the one with the latest timestamp counts.
+type Versions = BTreeMap<PartitionIndex, (Timestamp, Option<Bytes>)>;
+
+impl Environment {
+    #[must_use]
+    pub fn new(modules: Vec<Arc<dyn Module>>, logs: Arc<Logs>) -> Self {
+        let tables = Arc::default();
+        Environment { modules, logs, tables }
+    }
+
+    /// Appends a record to the topic of a lookup. Running tasks see it at once.
+    pub fn put(&self, topic: &TopicName, partition: PartitionIndex, record: &TopicRecord) {
+        let Some(key) = record.key.clone() else { return };
+        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let versions = tables.entry(topic.clone()).or_default().entry(key).or_default();
+        versions.insert(partition, (record.timestamp, record.value.clone()));
+    }
+
+    /// Starts the tasks of [compiled](crate::compile) stages.
+    ///
+    /// # Errors
+    /// If a module is missing, or refuses its configuration.
+    pub fn start<'a>(
+        &self,
+        stages: &[(ProcessorName, Deployment)],
+        settings: TrialSettings,
+    ) -> Result<PipelineTrial<'a>, TrialError> {
+        let environment = self.clone();
+        let start = move |name: &ProcessorName, deployment: &Deployment, partition: PartitionIndex| {
+            environment.start_task(name, deployment, partition)
+        };
+        PipelineTrial::new(stages, settings, Box::new(start))
+    }
+
+    fn start_task(
+        &self,
+        name: &ProcessorName,
+        deployment: &Deployment,
+        partition: PartitionIndex,
+    ) -> Result<(Plugin, StageSteps), String> {
+        let mut resources = self.resources(name, deployment, partition);
+        let steps = match &deployment.stage {
+            Some(stage) => run::steps(stage, &mut resources)?,
+            None => StageSteps::default(),
+        };
+        let plugin = match (run::state_plugin(deployment)?, deployment.module) {
+            (Some(plugin), _) => plugin,
+            (None, None) => Plugin::None,
+            (None, Some(digest)) => {
+                let definition = Definition::of(&deployment.operation).map_err(|error| describe(&error))?;
+                let started = Plugin::start(&definition, Some(self.module(digest)?), resources.settings);
+                started.map_err(|error| describe(&error))?
+            }
+        };
+        Ok((plugin, steps))
+    }
+
+    fn resources(&self, name: &ProcessorName, deployment: &Deployment, partition: PartitionIndex) -> TaskResources<'_> {
+        let settings = InstanceSettings {
+            task: Task {
+                application: "millstream".to_owned(),
+                processor: name.to_string(),
+                version: deployment.version.to_string(),
+                partition,
+                inputs: deployment.inputs().map(ToString::to_string).collect(),
+                outputs: vec![deployment.output.to_string()],
+                stores: Vec::new(),
+                attempt: 0,
+                replaying: false,
+            },
+            config: Arc::new(deployment.config.clone()),
+            limits: InstanceLimits::PROCESSOR,
+            logs: Arc::clone(&self.logs),
+            measurements: Arc::default(),
+        };
+        TaskResources {
+            environment: self,
+            settings,
+        }
+    }
+
+    fn module(&self, digest: Digest) -> Result<&dyn Module, String> {
+        match self.modules.iter().find(|it| it.info().digest == digest) {
+            Some(module) => Ok(&**module),
+            None => Err(format!("module {digest} is not loaded")),
+        }
+    }
+}
+
+/// The reason and the record of a dead letter, or of a late record.
+#[must_use]
+pub fn opened(letter: DeadLetter) -> (String, TopicRecord) {
+    let record = TopicRecord {
+        key: letter.key,
+        value: letter.value,
+        timestamp: letter.timestamp,
+        headers: letter.headers,
+    };
+    (letter.reason, record)
+}
+
+struct TaskResources<'a> {
+    environment: &'a Environment,
+    settings: InstanceSettings,
+}
+
+impl Resources for TaskResources<'_> {
+    fn transform(
+        &mut self,
+        _step: &str,
+        module: Digest,
+        config: &BTreeMap<String, String>,
+    ) -> Result<Box<dyn Transform>, String> {
+        let settings = InstanceSettings {
+            config: Arc::new(config.clone()),
+            ..self.settings.clone()
+        };
+        let started = self.environment.module(module)?.transform(settings);
+        started.map_err(|error| describe(&error))
+    }
+
+    fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String> {
+        let (environment, topic) = (self.environment.clone(), topic.clone());
+        Ok(Arc::new(Table { environment, topic }))
+    }
+}
+
+struct Table {
+    environment: Environment,
+    topic: TopicName,
+}
+
+impl LookupTable for Table {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        let tables = self.environment.tables.read().unwrap_or_else(PoisonError::into_inner);
+        let versions = tables.get(&self.topic)?.get(key)?;
+        let (_, value) = versions.values().max_by_key(|(timestamp, _)| *timestamp)?;
+        value.clone()
+    }
+}

@@ -1,0 +1,330 @@
+//! Shows some records after each step of a pipeline.
+//!
+//! A step without state takes what the one before has given. A step with state depends on the times of filtered records too, so the
+//! whole pipeline up to that step runs on the input, and closes all windows at its end.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::stage::Steps;
+use plugin::{BatchBuilder, CallError, Deployment, Module, Output, OutputRow, ProcessorName};
+use streams::trial::TrialError;
+
+use super::{Environment, TopicRecord, TrialSettings, opened};
+use crate::file::{FileError, Pipeline, ROUTES_MAX, StepInfo, distinct};
+use crate::run::steps_of;
+
+/// The most records in one list of a preview.
+pub const RECORDS_MAX: usize = 1_000;
+/// The size of the records of all steps together.
+const BYTES_MAX: usize = 16 << 20;
+
+/// What a preview runs on. The records of a partition are in the order of their offsets.
+#[derive(Default)]
+pub struct Sources {
+    pub input: Vec<Sample>,
+    /// The topics of lookups and joins.
+    pub others: BTreeMap<TopicName, Vec<Sample>>,
+    pub modules: Vec<Arc<dyn Module>>,
+    pub now: Timestamp,
+}
+
+/// A record with its place, or with that of the record which it was made of.
+#[derive(Clone, Debug)]
+pub struct Sample {
+    pub partition: PartitionIndex,
+    pub offset: Offset,
+    pub record: TopicRecord,
+}
+
+/// With errors, it has no records.
+#[derive(Debug, Default)]
+pub struct Preview {
+    pub errors: Vec<FileError>,
+    pub warnings: Vec<String>,
+    pub input: Vec<TopicRecord>,
+    /// If some are missing at the end, a warning says why.
+    pub steps: Vec<StepPreview>,
+}
+
+#[derive(Debug)]
+pub struct StepPreview {
+    pub step: StepInfo,
+    /// What goes on to the next step.
+    pub records: Vec<TopicRecord>,
+    /// The dead letters and the late records, each with its reason.
+    pub rejected: Vec<(String, TopicRecord)>,
+}
+
+impl Preview {
+    /// `stages` are those of the pipeline.
+    #[must_use]
+    pub fn of(
+        pipeline: &Pipeline,
+        stages: &[(ProcessorName, Deployment)],
+        sources: &Sources,
+        is_overdue: &dyn Fn() -> bool,
+    ) -> Self {
+        let mut run = Run {
+            pipeline,
+            stages,
+            sources,
+            environment: Environment::new(sources.modules.clone(), Arc::default()),
+            is_overdue,
+            size_bytes: 0,
+        };
+        run.load_tables();
+        let (mut warnings, mut steps, mut samples) = (pipeline.warnings(), Vec::new(), sources.input.clone());
+        for (step, written) in pipeline.steps().into_iter().zip(&pipeline.steps) {
+            let number = step.index + 1;
+            let mut flow = match run.step(step.index, &samples, &steps) {
+                Ok(flow) => flow,
+                Err(Halt::Start(reason)) => return Preview::refused(vec![FileError::new(written.at, reason)]),
+                Err(Halt::Run(reason)) => {
+                    warnings.push(format!("the preview stops at step {number}: {reason}"));
+                    break;
+                }
+            };
+            if flow.passed.len().max(flow.rejected.len()) > RECORDS_MAX {
+                warnings.push(format!(
+                    "step {number} has more than {RECORDS_MAX} records, and the preview shows only the first ones"
+                ));
+            }
+            flow.passed.truncate(RECORDS_MAX);
+            flow.rejected.truncate(RECORDS_MAX);
+            samples = flow.passed;
+            steps.push(StepPreview {
+                step,
+                records: records_of(&samples),
+                rejected: flow.rejected,
+            });
+        }
+        Preview {
+            errors: Vec::new(),
+            warnings,
+            input: records_of(&sources.input),
+            steps,
+        }
+    }
+
+    #[must_use]
+    pub fn refused(errors: Vec<FileError>) -> Self {
+        Preview {
+            errors,
+            ..Preview::default()
+        }
+    }
+}
+
+impl Sample {
+    /// The records as those of a new partition.
+    pub fn numbered(records: impl IntoIterator<Item = TopicRecord>) -> Vec<Sample> {
+        let sample = |(offset, record): (i64, TopicRecord)| Sample {
+            partition: PartitionIndex::new(0),
+            offset: Offset::new(offset),
+            record,
+        };
+        (0_i64..).zip(records).map(sample).collect()
+    }
+}
+
+struct Run<'a> {
+    pipeline: &'a Pipeline,
+    stages: &'a [(ProcessorName, Deployment)],
+    sources: &'a Sources,
+    environment: Environment,
+    is_overdue: &'a dyn Fn() -> bool,
+    size_bytes: usize,
+}
+
+/// What a step has made of its records.
+#[derive(Default)]
+struct Flow {
+    passed: Vec<Sample>,
+    rejected: Vec<(String, TopicRecord)>,
+}
+
+enum Halt {
+    /// A module has refused its configuration, as it would when the pipeline is applied.
+    Start(String),
+    Run(String),
+}
+
+impl From<TrialError> for Halt {
+    fn from(error: TrialError) -> Self {
+        Halt::Run(error.0)
+    }
+}
+
+impl Run<'_> {
+    fn load_tables(&self) {
+        for topic in distinct(self.stages.iter().flat_map(|(_, it)| it.lookup_topics())) {
+            for sample in self.sources.others.get(topic).into_iter().flatten() {
+                self.environment.put(topic, sample.partition, &sample.record);
+            }
+        }
+    }
+
+    fn step(&mut self, index: u16, samples: &[Sample], earlier: &[StepPreview]) -> Result<Flow, Halt> {
+        let stages = self.stages;
+        let state_of = |deployment: &Deployment| Some(deployment.stage.as_ref()?.state.as_ref()?.index);
+        if let Some(last) = stages.iter().position(|(_, it)| state_of(it) == Some(index)) {
+            return self.with_state(&stages[..=last], earlier);
+        }
+        let found = stages.iter().find_map(|(name, deployment)| {
+            let step = deployment.stage.as_ref()?.steps().find(|it| it.index == index)?;
+            Some((name, deployment, step))
+        });
+        let (name, deployment, step) = found.expect("each step is in a stage");
+        let time = self.pipeline.time.as_deref().filter(|_| index == 0);
+        let mut resources = self.environment.resources(name, deployment, PartitionIndex::new(0));
+        let mut steps = steps_of(time, std::slice::from_ref(step), &mut resources).map_err(Halt::Start)?;
+        self.without_state(&mut *steps, samples)
+    }
+
+    fn without_state(&mut self, steps: &mut dyn Steps, samples: &[Sample]) -> Result<Flow, Halt> {
+        let mut flow = Flow::default();
+        for siblings in samples.chunk_by(|one, next| (one.partition, one.offset) == (next.partition, next.offset)) {
+            let before = flow.passed.len();
+            for sample in siblings {
+                match apply(steps, sample)? {
+                    Ok(made) => {
+                        made.iter().try_for_each(|it| self.count(&it.record))?;
+                        flow.passed.extend(made);
+                    }
+                    // A task rejects the record as it was read, with all that `explode` has made of it.
+                    Err(reason) => {
+                        self.count(&sample.record)?;
+                        flow.passed.truncate(before);
+                        flow.rejected.push((reason, sample.record.clone()));
+                        break;
+                    }
+                }
+                if flow.passed.len() > RECORDS_MAX {
+                    return Ok(flow);
+                }
+                if (self.is_overdue)() {
+                    return Err(Halt::Run("it takes too long".to_owned()));
+                }
+            }
+        }
+        Ok(flow)
+    }
+
+    /// The step is that of the last stage.
+    fn with_state(&mut self, stages: &[(ProcessorName, Deployment)], earlier: &[StepPreview]) -> Result<Flow, Halt> {
+        let (mut stages, pipeline, sources) = (stages.to_vec(), self.pipeline, self.sources);
+        let (name, last) = stages.last_mut().expect("the step has a stage");
+        let name = name.clone();
+        last.output = pipeline.to().clone();
+        if let Some(stage) = &mut last.stage {
+            (stage.after, stage.writes_as) = (Vec::new(), None);
+        }
+        let mut inputs: BTreeMap<&TopicName, &Vec<Sample>> = sources.others.iter().collect();
+        inputs.retain(|topic, _| stages.iter().any(|(_, it)| it.input == **topic));
+        inputs.insert(pipeline.from(), &sources.input);
+
+        // A partition without a sample needs no task.
+        let partitions_of = |samples: &[Sample]| distinct(samples.iter().map(|it| it.partition));
+        let mut settings = TrialSettings {
+            now: sources.now,
+            ..TrialSettings::default()
+        };
+        for (&topic, &samples) in &inputs {
+            let count = u32::try_from(partitions_of(samples).len()).expect("a partition's number has 31 bits");
+            settings.partitions.insert(topic.clone(), count.max(1));
+        }
+        let started = self.environment.start(&stages, settings);
+        let mut trial = started.map_err(|error| Halt::Start(error.0))?;
+        trial.give_up_when(self.is_overdue);
+        for (topic, samples) in inputs {
+            let mut partitions = partitions_of(samples);
+            partitions.sort_unstable();
+            for (index, partition) in (0..).map(PartitionIndex::new).zip(partitions) {
+                for sample in samples.iter().filter(|it| it.partition == partition) {
+                    trial.push(topic, Some(index), sample.record.clone())?;
+                }
+            }
+        }
+        trial.finish()?;
+
+        let output = trial.take();
+        let results = output.records.into_iter().filter(|(topic, _)| topic == pipeline.to());
+        let letters = output.dead_letters.into_iter().map(|(_, letter)| opened(letter));
+        let late = output.late.into_iter().filter(|(processor, _)| *processor == name);
+        let mut rejected = not_shown(letters, earlier);
+        rejected.extend(late.map(|(_, letter)| opened(letter)));
+        rejected.truncate(RECORDS_MAX + 1);
+        let passed = Sample::numbered(results.map(|(_, record)| record).take(RECORDS_MAX + 1));
+        passed.iter().try_for_each(|it| self.count(&it.record))?;
+        rejected.iter().try_for_each(|(_, record)| self.count(record))?;
+        Ok(Flow { passed, rejected })
+    }
+
+    fn count(&mut self, record: &TopicRecord) -> Result<(), Halt> {
+        self.size_bytes += record.size_bytes();
+        match self.size_bytes <= BYTES_MAX {
+            true => Ok(()),
+            false => Err(Halt::Run(format!("its records exceed {} MiB", BYTES_MAX >> 20))),
+        }
+    }
+}
+
+/// The records that go on, or the reason for the rejection. A call has only one record, so a trap needs no search for its cause.
+fn apply(steps: &mut dyn Steps, sample: &Sample) -> Result<Result<Vec<Sample>, String>, Halt> {
+    let (partition, offset, record) = (sample.partition, sample.offset, &sample.record);
+    let headers = record
+        .headers
+        .iter()
+        .map(|it| (it.name.as_bytes(), it.value.as_deref()));
+    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    let mut builder = BatchBuilder::new(0, partition, offset);
+    let pushed = builder.push(offset, record.timestamp, key, value, headers);
+    pushed.map_err(|_| Halt::Run("a record is too large".to_owned()))?;
+    let batch = builder.finish();
+    let mut output = Output::of_rows(1 + ROUTES_MAX as u32, &batch);
+    let rejection = match steps.run(&batch, &mut output) {
+        Ok(mut stepped) => stepped.rejections.pop().map(|it| it.reason),
+        Err(CallError::Trap(trap)) => Some(trap.reason),
+        Err(failure) => return Err(Halt::Run(failure.to_string())),
+    };
+    let made = |row: OutputRow| Sample {
+        partition,
+        offset,
+        record: TopicRecord {
+            key: row.key,
+            value: row.value,
+            timestamp: row.timestamp.unwrap_or(record.timestamp),
+            headers: row.headers,
+        },
+    };
+    let passed = output.into_rows().into_iter().filter(|row| row.output == 0);
+    Ok(match rejection {
+        Some(reason) => Err(reason),
+        None => Ok(passed.map(made).collect()),
+    })
+}
+
+/// Leaves out the dead letters of the earlier steps.
+fn not_shown(
+    letters: impl Iterator<Item = (String, TopicRecord)>,
+    earlier: &[StepPreview],
+) -> Vec<(String, TopicRecord)> {
+    let mut shown: BTreeMap<&str, usize> = BTreeMap::new();
+    for (reason, _) in earlier.iter().flat_map(|it| &it.rejected) {
+        *shown.entry(reason.as_str()).or_default() += 1;
+    }
+    let mut others = Vec::new();
+    for (reason, record) in letters {
+        match shown.get_mut(reason.as_str()) {
+            Some(count) if *count > 0 => *count -= 1,
+            _ => others.push((reason, record)),
+        }
+    }
+    others
+}
+
+fn records_of(samples: &[Sample]) -> Vec<TopicRecord> {
+    samples.iter().map(|it| it.record.clone()).collect()
+}
