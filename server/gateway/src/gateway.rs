@@ -117,7 +117,7 @@ pub(crate) struct Shared {
     pub(crate) transactional_producers: ProducerPool,
     pub(crate) consumers: Consumers,
     pub(crate) plugins: Arc<Plugins>,
-    /// Lets one test of a processor run at a time.
+    /// Lets one test of a processor, or one preview of a pipeline, run at a time.
     pub(crate) trials: Arc<Mutex<()>>,
     pub(crate) monitor: Arc<Monitor>,
     /// The serdes and partitioners bound to topics.

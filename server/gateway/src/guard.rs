@@ -122,6 +122,7 @@ fn needs_plugins(route: &str) -> bool {
     [
         "/api/v1/modules",
         "/api/v1/pipeline-plan",
+        "/api/v1/pipeline-preview",
         "/api/v1/pipelines",
         "/api/v1/processors",
         "/api/v1/stats/processors",

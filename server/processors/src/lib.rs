@@ -27,6 +27,7 @@ mod modules;
 mod owner;
 mod pipelines;
 mod plugins;
+mod previews;
 mod recent_lookup;
 mod reporter;
 mod reports;
@@ -44,5 +45,6 @@ pub use changes::{
 pub use committer::{Committer, Committing};
 pub use error::{Error, Refusal, blocking};
 pub use plugins::Plugins;
+pub use previews::PipelineDraft;
 pub use runtime::{Runtime, RuntimeParts};
 pub use worker::{Worker, WorkerError, WorkerParts};

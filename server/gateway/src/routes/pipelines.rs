@@ -1,6 +1,7 @@
 //! Routes to apply, read, pause, resume, replay and delete pipelines.
 
 pub(super) mod plan;
+pub(super) mod preview;
 pub(super) mod status;
 
 use std::collections::BTreeMap;

@@ -51,6 +51,7 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
             Rule::InBody if route.path.ends_with("/pipeline-plan") => {
                 json!({"text": json!({"pipelines": {"new": pipeline}}).to_string()})
             }
+            Rule::InBody if route.path.ends_with("/pipeline-preview") => json!({"text": pipeline.to_string()}),
             Rule::InBody if route.path.starts_with("/api") => json!({"name": "new"}),
             Rule::InBody => json!({"topic_name": "new"}),
             _ => Value::Null,

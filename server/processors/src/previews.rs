@@ -1,0 +1,284 @@
+//! Tries the text of a pipeline on records of its topics, which it reads as the caller. It writes nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{CallContext, Client, FetchLimits, Start};
+use model::record_batch::Record;
+use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
+use pipeline::compile::{Compiled, compile};
+use pipeline::file::{FILE_BYTES_MAX, FileError, Pipeline};
+use pipeline::trial::TopicRecord;
+use pipeline::trial::preview::{Preview, Sample, Sources};
+use pipeline::yaml;
+use plugin::error::lossy;
+use plugin::{Digest, Header};
+use security::Operation;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::{Instant, timeout_at};
+
+use crate::error::{Error, blocking};
+use crate::plugins::Plugins;
+
+const READ_TIME_MAX: Duration = Duration::from_secs(10);
+const RUN_TIME_MAX: Duration = Duration::from_secs(10);
+/// The name of a pipeline that has none yet.
+const NAME_DEFAULT: &str = "preview";
+/// The latest records of the input that are tried. The newest one always is.
+const INPUT_RECORDS_MAX: usize = 100;
+const INPUT_BYTES_MAX: usize = 1 << 20;
+/// The records from which they are chosen.
+const INPUT: Extent = Extent {
+    start: Start::Last(INPUT_RECORDS_MAX as u64),
+    partitions_max: 8,
+    records_max: 8 * INPUT_RECORDS_MAX,
+    bytes_max: 8 * INPUT_BYTES_MAX,
+};
+/// The topics of all lookups and joins share these records and bytes.
+const OTHERS: Extent = Extent {
+    start: Start::Earliest,
+    partitions_max: 64,
+    records_max: 50_000,
+    bytes_max: 16 << 20,
+};
+/// The partners of a stream's latest records are at the end of the other stream.
+const STREAM_START: Start = Start::Last(1_000);
+
+/// A pipeline to try.
+pub struct PipelineDraft {
+    pub name: Option<String>,
+    pub text: String,
+    /// The module for each path in the text.
+    pub modules: BTreeMap<String, Digest>,
+    /// Without any, the latest records of `from` are tried.
+    pub records: Vec<TopicRecord>,
+}
+
+impl Plugins {
+    /// `turn` is held until the work has ended. A request that is cancelled ends it early.
+    ///
+    /// # Errors
+    /// If the caller may not read a topic of the pipeline, or a topic or a module cannot be read.
+    pub async fn preview_pipeline(
+        self: &Arc<Self>,
+        caller: &CallContext,
+        mut draft: PipelineDraft,
+        turn: OwnedMutexGuard<()>,
+    ) -> Result<Preview, Error> {
+        let (plugins, records) = (self.clone(), std::mem::take(&mut draft.records));
+        let (checked, turn) = blocking(move || (draft.check(&plugins), turn)).await?;
+        let (pipeline, compiled) = match checked {
+            Ok(checked) => checked,
+            Err(errors) => return Ok(Preview::refused(errors)),
+        };
+        for topic in &compiled.inputs {
+            self.client.authorize(caller, Operation::Read, topic)?;
+        }
+        let mut reader = Reader {
+            client: &self.client,
+            caller,
+            until: Instant::now() + READ_TIME_MAX,
+            warnings: Vec::new(),
+        };
+        let input = match records.is_empty() {
+            true => latest(reader.read(pipeline.from(), INPUT).await?.samples),
+            false => Sample::numbered(records),
+        };
+        let others = reader.read_others(&compiled).await?;
+
+        let (plugins, request) = (self.clone(), Arc::new(()));
+        let waiting = Arc::downgrade(&request);
+        let run = move || -> Result<Preview, Error> {
+            let _turn = turn;
+            let mut sources = Sources {
+                input,
+                others,
+                modules: Vec::new(),
+                now: crate::clock::now(),
+            };
+            for digest in compiled.stages.iter().flat_map(|(_, stage)| stage.modules()) {
+                sources.modules.push(plugins.modules.load(&digest)?);
+            }
+            let started = std::time::Instant::now();
+            let is_overdue = || waiting.strong_count() == 0 || started.elapsed() > RUN_TIME_MAX;
+            Ok(Preview::of(&pipeline, &compiled.stages, &sources, &is_overdue))
+        };
+        let mut preview = blocking(run).await??;
+        drop(request);
+        preview.warnings.extend(reader.warnings);
+        Ok(preview)
+    }
+}
+
+impl PipelineDraft {
+    fn check(&self, plugins: &Plugins) -> Result<(Pipeline, Compiled), Vec<FileError>> {
+        let name = self.name.clone().or_else(|| name_in(&self.text));
+        let pipeline = Pipeline::parse(name.as_deref().unwrap_or(NAME_DEFAULT), self.text.as_bytes())?;
+        let module = |written: &str| {
+            let digest = written.parse::<Digest>().ok().or(self.modules.get(written).copied());
+            plugins.module(&digest?)
+        };
+        let compiled = compile(&pipeline, &module)?;
+        Ok((pipeline, compiled))
+    }
+}
+
+/// The name of the first pipeline, if the text is a whole file.
+fn name_in(text: &str) -> Option<String> {
+    let text = Some(text).filter(|it| it.len() <= FILE_BYTES_MAX)?;
+    let documents = yaml::load(&yaml::decode(text.as_bytes()).ok()?, FILE_BYTES_MAX).ok()?;
+    match &documents.first()?.get("pipelines")?.value.value {
+        yaml::Value::Map(entries) => Some(entries.first()?.name.clone()),
+        _ => None,
+    }
+}
+
+/// How much of a topic is read.
+#[derive(Clone, Copy)]
+struct Extent {
+    start: Start,
+    /// Empty partitions do not count.
+    partitions_max: usize,
+    records_max: usize,
+    bytes_max: usize,
+}
+
+/// One partition follows another.
+#[derive(Default)]
+struct Excerpt {
+    samples: Vec<Sample>,
+    size_bytes: usize,
+    is_partial: bool,
+}
+
+struct Reader<'a> {
+    client: &'a Client,
+    caller: &'a CallContext,
+    until: Instant,
+    warnings: Vec<String>,
+}
+
+impl Reader<'_> {
+    async fn read_others(&mut self, compiled: &Compiled) -> Result<BTreeMap<TopicName, Vec<Sample>>, Error> {
+        let mut starts: BTreeMap<TopicName, Start> = BTreeMap::new();
+        for (_, stage) in &compiled.stages {
+            starts.extend(stage.lookup_topics().map(|topic| (topic.clone(), OTHERS.start)));
+            match &stage.operation.join {
+                Some(join) if stage.operation.joins_table() => {
+                    starts.insert(join.with().clone(), OTHERS.start);
+                }
+                Some(join) => {
+                    starts.entry(join.with().clone()).or_insert(STREAM_START);
+                }
+                None => {}
+            }
+        }
+        let (count, mut others) = (starts.len(), BTreeMap::new());
+        for (topic, start) in starts {
+            let extent = Extent {
+                start,
+                records_max: OTHERS.records_max / count,
+                bytes_max: OTHERS.bytes_max / count,
+                ..OTHERS
+            };
+            let excerpt = self.read(&topic, extent).await?;
+            if excerpt.is_partial {
+                self.warnings.push(format!(
+                    "the preview has read only {} records of topic {topic}, so it can miss matches that the pipeline finds",
+                    excerpt.samples.len()
+                ));
+            }
+            others.insert(topic, excerpt.samples);
+        }
+        Ok(others)
+    }
+
+    async fn read(&mut self, topic: &TopicName, extent: Extent) -> Result<Excerpt, Error> {
+        let mut excerpt = Excerpt::default();
+        let ended = timeout_at(self.until, self.fill(topic, extent, &mut excerpt)).await;
+        let problem = match ended {
+            Ok(Ok(())) if excerpt.samples.is_empty() => "has no records",
+            Ok(Ok(())) => return Ok(excerpt),
+            Ok(Err(error)) if error.code() == ErrorCode::UnknownTopicOrPartition => "does not exist",
+            Ok(Err(error)) => return Err(error.into()),
+            Err(_) => "could not be read in time, so the preview lacks some of its records",
+        };
+        self.warnings.push(format!("topic {topic} {problem}"));
+        Ok(excerpt)
+    }
+
+    async fn fill(&self, topic: &TopicName, extent: Extent, excerpt: &mut Excerpt) -> Result<(), client::Error> {
+        let described = self.client.describe_topic(self.caller, topic).await?;
+        let limits = FetchLimits {
+            records_max: extent.records_max + 1,
+            ..FetchLimits::default()
+        };
+        let mut partitions = 0;
+        for found in described.partitions {
+            let (partition, mut start, before) = (topic.partition(found.index), extent.start, excerpt.samples.len());
+            // Each round adds a record.
+            loop {
+                let fetched = self.client.fetch(self.caller, &partition, start, &limits).await?;
+                let is_last = fetched.next >= fetched.end || fetched.records.is_empty();
+                start = Start::Offset(fetched.next);
+                for record in fetched.records {
+                    let has_room = excerpt.samples.len() < extent.records_max && excerpt.size_bytes < extent.bytes_max;
+                    if !has_room || partitions == extent.partitions_max {
+                        excerpt.is_partial = true;
+                        return Ok(());
+                    }
+                    let sample = sample(found.index, record);
+                    excerpt.size_bytes += sample.record.size_bytes();
+                    excerpt.samples.push(sample);
+                }
+                if is_last {
+                    break;
+                }
+            }
+            let count = (excerpt.samples.len() - before) as u64;
+            excerpt.is_partial |= matches!(extent.start, Start::Last(wanted) if count >= wanted);
+            partitions += usize::from(count > 0);
+        }
+        Ok(())
+    }
+}
+
+fn sample(partition: PartitionIndex, record: Record) -> Sample {
+    let headers = record.headers.into_iter().map(|header| Header {
+        name: lossy(&header.key).into_owned().into(),
+        value: header.value,
+    });
+    Sample {
+        partition,
+        offset: record.offset,
+        record: TopicRecord {
+            key: record.key,
+            value: record.value,
+            timestamp: record.timestamp,
+            headers: headers.collect(),
+        },
+    }
+}
+
+/// Merges the partitions by their timestamps, each in its own order, and keeps the end.
+fn latest(samples: Vec<Sample>) -> Vec<Sample> {
+    let mut merged: Vec<(Timestamp, Sample)> = Vec::new();
+    for sample in samples {
+        let (own, previous) = (sample.record.timestamp, merged.last());
+        let previous = previous.filter(|(_, it)| it.partition == sample.partition);
+        let time = previous.map_or(own, |(time, _)| own.max(*time));
+        merged.push((time, sample));
+    }
+    merged.sort_by_key(|(time, _)| *time);
+    let (mut kept, mut size_bytes) = (Vec::new(), 0);
+    while kept.len() < INPUT_RECORDS_MAX
+        && size_bytes < INPUT_BYTES_MAX
+        && let Some((_, sample)) = merged.pop()
+    {
+        size_bytes += sample.record.size_bytes();
+        kept.push(sample);
+    }
+    kept.reverse();
+    kept
+}
