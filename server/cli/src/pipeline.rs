@@ -1,8 +1,9 @@
-//! `plan`, `apply` and `pipeline`: manage pipelines through a node's HTTP API.
+//! `plan`, `apply` and `pipeline`: manage pipelines through a node's HTTP API. Only `pipeline test` needs no node.
 
 mod apply;
 mod file;
 mod show;
+mod test;
 
 use std::time::Duration;
 
@@ -47,6 +48,7 @@ enum Verb {
         #[command(flatten)]
         pipeline: Named,
     },
+    Test(test::TestArgs),
     /// Pause a pipeline. State and positions are kept.
     Pause {
         #[command(flatten)]
@@ -83,8 +85,12 @@ struct Named {
 }
 
 pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Result<()> {
-    let api = args.api.client(cluster).await?;
+    let api = match &args.verb {
+        Verb::Test(args) => return test::run(args),
+        _ => args.api.client(cluster).await?,
+    };
     match args.verb {
+        Verb::Test(_) => unreachable!("it needs no node and has run above"),
         Verb::List { output } => {
             let found = api.get("/api/v1/pipelines").await?;
             let rows = items(&found["pipelines"]);

@@ -11,7 +11,7 @@ mod logs;
 mod operation;
 mod reprocess;
 pub(crate) mod show;
-mod test;
+pub(crate) mod test;
 
 use std::path::PathBuf;
 

@@ -1,15 +1,18 @@
-"""The routes and the commands that plan, apply and manage pipelines. What their steps compute is tested elsewhere."""
+"""The routes and the commands that plan, apply, try and manage pipelines. What their steps compute is tested elsewhere."""
 
 import contextlib
 import hashlib
 import json
 import pathlib
 import secrets
+import shutil
 import subprocess
 import tempfile
+import textwrap
 
 import server
 from api import JSON, TOPICS, base, call, case, connection, own_node, read, records, topic, wait_ready, write
+from plugin_files import send_module
 
 YAML = {"content-type": "application/yaml"}
 COMMAND_SECONDS_MAX = 200
@@ -351,3 +354,97 @@ def an_interrupted_change_is_a_fault_until_the_next_apply():
             assert totals.put().status in (200, 201)
         totals.pay(1)
         assert (totals.results(), totals.status()["faults"]) == ({"ada": 16}, [])
+
+
+def preview(text, **fields):
+    return call("POST", "/api/v1/pipeline-preview", {"text": text, **fields}, ok=200).json
+
+
+def shown(samples):
+    return [(it["key"], json.loads(it["value"])) for it in samples]
+
+
+@case
+def a_preview_shows_the_records_after_each_step_and_changes_nothing():
+    name, kept = new_name(), {"retention.ms": "-1"}
+    orders, users, rates = topic(2, **kept), topic(2, **{"cleanup.policy": "compact"}), topic(3, **kept)
+    amounts = [{"amount": 1000}] * 50 + [{"amount": 0}] * 97 + [{"amount": 2}, {}, {"amount": 3}]
+    write(orders, [{"partition": n % 2, "key": "ada", "value": it, "timestamp": 60_000 + n} for n, it in enumerate(amounts)])
+    write(users, [{"key": "ada", "value": "Paris"}, {"key": "ada", "value": "London"}])
+    write(rates, [{"key": "ada", "value": 10, "timestamp": 0}])
+    fields = {"total": "sum(value.amount * value.rate)"}
+    steps = [
+        {"filter": "value.amount > 0"},
+        {"join": {"topic": rates, "as": "rate"}},
+        {"aggregate": {"window": {"type": "tumbling", "size": "1m"}, "emit": "final", "fields": fields}},
+        {"lookup": {"topic": users, "key": "key", "as": "city"}},
+    ]
+    text = json.dumps({"pipelines": {name: {"from": orders, "steps": steps, "to": f"{name}-out"}}}, indent=1)
+    found = preview(text)
+    assert found["errors"] == [] and [it["timestamp_ms"] for it in found["input"]] == list(range(60_050, 60_150)), found
+    counts = [(it["kind"], len(it["records"]), len(it["rejected"])) for it in found["steps"]]
+    assert counts == [("filter", 2, 1), ("join", 2, 0), ("aggregate", 1, 0), ("lookup", 1, 0)], found
+    [rejected], [result] = found["steps"][0]["rejected"], found["steps"][3]["records"]
+    assert "amount" in rejected["reason"] and rejected["record"]["value"] == "{}", rejected
+    assert shown([result]) == [("ada", {"total": 50, "city": "London"})], result
+    assert result["window"] == {"start_ms": 60_000, "end_ms": 120_000}, result
+    assert [it.split()[:2] for it in found["warnings"]] == [["step", "join"], ["step", "aggregate"]], found["warnings"]
+
+    found = preview(text, name=name, records=[{"key": "ada", "value": '{"amount":7}'}, {"key": "bea", "value": '{"amount":1}'}])
+    assert shown(found["steps"][3]["records"]) == [("ada", {"total": 70, "city": "London"})], found
+    assert topics_of(name) == {} and call("GET", f"/api/v1/pipelines/{name}").status == 404
+
+
+@case
+def a_preview_names_mistakes_and_topics_that_are_missing_empty_or_too_large():
+    missing, empty, large = new_name(), topic(), topic()
+    text = f"from: {missing}\nsteps:\n  - lookup: {{ topic: {empty}, key: key, as: row }}\nto: out\n"
+    found = preview(text.replace("lookup", "lokup"))
+    assert [(it["line"], it["column"]) for it in found.pop("errors")] == [(3, 5)]
+    assert found == {"warnings": [], "input": [], "steps": []}, found
+    found = preview(text)
+    assert found["warnings"] == [f"topic {missing} does not exist", f"topic {empty} has no records"], found
+    assert (found["errors"], found["input"], found["steps"][0]["records"], topics_of(missing)) == ([], [], [], {}), found
+    body = {"text": text, "records": [{"timestamp_ms": -1}]}
+    call("POST", "/api/v1/pipeline-preview", body).problem(422, "invalid_field")
+
+    # A hundred lookups leave 500 records for each of their topics.
+    write(large, [{"key": str(n), "value": n} for n in range(501)])
+    tables = [large, *(f"{missing}-{n}" for n in range(99))]
+    steps = [{"lookup": {"topic": it, "key": "key", "as": "row"}} for it in tables]
+    given = [{"key": key, "value": "{}"} for key in ("499", "500")]
+    found = preview(json.dumps({"from": empty, "steps": steps, "to": "out"}), records=given)
+    assert shown(found["steps"][0]["records"]) == [("499", {"row": 499}), ("500", {"row": None})], found["steps"][0]
+    assert any(f"only 500 records of topic {large}" in it for it in found["warnings"]), found["warnings"]
+
+
+MODULE_STEPS = """\
+from: logs
+steps:
+  - wasm: { module: modules/route.wasm, config: { text: ERROR } }
+  - aggregate: { window: { type: tumbling, size: 1m }, emit: final, module: window-aggregates, config: { aggregate: count } }
+to: errors
+"""
+
+
+@case
+def modules_run_in_a_preview_and_in_a_test_without_a_node():
+    rows = [{"key": "web", "value": it} for it in ('"ERROR a"', '"INFO b"', '"ERROR c"', None)]
+    files = {"modules/route.wasm": "route-by-text", "window-aggregates": "window-aggregates"}
+    modules = {path: send_module((server.ROOT / f"demo/{name}.wasm").read_bytes()) for path, name in files.items()}
+    found = preview(MODULE_STEPS, modules=modules, records=rows)
+    assert shown(found["steps"][1]["records"]) == [("web", 2)] and len(found["steps"][0]["rejected"]) == 1, found
+    assert [it["line"] for it in preview(MODULE_STEPS, records=rows)["errors"]] == [3, 4]
+    [error] = preview(MODULE_STEPS.replace("ERROR", "ERROR, others: keep"), modules=modules, records=rows)["errors"]
+    assert error["line"] == 3 and "drop or route" in error["message"], error
+
+    with tempfile.TemporaryDirectory() as directory:
+        path = pathlib.Path(directory) / "errors.yaml"
+        path.write_text("pipelines:\n  errors:\n" + textwrap.indent(MODULE_STEPS, "    "))
+        (path.parent / "modules").mkdir()
+        shutil.copy(server.ROOT / "demo/route-by-text.wasm", path.parent / "modules/route.wasm")
+        steps = [{"send": rows, "expect": [{"key": "web", "value": 2}], "rejected": ["the value is null"]}]
+        tests = [{"name": "counts", "steps": steps}, {"name": "forgets", "steps": [{"send": rows[:1]}]}]
+        path.with_name("errors.test.yaml").write_text(json.dumps({"tests": tests}))
+        report, _ = millstream("pipeline", "test", path, code=1)
+        assert report.startswith("ok counts\nFAILED forgets\n") and '+ { key: "web", value: "1"' in report, report

@@ -1,8 +1,11 @@
 //! `wasm test COMPONENT FILE…`: runs a plugin against YAML files of rows and expected results, without a node.
+//!
+//! `pipeline test` shares the format and the report. Its part is in [`pipelines`].
 
 mod difference;
 mod document;
 mod file;
+pub(crate) mod pipelines;
 mod records;
 mod runner;
 
@@ -17,7 +20,8 @@ use plugin::host::MODULE_BYTES_MAX;
 use plugin::logs::KEPT_ENTRIES_MAX;
 use plugin::{Host, Logs, Module};
 
-use self::file::Test;
+use self::difference::Results;
+use self::file::{Step, Test};
 use self::runner::Runner;
 use crate::output::{counted, ignore_closed_pipe, print_line};
 
@@ -47,17 +51,26 @@ pub(crate) struct TestArgs {
     files: Vec<PathBuf>,
 }
 
+/// A plugin or a pipeline that has been started for one test.
+trait Run {
+    fn run(&mut self, step: &Step) -> anyhow::Result<Results>;
+}
+
 pub(super) fn run(args: &TestArgs) -> anyhow::Result<()> {
     // The files come first, because compiling a component can take many seconds.
-    let mut tests = Vec::new();
-    for path in &args.files {
-        tests.extend(read_tests(path).with_context(|| format!("reading {}", path.display()))?);
-    }
+    let tests = read_tests(&args.files, file::parse)?;
     let module = load(&args.component).with_context(|| format!("loading {}", args.component.display()))?;
+    report(&tests, |deployment, logs| {
+        Runner::start(module.as_ref(), deployment, logs)
+    })
+}
+
+/// Runs the tests, and prints the outcome of each.
+fn report<S, R: Run>(tests: &[Test<S>], start: impl Fn(&S, &Arc<Logs>) -> anyhow::Result<R>) -> anyhow::Result<()> {
     let mut failed = 0;
-    for test in &tests {
+    for test in tests {
         let logs = Arc::new(Logs::new());
-        let mut lines = problems(module.as_ref(), test, &logs);
+        let mut lines = problems(start(&test.subject, &logs), test);
         let verdict = if lines.is_empty() { "ok" } else { "FAILED" };
         if !lines.is_empty() {
             failed += 1;
@@ -81,8 +94,8 @@ pub(super) fn run(args: &TestArgs) -> anyhow::Result<()> {
 }
 
 /// Runs a test up to its first failing step. No lines mean that it passed.
-fn problems(module: &dyn Module, test: &Test, logs: &Arc<Logs>) -> Vec<String> {
-    let started = Runner::start(module, &test.deployment, logs).map_err(|error| format!("{error:#}"));
+fn problems<S>(started: anyhow::Result<impl Run>, test: &Test<S>) -> Vec<String> {
+    let started = started.map_err(|error| format!("{error:#}"));
     let mut runner = match (started, &test.start_error) {
         (Ok(runner), None) => runner,
         (Err(error), Some(part)) if error.contains(part) => return Vec::new(),
@@ -102,8 +115,13 @@ fn problems(module: &dyn Module, test: &Test, logs: &Arc<Logs>) -> Vec<String> {
     Vec::new()
 }
 
-fn read_tests(path: &Path) -> anyhow::Result<Vec<Test>> {
-    file::parse(&read(path, FILE_BYTES_MAX)?)
+fn read_tests<T>(paths: &[PathBuf], parse: impl Fn(&[u8]) -> anyhow::Result<Vec<T>>) -> anyhow::Result<Vec<T>> {
+    let mut tests = Vec::new();
+    for path in paths {
+        let parsed = read(path, FILE_BYTES_MAX).and_then(|bytes| parse(&bytes));
+        tests.extend(parsed.with_context(|| format!("reading {}", path.display()))?);
+    }
+    Ok(tests)
 }
 
 fn load(path: &Path) -> anyhow::Result<Arc<dyn Module>> {

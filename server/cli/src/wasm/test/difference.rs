@@ -9,6 +9,8 @@ pub(super) struct Results {
     pub(super) written: Vec<Record>,
     /// The reason of each rejected row.
     pub(super) rejected: Vec<String>,
+    /// Only a pipeline's are compared.
+    pub(super) late: Vec<Record>,
     /// Rows that the task skipped. They are not compared, but they often explain a difference.
     pub(super) skipped: Vec<String>,
 }
@@ -19,11 +21,29 @@ pub(super) fn between(step: &Step, results: &Results) -> Vec<String> {
     let mut lines = align(&expected, &written, |expected, written| expected.matches(written), "");
     let contains = |part: &String, reason: &String| reason.contains(part.as_str());
     lines.extend(align(&step.rejected, &results.rejected, contains, "rejected: "));
+    lines.extend(align(&step.late, &results.late, Record::matches, "late: "));
     if lines.iter().all(|line| line.starts_with(' ')) {
         return Vec::new();
     }
     lines.extend(results.skipped.iter().map(|note| format!("skipped: {note}")));
     lines
+}
+
+/// Puts items into the expected order, but none before an earlier one with which it `has_order`.
+pub(super) fn arranged<T>(
+    expected: &[T],
+    mut found: Vec<T>,
+    matches: impl Fn(&T, &T) -> bool,
+    has_order: impl Fn(&T, &T) -> bool,
+) -> Vec<T> {
+    let mut arranged = Vec::new();
+    for item in expected {
+        let is_free = |index: usize| !found[..index].iter().any(|earlier| has_order(earlier, &found[index]));
+        let index = (0..found.len()).find(|&index| matches(item, &found[index]) && is_free(index));
+        arranged.extend(index.map(|index| found.remove(index)));
+    }
+    arranged.extend(found);
+    arranged
 }
 
 fn by_output(records: &[Record]) -> Vec<&Record> {
@@ -73,13 +93,15 @@ mod tests {
             send: Vec::new(),
             expect: records(expected),
             rejected: parts,
+            late: Vec::new(),
+            ends_input: false,
         };
         between(
             &step,
             &Results {
                 written: records(written),
                 rejected,
-                skipped: Vec::new(),
+                ..Results::default()
             },
         )
     }

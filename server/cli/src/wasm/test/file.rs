@@ -16,12 +16,24 @@ const OPERATION_FIELDS: &[&str] = &["window", "emit", "emit_interval_ms", "join"
 
 /// One test. It starts with an empty state.
 #[derive(Debug)]
-pub(super) struct Test {
+pub(super) struct Test<S> {
     pub(super) name: String,
-    pub(super) deployment: Deployment,
+    pub(super) subject: S,
     /// A part of the error with which the plugin must refuse to start.
     pub(super) start_error: Option<String>,
     pub(super) steps: Vec<Step>,
+}
+
+/// What a test runs: a plugin's deployment, or a pipeline.
+pub(super) trait Subject {
+    /// The field that gives it, in a test or for the whole file.
+    const FIELD: &'static str;
+    /// The test of a pipeline has an end that closes all windows, and names its late records.
+    const IS_PIPELINE: bool;
+
+    fn input(&self, node: &Node<'_>) -> anyhow::Result<Record>;
+
+    fn expected(&self, node: &Node<'_>) -> anyhow::Result<Record>;
 }
 
 #[derive(Debug)]
@@ -41,29 +53,60 @@ pub(super) struct Step {
     pub(super) expect: Vec<Record>,
     /// A part of each rejected row's reason.
     pub(super) rejected: Vec<String>,
+    pub(super) late: Vec<Record>,
+    /// All windows close after the rows.
+    pub(super) ends_input: bool,
 }
 
-pub(super) fn parse(bytes: &[u8]) -> anyhow::Result<Vec<Test>> {
+impl Subject for Deployment {
+    const FIELD: &'static str = "deployment";
+    const IS_PIPELINE: bool = false;
+
+    fn input(&self, node: &Node<'_>) -> anyhow::Result<Record> {
+        let row = Record::input(node, &[])?;
+        let has_side = row.topic == 0 || self.operation.join.is_some();
+        ensure!(has_side, node.error("only a join has a right side"));
+        Ok(row)
+    }
+
+    fn expected(&self, node: &Node<'_>) -> anyhow::Result<Record> {
+        Record::expected(node, &[])
+    }
+}
+
+pub(super) fn parse(bytes: &[u8]) -> anyhow::Result<Vec<Test<Deployment>>> {
+    parse_with(bytes, deployment)
+}
+
+/// `subject` gets a test, and the values of [`Subject::FIELD`] in that test and in the file.
+pub(super) fn parse_with<S: Subject>(
+    bytes: &[u8],
+    subject: impl Fn(&Node<'_>, &[Node<'_>]) -> anyhow::Result<S>,
+) -> anyhow::Result<Vec<Test<S>>> {
     let document = document::load(bytes)?;
     let root = Node::root(&document);
-    root.allow(&["deployment", "tests"])?;
-    let tests = root.list("tests", |node| test(node, root.get("deployment")))?;
+    root.allow(&[S::FIELD, "tests"])?;
+    let tests = root.list("tests", |node| {
+        node.allow(&["name", S::FIELD, "start_error", "steps"])?;
+        let layers: Vec<_> = node.get(S::FIELD).into_iter().chain(root.get(S::FIELD)).collect();
+        test(node, subject(node, &layers)?)
+    })?;
     ensure!(!tests.is_empty(), "the file has no tests");
     Ok(tests)
 }
 
-fn test<'a>(node: &Node<'a>, shared: Option<Node<'a>>) -> anyhow::Result<Test> {
-    node.allow(&["name", "deployment", "start_error", "steps"])?;
-    let layers: Vec<_> = node.get("deployment").into_iter().chain(shared).collect();
-    let deployment = deployment(node, &layers)?;
-    let mut time = 0;
+fn test<S: Subject>(node: &Node<'_>, subject: S) -> anyhow::Result<Test<S>> {
+    let (mut time, mut left) = (0, node.field("steps", Node::items)?.map_or(0, |steps| steps.len()));
     let test = Test {
         name: node
             .field("name", Node::text)?
             .ok_or_else(|| node.error("a test needs a name"))?,
         start_error: node.field("start_error", Node::text)?,
-        steps: node.list("steps", |node| step(node, &deployment, &mut time))?,
-        deployment,
+        steps: node.list("steps", |node| {
+            left -= 1;
+            step(node, &subject, &mut time, S::IS_PIPELINE && left == 0)
+        })?,
+        subject,
     };
     ensure!(
         test.steps.is_empty() == test.start_error.is_some(),
@@ -132,27 +175,29 @@ fn with_defaults(name: &str, mut value: Value) -> Value {
 }
 
 /// `time` is that of the test's previous row.
-fn step(node: &Node<'_>, deployment: &Deployment, time: &mut i64) -> anyhow::Result<Step> {
-    node.allow(&["wait", "send", "expect", "rejected"])?;
+fn step<S: Subject>(node: &Node<'_>, subject: &S, time: &mut i64, ends_input: bool) -> anyhow::Result<Step> {
+    let mut fields = vec!["wait", "send", "expect", "rejected"];
+    fields.extend(S::IS_PIPELINE.then_some("late"));
+    node.allow(&fields)?;
     let wait_ms = node.field("wait", |wait| {
         duration_argument(&wait.text()?).map_err(|error| wait.error(error))
     })?;
     let send = node.list("send", |node| {
-        let mut row = Record::input(node)?;
-        let has_side = row.topic == 0 || deployment.operation.join.is_some();
-        ensure!(has_side, node.error("only a join has a right side"));
+        let mut row = subject.input(node)?;
         *time = *row.time.get_or_insert(*time);
         Ok(row)
     })?;
     ensure!(
-        wait_ms.is_some() || !send.is_empty(),
+        wait_ms.is_some() || !send.is_empty() || ends_input,
         node.error("a step needs send or wait; put expect and rejected in the step that causes them")
     );
     Ok(Step {
         wait_ms: wait_ms.unwrap_or(0),
         send,
-        expect: node.list("expect", Record::expected)?,
+        expect: node.list("expect", |node| subject.expected(node))?,
         rejected: node.list("rejected", Node::text)?,
+        late: node.list("late", |node| Record::expected(node, &[]))?,
+        ends_input,
     })
 }
 
@@ -165,8 +210,8 @@ mod tests {
         let text = "\u{feff}deployment:\r\n  config: {a: 1}\r\n  window: {type: global}\r\ntests:\r\n- name: n\r\n  \
             deployment: {config: {b: x}}\r\n  steps:\r\n  - send: [{}, {time: 2s}]\r\n  - send: [{}]\r\n";
         let test = parse(text.as_bytes()).unwrap().remove(0);
-        assert_eq!(test.deployment.config, BTreeMap::from([("b".into(), "x".into())]));
-        assert!(test.deployment.operation.window.is_some());
+        assert_eq!(test.subject.config, BTreeMap::from([("b".into(), "x".into())]));
+        assert!(test.subject.operation.window.is_some());
         let times: Vec<_> = test
             .steps
             .iter()

@@ -27,6 +27,8 @@ pub(super) enum Data {
 pub(super) struct Record {
     /// The index of the input or the output.
     pub(super) topic: u32,
+    /// The name of a pipeline's output, for the report.
+    pub(super) topic_name: Option<String>,
     pub(super) key: Option<Data>,
     pub(super) value: Option<Data>,
     pub(super) time: Option<i64>,
@@ -34,8 +36,9 @@ pub(super) struct Record {
 }
 
 impl Record {
-    pub(super) fn input(node: &Node<'_>) -> anyhow::Result<Self> {
-        node.allow(INPUT_FIELDS)?;
+    /// The caller reads the `other_fields`.
+    pub(super) fn input(node: &Node<'_>, other_fields: &[&str]) -> anyhow::Result<Self> {
+        node.allow(&[INPUT_FIELDS, other_fields].concat())?;
         let side = node.field("side", |side| match side.text()?.as_str() {
             "left" => Ok(0),
             "right" => Ok(1),
@@ -44,8 +47,8 @@ impl Record {
         Record::parse(node, side)
     }
 
-    pub(super) fn expected(node: &Node<'_>) -> anyhow::Result<Self> {
-        node.allow(EXPECTED_FIELDS)?;
+    pub(super) fn expected(node: &Node<'_>, other_fields: &[&str]) -> anyhow::Result<Self> {
+        node.allow(&[EXPECTED_FIELDS, other_fields].concat())?;
         let output = node.field("output", |output| {
             let index = output.scalar().and_then(|index| u32::try_from(index.as_i64()?).ok());
             index.ok_or_else(|| output.error("expected the index of an output, such as 1"))
@@ -60,6 +63,7 @@ impl Record {
             .map(|(name, value)| Ok((name, Data::parse(&value)?)));
         Ok(Record {
             topic: topic.unwrap_or(0),
+            topic_name: None,
             key: Data::part(node, "key")?,
             value: Data::part(node, "value")?,
             time: node.field("time", time)?,
@@ -89,7 +93,10 @@ impl Record {
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = Vec::new();
-        fields.extend((self.topic != 0).then(|| format!("output: {}", self.topic)));
+        fields.extend((self.topic != 0).then(|| match &self.topic_name {
+            Some(name) => format!("topic: \"{name}\""),
+            None => format!("output: {}", self.topic),
+        }));
         for (name, data) in [("key", &self.key), ("value", &self.value)] {
             fields.extend(data.as_ref().map(|data| data.shown(name)));
         }
@@ -201,7 +208,7 @@ mod tests {
     use super::*;
 
     fn expected(text: &str) -> Record {
-        Record::expected(&Node::root(&load(text.as_bytes()).unwrap())).unwrap()
+        Record::expected(&Node::root(&load(text.as_bytes()).unwrap()), &[]).unwrap()
     }
 
     #[test]

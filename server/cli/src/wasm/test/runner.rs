@@ -10,6 +10,7 @@ use streams::emit::window_headers;
 use streams::trial::Trial;
 use streams::{Definition, Emit, Plugin, Refusal, Refused, ResultRow, TaskOptions};
 
+use super::Run;
 use super::difference::Results;
 use super::file::{Deployment, Step};
 use super::records::{Data, Record};
@@ -58,7 +59,26 @@ impl Runner {
         Ok(Runner { subject, offsets })
     }
 
-    pub(super) fn run(&mut self, step: &Step) -> anyhow::Result<Results> {
+    /// `rows` are of one input.
+    fn batch(&mut self, rows: &[Record]) -> anyhow::Result<Batch> {
+        let input = rows.first().map_or(0, |row| row.topic);
+        let offset = &mut self.offsets[input as usize];
+        let mut batch = BatchBuilder::new(input, PARTITION, *offset);
+        for row in rows {
+            let [key, value] = [&row.key, &row.value].map(|part| part.as_ref().and_then(Data::bytes));
+            let headers = row.headers.iter().map(|(name, value)| (name.as_bytes(), value.bytes()));
+            let time = Timestamp::from_millis(row.time.unwrap_or(0));
+            batch
+                .push(*offset, time, key, value, headers)
+                .context("the step sends too much")?;
+            *offset = offset.plus(1);
+        }
+        Ok(batch.finish())
+    }
+}
+
+impl Run for Runner {
+    fn run(&mut self, step: &Step) -> anyhow::Result<Results> {
         // The sides of a join arrive in the order of the file.
         let runs = step.send.chunk_by(|one, next| one.topic == next.topic);
         let batches = runs.map(|rows| self.batch(rows)).collect::<anyhow::Result<Vec<_>>>()?;
@@ -87,23 +107,6 @@ impl Runner {
             }
         }
         Ok(results)
-    }
-
-    /// `rows` are of one input.
-    fn batch(&mut self, rows: &[Record]) -> anyhow::Result<Batch> {
-        let input = rows.first().map_or(0, |row| row.topic);
-        let offset = &mut self.offsets[input as usize];
-        let mut batch = BatchBuilder::new(input, PARTITION, *offset);
-        for row in rows {
-            let [key, value] = [&row.key, &row.value].map(|part| part.as_ref().and_then(Data::bytes));
-            let headers = row.headers.iter().map(|(name, value)| (name.as_bytes(), value.bytes()));
-            let time = Timestamp::from_millis(row.time.unwrap_or(0));
-            batch
-                .push(*offset, time, key, value, headers)
-                .context("the step sends too much")?;
-            *offset = offset.plus(1);
-        }
-        Ok(batch.finish())
     }
 }
 
@@ -134,6 +137,7 @@ fn written(row: &ResultRow, emit: Option<Emit>) -> Record {
     let headers = of_window.iter().flatten().chain(&row.headers);
     Record {
         topic: row.output,
+        topic_name: None,
         key: Some(Data::of(row.key.as_deref())),
         value: Some(Data::of(row.value.as_deref())),
         time: Some(row.timestamp.millis()),
