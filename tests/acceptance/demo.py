@@ -9,7 +9,8 @@ Updates must cover every window. Final results must cover exactly the closed win
 
     model         Checks the model against windows recorded from Kafka Streams. Needs no node.
     command       `millstream demo` on its generated data, killed once and restarted: no row is missing or repeated, and
-                  the last value of each window matches the model.
+                  the last value of each window matches the model. So do those of its pipeline, and its consumer group
+                  commits.
     plain         No failures. Each result appears once and in order, read with a Java consumer, HTTP and the web UI.
                   A second deployment from the earliest offset gives the same results.
     out-of-order  Flights are hours late and prices are grouped by symbol, with and without grace. The node drops the
@@ -21,6 +22,7 @@ Updates must cover every window. Final results must cover exactly the closed win
 
 import argparse
 import datetime
+import decimal
 import json
 import pathlib
 import random
@@ -279,6 +281,7 @@ def command(run):
     wait_for_more_rows(run)
     run.kill_and_start()
     wait_for_more_rows(run)
+    wait_for_more_rides(run)
     run.server.stop()
     # Without the feeds, the topics stand still for the comparison.
     run.server.command = serve
@@ -296,7 +299,47 @@ def command(run):
         differences = [f"{field} is {found.get(field)}" for field in wanted if found.get(field) != wanted[field]]
         run.report.case(f"command: deployment of {name}", differences, f"{len(wanted)} fields")
     run.check([job for job in demo_jobs(flights, stocks) if job.emit == "update"], each_once=False, readers=["http"])
+    check_pipeline(run)
     run.server.stop()
+
+
+def wait_for_more_rides(run):
+    """Waits until the feed has written a ride, and the group has committed some."""
+
+    def has_committed():
+        group = run.api.get_or_none("/api/v1/groups/ride-archive")
+        return group and any(it["committed"] for it in group["offsets"])
+
+    wait_until(has_committed, "the consumer group has committed rides")
+    count = sum(run.api.ends("rides"))
+    wait_until(lambda: sum(run.api.ends("rides")) > count, "the feed has written a ride")
+
+
+def consumed(run, topic, fraction=decimal.Decimal):
+    """The key and the value of each record."""
+    wait_until(lambda: run.api.ends(topic), f"{topic} has leaders")
+    consume = [harness.binary(), "-b", run.server.bootstrap, "topic", "consume", topic, "--exit", "--json"]
+    records = map(json.loads, subprocess.check_output(consume, timeout=processing.WAIT_SECONDS_MAX).splitlines())
+    return [(it["key"], json.loads(it["value"], parse_float=fraction)) for it in records]
+
+
+def check_pipeline(run):
+    path = "/api/v1/pipelines/electric-rides/status"
+    wait_until(lambda: run.api.get(path)["lag"] == 0, "the pipeline has no lag")
+    stations, wanted = dict(consumed(run, "stations")), {}
+    for _, ride in consumed(run, "rides"):
+        if ride["bike"] == "electric":
+            window = stations[ride["station"]]["district"], ride["ended_at"][:16] + ":00Z"
+            sums = wanted.setdefault(window, {"rides": 0, "kilometers": 0, "longest_minutes": 0})
+            sums["rides"] += 1
+            sums["kilometers"] += ride["kilometers"]
+            sums["longest_minutes"] = max(sums["longest_minutes"], ride["minutes"])
+    found = {(key, sums.pop("minute")): sums for key, sums in consumed(run, "electric-rides-by-district")}
+    wrong = [window for window in wanted | found if wanted.get(window) != found.get(window)]
+    differences = [f"{it}: wanted {wanted.get(it)}, got {found.get(it)}" for it in wrong] + run.api.get(path)["faults"]
+    if len({minute for _, minute in found}) < 60:
+        differences.append("the results do not cover an hour")
+    run.report.case("command: results of electric-rides", differences, f"{len(wanted)} windows")
 
 
 def wait_for_more_rows(run):
@@ -312,11 +355,8 @@ def wait_for_more_rows(run):
 
 def generated_rows(run, topic, key_field, date_format, date_of_row):
     """Reads an input topic and checks that it has each row once."""
-    wait_until(lambda: run.api.ends(topic), f"{topic} has leaders")
-    consume = [harness.binary(), "-b", run.server.bootstrap, "topic", "consume", topic, "--exit", "--json"]
     rows = []
-    for line in subprocess.check_output(consume, timeout=processing.WAIT_SECONDS_MAX).splitlines():
-        fields = json.loads(json.loads(line)["value"])
+    for _, fields in consumed(run, topic, float):
         rows.append(datasets.Row(fields[key_field], datetime.datetime.strptime(fields["date"], date_format), fields))
     # The final stop may interrupt a request, which has up to 8 flights or a single price.
     dates = sorted(row.date for row in rows)[: -8 if topic == "flights" else None]

@@ -1,10 +1,11 @@
-//! `demo`: gives a node two live feeds of generated data and a windowed processor on each.
+//! `demo`: gives a node live feeds of generated data. One has a pipeline and a consumer group, and two have a windowed processor.
 //!
-//! The demo uses only the public HTTP API. It creates what is missing and leaves existing topics and processors
+//! The demo uses only the public HTTP API. It creates what is missing and leaves existing topics, pipelines and processors
 //! unchanged. If it fails, the node keeps running.
 
 mod data;
 mod feed;
+mod rides;
 
 use std::time::Duration;
 
@@ -44,14 +45,7 @@ async fn start(url: Option<String>) -> anyhow::Result<()> {
     let api = HttpClient::new(base_url(&url).map_err(anyhow::Error::msg)?, REQUEST_WAIT_MAX);
     // A broker that stays down only makes the placement uneven.
     let _ = tokio::time::timeout(BROKERS_WAIT_MAX, await_brokers(&api)).await;
-    let mut attempts = 1;
-    while let Err(error) = set_up(&api).await {
-        if attempts == SETUP_ATTEMPTS_MAX {
-            return Err(error.context("setup failed"));
-        }
-        attempts += 1;
-        tokio::time::sleep(SETUP_PAUSE).await;
-    }
+    with_retries(|| set_up(&api)).await?;
     for data in &DATA_SETS {
         tell(&format!(
             "demo: topic {} -> processor {} -> topic {}",
@@ -63,6 +57,19 @@ async fn start(url: Option<String>) -> anyhow::Result<()> {
         "demo: all data is generated. Open {}/ui/ to watch it. Press Ctrl-C to stop.",
         url.trim_end_matches('/')
     ));
+    rides::run(api).await;
+    Ok(())
+}
+
+async fn with_retries<F: Future<Output = anyhow::Result<()>>>(set_up: impl Fn() -> F) -> anyhow::Result<()> {
+    let mut attempts = 1;
+    while let Err(error) = set_up().await {
+        if attempts == SETUP_ATTEMPTS_MAX {
+            return Err(error.context("setup failed"));
+        }
+        attempts += 1;
+        tokio::time::sleep(SETUP_PAUSE).await;
+    }
     Ok(())
 }
 
@@ -89,7 +96,7 @@ async fn create_topic(api: &HttpClient, name: &str, retention_bytes: u64) -> any
     if api.exists(&format!("/api/v1/topics/{name}")).await? {
         return Ok(());
     }
-    // Results carry the time of their windows, which is years ago. Retention by time would delete them at once.
+    // Results carry the time of their windows, which can be years ago. Retention by time would delete them at once.
     let configs = json!({"retention.ms": -1, "retention.bytes": retention_bytes, "segment.bytes": SEGMENT_BYTES});
     let topic = json!({"name": name, "partitions": PARTITIONS, "configs": configs});
     api.send(Method::POST, "/api/v1/topics", Payload::Json(topic)).await?;

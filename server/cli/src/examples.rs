@@ -3,11 +3,12 @@
 //! `plugins/demo-module` generates the components. They are committed, so a build needs no WebAssembly toolchain.
 
 pub(crate) const DELAY_STATISTICS: &[u8] = include_bytes!("../../../demo/delay-statistics.wasm");
+pub(crate) const ROUTE_BY_TEXT: &[u8] = include_bytes!("../../../demo/route-by-text.wasm");
 
 const EXAMPLES: [(&str, &[u8]); 4] = [
     ("delay-statistics", DELAY_STATISTICS),
     ("required-fields", include_bytes!("../../../demo/required-fields.wasm")),
-    ("route-by-text", include_bytes!("../../../demo/route-by-text.wasm")),
+    ("route-by-text", ROUTE_BY_TEXT),
     (
         "window-aggregates",
         include_bytes!("../../../demo/window-aggregates.wasm"),

@@ -45,9 +45,9 @@ pub(crate) enum Verb {
     /// Run a node.
     #[command(after_help = SERVE_EXAMPLES)]
     Serve(ServeArgs),
-    /// Run a node with live demo data and two processors.
+    /// Run a node with live demo data, a pipeline and two processors.
     ///
-    /// Writes generated flights and stock prices to the topics `flights` and `stocks`, and aggregates them in windows.
+    /// Writes generated data to the topics `rides`, `flights` and `stocks`, and aggregates it in windows.
     /// Takes the same options as `serve`. After a restart, the demo continues where it stopped.
     Demo(ServeArgs),
     /// Run pipelines, processors, the HTTP API and the web UI beside an Apache Kafka cluster.

@@ -107,7 +107,7 @@ fn stock(number: usize) -> Value {
 }
 
 /// A repeatable pseudo-random number. Each `series` is independent of the others.
-fn noise(number: usize, series: usize) -> usize {
+pub(super) fn noise(number: usize, series: usize) -> usize {
     client::producer::partitioner::murmur2(format!("{series}/{number}").as_bytes()) as usize
 }
 

@@ -17,7 +17,7 @@ use crate::http::{HttpClient, Payload};
 use crate::output::tell;
 
 /// A few failures in a row are normal while the node starts or stops.
-const FAILURES_BEFORE_WARNING: u64 = 20;
+pub(super) const FAILURES_BEFORE_WARNING: u64 = 20;
 
 /// Runs until the node stops or the data set ends.
 pub(super) async fn run(api: HttpClient, data: &'static DataSet) {
@@ -56,15 +56,21 @@ async fn write_next(api: &HttpClient, data: &DataSet) -> anyhow::Result<usize> {
         let (key, value) = (data.keys[number % data.keys.len()], (data.row)(number));
         records.push(json!({"key": key, "partition": partition, "value": value}));
     }
-    if !records.is_empty() {
-        let body = Payload::Json(json!({"records": records}));
-        let (status, _) = api.send(Method::POST, &format!("{path}/records"), body).await?;
-        ensure!(status == StatusCode::OK, "some records were rejected ({status})");
-    }
-    Ok(records.len())
+    let count = records.len();
+    write(api, data.topic, records).await?;
+    Ok(count)
 }
 
-fn end_offsets(topic: &Value) -> Option<Vec<usize>> {
+pub(super) async fn write(api: &HttpClient, topic: &str, records: Vec<Value>) -> anyhow::Result<()> {
+    if !records.is_empty() {
+        let (path, body) = (format!("/api/v1/topics/{topic}/records"), json!({"records": records}));
+        let (status, _) = api.send(Method::POST, &path, Payload::Json(body)).await?;
+        ensure!(status == StatusCode::OK, "some records were rejected ({status})");
+    }
+    Ok(())
+}
+
+pub(super) fn end_offsets(topic: &Value) -> Option<Vec<usize>> {
     let partitions = topic["partitions"]
         .as_array()
         .filter(|partitions| !partitions.is_empty())?;
