@@ -178,10 +178,14 @@ impl Model {
         let mut kept: Vec<Row> = Vec::new();
         for row in rows {
             let within = if row.carried < self.edit_time { old } else { new };
+            if row.value.is_some() && row.carried - row.time > within {
+                self.outcome.late += 1;
+                continue;
+            }
             let is_near = |time: &i64| row.value.is_some() && (time - row.time).abs() <= within;
             let twin = kept.iter().map(|it| it.time).filter(is_near).max();
             match twin {
-                // After twice the span, a record may be forgotten.
+                // A record may have been forgotten before the span grew.
                 Some(time) => self.is_open |= row.carried > time + 2 * old.min(new),
                 None => kept.push(row.clone()),
             }
