@@ -187,7 +187,7 @@ impl<'a> PipelineTrial<'a> {
         for index in 0..self.runs.len() {
             self.runs[index].task.end_input();
             while self.step(index, ROWS_PER_STEP)? {}
-            while self.call(index, Task::flush)? {}
+            self.flush(index)?;
         }
         Ok(())
     }
@@ -253,6 +253,18 @@ impl<'a> PipelineTrial<'a> {
             self.call(index, Task::resume)?;
         }
         Ok(true)
+    }
+
+    /// Lets one task do what it does before it pauses or ends.
+    ///
+    /// # Errors
+    /// See [`PipelineTrial::run`].
+    ///
+    /// # Panics
+    /// If there is no such task.
+    pub fn flush(&mut self, index: usize) -> Result<(), TrialError> {
+        while self.call(index, Task::flush)? {}
+        Ok(())
     }
 
     /// Replaces a task with one that is restored from its changelog. With `exactly_once`, its output since the last commit is gone.

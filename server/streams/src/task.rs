@@ -258,6 +258,7 @@ impl Task {
     /// before the task pauses or ends.
     pub fn flush(&mut self, effects: &mut Vec<Effect>) {
         self.advance(effects, |operator, step| {
+            stage::finish_record(operator, step)?;
             operator.emit_outstanding(step)?;
             if operator.core().options.definition.emit() == Some(Emit::Interval) {
                 operator.core_mut().note_closed();

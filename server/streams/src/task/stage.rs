@@ -25,7 +25,7 @@ mod topic_front;
 
 pub use envelope::STAGE_HEADER;
 pub(super) use results::ResultCounts;
-pub(super) use running::advance_time;
+pub(super) use running::{advance_time, finish_record};
 pub use silence::SILENT_AFTER;
 
 use std::collections::BTreeMap;

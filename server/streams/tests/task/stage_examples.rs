@@ -193,6 +193,25 @@ fn a_dead_letter_has_the_offset_and_the_contents_of_the_input() {
 }
 
 #[test]
+fn a_task_does_not_end_inside_an_exploded_record() {
+    let limits = Limits {
+        rows_per_call: 1,
+        step_calls: 1,
+        ..Limits::default()
+    };
+    let mut trial = start(&unrepartitioned(FINAL), &[], limits);
+    push(&mut trial, 0, &[("a", "explode", 1), ("b", "pass", 2)]);
+    trial.step(0, 100).unwrap();
+    let progress = |it: &Task| (it.position(), it.counters().processed);
+    assert_eq!(progress(task(&trial, 0)), (Offset::new(0), 1));
+    trial.flush(0).unwrap();
+    trial.crash(0).unwrap();
+    assert_eq!(progress(task(&trial, 0)), (Offset::new(1), 2));
+    trial.finish().unwrap();
+    assert_eq!(values(&mut trial), ["a,a0,b"]);
+}
+
+#[test]
 fn a_foreign_record_in_a_repartition_topic_is_a_dead_letter() {
     let mut trial = start(&repartitioned(FINAL), &[], Limits::default());
     trial

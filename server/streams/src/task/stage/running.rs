@@ -161,6 +161,17 @@ pub(in crate::task) fn advance_time(
     Ok(())
 }
 
+/// The cursor counts the rows that the steps have made of a record. Other steps would skip the wrong ones, so a task that ends must
+/// not leave it inside a record.
+pub(in crate::task) fn finish_record(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
+    let front = operator.core().stage.as_deref().map(|stage| &stage.front);
+    if matches!(front, Some(Front::Topic(it)) if it.is_inside_record()) {
+        operator.catch_up(step)?;
+        drain(operator, step)?;
+    }
+    Ok(())
+}
+
 /// Takes the rows of a user's topic through the steps and the operator.
 fn take_rows(operator: &mut dyn Operator, batch: &Batch, next: Offset, step: &mut Step<'_>) -> Result<(), Halt> {
     // Each round takes at least one row.

@@ -112,6 +112,11 @@ impl TopicFront {
         self.prepared.as_ref().map(|prepared| prepared.time)
     }
 
+    /// Whether the operator has had some, and not all, of the prepared rows from one record.
+    pub(super) fn is_inside_record(&self) -> bool {
+        self.taken > 0 && self.prepared.is_some()
+    }
+
     /// A redrive writes a dead letter to the input again, so it must hold the record as it was read. One of several rows from a
     /// record cannot be redriven without the others.
     pub(super) fn restore_original(&self, released_index: usize, letter: &mut DeadLetter) {
