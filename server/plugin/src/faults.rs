@@ -243,18 +243,21 @@ impl ProcessorStatus {
         Some(Fault { remedy, ..fault })
     }
 
+    fn holds_results(&self, task: &TaskStatus) -> bool {
+        let counts = task.tally.counts;
+        (counts.waiting > 0 || (self.operation().window.is_some() && counts.used > 0))
+            && task.stage.as_ref().is_none_or(|it| it.closes_at_ms.is_some())
+            && !task.tally.has_closed_all
+    }
+
     /// Finds the tasks with waiting results that have had nothing to read for so many milliseconds.
     fn quiet_for(&self, range_ms: Range<i64>, now: Timestamp) -> Option<Fault> {
         let quiet_ms = |task: &TaskStatus| Some(now.millis().saturating_sub(task.tally.read_at_ms?));
         let mut quiet = self.tasks.iter().filter(|task| {
-            let counts = task.tally.counts;
-            let holds_results = counts.waiting > 0 || (self.operation().window.is_some() && counts.used > 0);
             let is_quiet = quiet_ms(task).is_some_and(|it| range_ms.contains(&it));
             // Behind a repartition topic, time goes on for as long as any writer has records.
-            let stage = task.stage.as_ref();
-            holds_results
-                && stage.is_none_or(|it| it.closes_at_ms.is_some() && it.waits_for.is_none())
-                && !task.tally.has_closed_all
+            task.stage.as_ref().is_none_or(|it| it.waits_for.is_none())
+                && self.holds_results(task)
                 && is_quiet
                 && task.phase == TaskPhase::Running
                 && task.position == task.end_offset

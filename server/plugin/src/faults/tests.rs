@@ -461,6 +461,30 @@ fn a_processor_names_the_paused_one_upstream_that_holds_its_time_back() {
 }
 
 #[test]
+fn a_window_that_only_the_clock_can_close_names_the_paused_processor_upstream() {
+    let window = r#""window":{"type":"tumbling","size_ms":1,"grace_ms":0},"emit":"final","idle_after_ms":1000"#;
+    for mut status in [processor(1, window), stage(window)] {
+        read(&mut status, 0, 1, "{}");
+        if let Some(progress) = &mut status.tasks[0].stage {
+            progress.closes_at_ms = Some(1);
+        }
+        let mut source = processor(1, r#""rekey":{"field":"a"}"#);
+        source.deployed.name = ProcessorName::new("copy").unwrap();
+        let task = &mut source.tasks[0];
+        (task.phase, task.position) = (TaskPhase::Paused, Some(model::Offset::new(7)));
+        task.stream_time = Some(Timestamp::from_millis(5));
+        for (end, closed_ms, is_named) in [(7, 5, false), (8, 5, true), (7, 4, true)] {
+            source.tasks[0].end_offset = Some(model::Offset::new(end));
+            source.tasks[0].closed_time = Some(Timestamp::from_millis(closed_ms));
+            status.upstream = vec![source.clone()];
+            assert_eq!(warning_codes(&status, 0).contains(&"waits_for_upstream"), is_named);
+        }
+        status.tasks[0].tally.has_closed_all = true;
+        assert!(!warning_codes(&status, 0).contains(&"waits_for_upstream"));
+    }
+}
+
+#[test]
 fn the_join_of_a_stage_has_no_second_input_to_compare_its_keys_with() {
     let mut status = stage(r#""join":{"type":"table-table","kind":"inner","with":"customers"}"#);
     write(&mut status, 0, 0..100, 1);

@@ -2,10 +2,10 @@
 
 use model::Timestamp;
 
-use super::{Fault, Impact, incomplete};
+use super::{Fault, Impact, held_ms, incomplete};
 use crate::operation::{EmitSpec, Kind};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
-use crate::stage::Source;
+use crate::stage::{Source, Writer};
 
 /// The warnings that say that results are wrong or missing, and that do not reach a reader in another way.
 const INHERITED_WARNINGS: [&str; 3] = ["mixed_output", "repeated_after_crash", "abandoned_input"];
@@ -62,19 +62,24 @@ impl ProcessorStatus {
     }
 
     fn waits_for(&self, source: &ProcessorStatus, task: &TaskStatus) -> bool {
-        let Some(Source::Repartition { writers, .. }) = self.deployed.deployment.stage.as_ref().map(|it| &it.source)
-        else {
-            let has_work = task.position.is_none()
-                || task.position < task.end_offset
-                || task.right_position < task.right_end_offset
-                || task.withheld_time().is_some();
-            return has_work && self.tasks.iter().any(|own| own.withheld_time().is_some());
+        let writers: &[Writer] = match self.deployed.deployment.stage.as_ref().map(|it| &it.source) {
+            Some(Source::Repartition { writers, .. }) => writers,
+            _ => &[],
         };
-        let mut laggards = self.tasks.iter().filter_map(|own| own.stage.as_ref()?.waits_for);
-        laggards.any(|laggard| {
-            let writer = writers.get(usize::from(laggard.writer));
-            laggard.partition == task.partition.get() && writer.is_some_and(|it| it.processor == source.deployed.name)
-        })
+        if let Some(writer) = writers.iter().position(|it| it.processor == source.deployed.name) {
+            let mut laggards = self.tasks.iter().filter_map(|own| own.stage.as_ref()?.waits_for);
+            return laggards.any(|it| usize::from(it.writer) == writer && it.partition == task.partition.get());
+        }
+        let has_work = task.position.is_none()
+            || task.position < task.end_offset
+            || task.right_position < task.right_end_offset
+            || task.closed_time < task.stream_time.max(task.withheld_time());
+        let needs_clock = self.operation().idle_after_ms.is_some() && held_ms(self.operation()).is_some();
+        // Behind a repartition topic, it is the writers that withhold time.
+        let is_waiting = |own: &TaskStatus| {
+            (writers.is_empty() && own.withheld_time().is_some()) || (needs_clock && self.holds_results(own))
+        };
+        has_work && self.tasks.iter().any(is_waiting)
     }
 
     /// An aggregate takes each record for a new event. That suits a maximum of updates, so this is only a warning.
