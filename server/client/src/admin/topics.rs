@@ -13,6 +13,7 @@ use protocol::messages::create_topics_request::{
 use protocol::messages::create_topics_response::CreatableTopicResult;
 use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use protocol::messages::metadata_response::MetadataResponseTopic;
 use tokio::task::JoinSet;
 
 use super::{ConfigSource, answer_of, is_transient};
@@ -143,7 +144,8 @@ impl Client {
                     && topic.partitions.iter().all(|partition| partition.leader.is_some())
             });
             if is_ready {
-                return self.await_spread(context, name, partitions_min).await;
+                let is_current = move |topic: &MetadataResponseTopic| topic.partitions.len() >= partitions_min;
+                return self.await_spread(context, name, is_current).await;
             }
             self.routing().forget_topic(name);
             if !retry.pause().await {
@@ -153,8 +155,13 @@ impl Client {
         }
     }
 
-    /// Waits until every broker shows the partitions, so that the caller's next request may go to any of them.
-    async fn await_spread(&self, context: &CallContext, name: &TopicName, partitions_min: usize) {
+    /// Waits until every broker shows a change, so that the caller's next request may go to any of them.
+    async fn await_spread(
+        &self,
+        context: &CallContext,
+        name: &TopicName,
+        is_current: impl Fn(&MetadataResponseTopic) -> bool + Copy + Send + Sync + 'static,
+    ) {
         let nodes = self.nodes(context).await.unwrap_or_default();
         if nodes.len() < 2 {
             return;
@@ -175,14 +182,14 @@ impl Client {
                 let mut retry = Retry::within(SPREAD_WAIT_MAX);
                 let ask = || client.call(&context, Target::Broker(node.id), request.clone().into());
                 while let Ok(protocol::Response::Metadata(seen)) = ask().await {
-                    let is_shown = seen.topics.iter().any(|topic| topic.partitions.len() >= partitions_min);
+                    let is_shown = seen.topics.iter().any(is_current);
                     if is_shown || !retry.pause().await {
                         break;
                     }
                 }
             });
         }
-        // The topic exists whether or not a broker is late.
+        // The change is made whether or not a broker is late.
         let _ = tokio::time::timeout(SPREAD_WAIT_MAX, waits.join_all()).await;
     }
 
@@ -227,9 +234,11 @@ impl Client {
         loop {
             let is_shown = self.ask_topic(context, name, false).await.is_ok_and(|it| it.id == id);
             if !is_shown || !retry.pause().await {
-                return;
+                break;
             }
         }
+        let is_current = move |topic: &MetadataResponseTopic| topic.topic_id != id || topic.partitions.is_empty();
+        self.await_spread(context, name, is_current).await;
     }
 
     /// Increases a topic's partition count to `count`. This changes which partition a key maps to.
