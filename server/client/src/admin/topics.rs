@@ -198,8 +198,17 @@ impl Client {
     /// # Errors
     /// A broker error such as UNKNOWN_TOPIC_OR_PARTITION or TOPIC_DELETION_DISABLED, or an error from [`Client::call`].
     pub async fn delete_topic(&self, context: &CallContext, name: &TopicName) -> Result<(), Error> {
+        self.delete_topic_by_id(context, name, TopicId::ZERO).await
+    }
+
+    /// Like [`Client::delete_topic`], but spares a later topic of the same name, unless `id` is zero.
+    ///
+    /// # Errors
+    /// Also UNKNOWN_TOPIC_ID.
+    pub async fn delete_topic_by_id(&self, context: &CallContext, name: &TopicName, id: TopicId) -> Result<(), Error> {
         let topic = DeleteTopicState {
-            name: Some(Text::from(name.as_str())),
+            name: id.is_zero().then(|| Text::from(name.as_str())),
+            topic_id: id,
             ..Default::default()
         };
         let request = DeleteTopicsRequest {
@@ -210,10 +219,7 @@ impl Client {
         let deleted = self
             .administer(context, Target::Controller, request, |response| {
                 let response = answer_of!(response, DeleteTopics);
-                let row = response
-                    .responses
-                    .iter()
-                    .find(|row| row.name.as_deref() == Some(name.as_str()));
+                let row = response.responses.first();
                 let row = row.ok_or_else(|| lacking(ApiKey::DeleteTopics, name))?;
                 Error::check(row.error_code, row.error_message.as_deref(), || {
                     format!("deleting topic {name}")

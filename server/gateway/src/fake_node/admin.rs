@@ -48,6 +48,8 @@ impl FakeNode {
             let mut topics = self.topics.lock().unwrap();
             let code = if topics.contains_key(&name) {
                 ErrorCode::TopicAlreadyExists
+            } else if request.validate_only {
+                ErrorCode::None
             } else {
                 let count = usize::try_from(wanted.num_partitions).unwrap();
                 topics.insert(name.clone(), vec![Log::default(); count]);

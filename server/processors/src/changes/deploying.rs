@@ -121,8 +121,7 @@ impl Plugins {
         }
         writer.change_processor(name, None, false).await?;
         if !keep_state {
-            writer.confirm_turn().await?;
-            topics::delete(&writer, &name.changelog_topic()).await?;
+            topics::delete(&mut writer, &name.changelog_topic()).await?;
         }
         Ok(())
     }

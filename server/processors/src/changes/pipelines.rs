@@ -257,7 +257,6 @@ impl Writer<'_> {
             self.write_pipeline(name, Some(intent), &deletions).await?;
         }
         for topic in own_topics {
-            self.confirm_turn().await?;
             topics::delete(self, topic).await?;
         }
         Ok(())

@@ -62,8 +62,7 @@ impl Plugins {
         prepare_topics(&writer, name, &next, false).await?;
 
         writer.write_processor(name, Some(&paused)).await?;
-        writer.confirm_turn().await?;
-        topics::delete(&writer, &name.changelog_topic()).await?;
+        topics::delete(&mut writer, &name.changelog_topic()).await?;
         if from != From::Latest {
             dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }

@@ -118,7 +118,6 @@ impl Shadow {
             if others.iter().any(|other| other.deployment.writes_to(&topic)) {
                 continue;
             }
-            writer.confirm_turn().await?;
             topics::delete(writer, &topic).await?;
         }
         writer.write_processor(&self.name, None).await

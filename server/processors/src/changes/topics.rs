@@ -15,6 +15,7 @@ use plugin::operation::TimeSource;
 use plugin::running::DeploymentError;
 use plugin::{Deployment, ProcessorName};
 use streams::changelog::ChangelogKey;
+use tokio::time::{Instant, sleep};
 
 use super::Writer;
 use crate::error::{Error, Refusal};
@@ -45,6 +46,9 @@ pub(super) const CLEANUP_KEY: &str = "cleanup.policy";
 pub(super) const COMPACTED: &str = "compact";
 const TIMESTAMP_TYPE_KEY: &str = "message.timestamp.type";
 const APPEND_TIME: &str = "LogAppendTime";
+/// How long a deletion waits for a broker to learn of the topic.
+const METADATA_WAIT_MAX: Duration = Duration::from_secs(10);
+const METADATA_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const DELETION_KEY: &str = "delete.topic.enable";
 /// The key that sets the replication factor of internal topics.
 const REPLICATION_KEY: &str = "offsets.topic.replication.factor";
@@ -422,11 +426,44 @@ pub(super) async fn check_deletion_enabled(plugins: &Plugins) -> Result<(), Erro
     }))
 }
 
-/// Deletes a topic if it exists.
-pub(super) async fn delete(writer: &Writer<'_>, name: &TopicName) -> Result<(), Error> {
-    match writer.plugins.client.delete_topic(writer.context, name).await {
-        Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => Err(error.into()),
-        _ => Ok(()),
+/// Deletes a topic if it exists. The request names the id that the topic had during this turn, so a node that freezes and loses
+/// the lock cannot delete the topic's successor.
+pub(super) async fn delete(writer: &mut Writer<'_>, name: &TopicName) -> Result<(), Error> {
+    let (plugins, context, until) = (writer.plugins, writer.context, Instant::now() + METADATA_WAIT_MAX);
+    while Instant::now() < until {
+        if let Some(topic) = find_topic(plugins, name).await? {
+            writer.confirm_turn().await?;
+            match plugins.client.delete_topic_by_id(context, name, topic.id).await {
+                Ok(()) => return Ok(()),
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
+                    ) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        // A broker that is behind shows an earlier topic, or none. The state would then outlast a replay.
+        if !controller_has(plugins, name).await? {
+            return Ok(());
+        }
+        sleep(METADATA_POLL_INTERVAL).await;
+    }
+    let detail = format!("cannot delete topic {name}, because a broker is behind the controller; repeat the request");
+    Err(Error::new(Refusal::NotFollowed, detail))
+}
+
+/// Only a request to create the topic gets an answer from the controller itself.
+async fn controller_has(plugins: &Plugins, name: &TopicName) -> Result<bool, Error> {
+    let topic = NewTopic {
+        partitions: Some(1),
+        replication_factor: Some(1),
+        ..NewTopic::named(name.clone())
+    };
+    match plugins.client.create_topic(&plugins.context, &topic, true).await {
+        Err(error) if error.code() == ErrorCode::TopicAlreadyExists => Ok(true),
+        Err(error) if error.is_retriable() => Err(error.into()),
+        _ => Ok(false),
     }
 }
 
