@@ -265,7 +265,11 @@ impl Writer<'_> {
     async fn store_stages(&mut self, change: &Change, is_fresh: bool) -> Result<(), Error> {
         for topic in &change.plan.create_topics {
             self.confirm_turn().await?;
-            topics::create(self, topic).await?;
+            if is_fresh && change.record.topics.contains(&topic.name) && !change.keeps_dead_letters_in(&topic.name) {
+                topics::create_anew(self, topic).await?;
+            } else {
+                topics::create(self, topic).await?;
+            }
         }
         let (mut stages, mut noted) = (Vec::new(), Vec::new());
         for (name, deployment) in &change.stages {

@@ -399,6 +399,20 @@ pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
     }
 }
 
+/// For a topic that must be new. Brokers create one with their defaults for any client that asks for it, and those can lose records.
+pub(super) async fn create_anew(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Error> {
+    match writer.plugins.client.create_topic(writer.context, topic, false).await {
+        Ok(_) => Ok(()),
+        Err(error) if error.code() == ErrorCode::TopicAlreadyExists => {
+            let name = &topic.name;
+            let detail =
+                format!("another client has just created topic {name}; stop its consumers, and repeat the request");
+            Err(Error::new(Refusal::ConcurrentChange, detail))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// For a change that cannot be taken back once it comes to deleting topics.
 pub(super) async fn check_deletion_enabled(plugins: &Plugins) -> Result<(), Error> {
     let (client, context) = (&plugins.client, &plugins.context);
