@@ -1,6 +1,6 @@
 //! Tries the text of a pipeline on records of its topics, which it reads as the caller. It writes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use pipeline::trial::TopicRecord;
 use pipeline::trial::preview::{Preview, Sample, Sources};
 use pipeline::yaml;
 use plugin::error::lossy;
+use plugin::pipeline::StoredPipeline;
 use plugin::{Digest, Header};
 use security::Operation;
 use tokio::sync::OwnedMutexGuard;
@@ -51,6 +52,8 @@ pub struct PipelineDraft {
     pub text: String,
     /// The module for each path in the text.
     pub modules: BTreeMap<String, Digest>,
+    /// The pipeline of that name, if the caller may change it. Its secrets stand in for the hidden ones.
+    pub stored: Option<Arc<StoredPipeline>>,
     /// Without any, the latest records of `from` are tried.
     pub records: Vec<TopicRecord>,
 }
@@ -68,7 +71,7 @@ impl Plugins {
     ) -> Result<Preview, Error> {
         let (plugins, records) = (self.clone(), std::mem::take(&mut draft.records));
         let (checked, turn) = blocking(move || (draft.check(&plugins), turn)).await?;
-        let (pipeline, compiled) = match checked {
+        let (pipeline, compiled, moves_secret) = match checked {
             Ok(checked) => checked,
             Err(errors) => return Ok(Preview::refused(errors)),
         };
@@ -85,6 +88,14 @@ impl Plugins {
             true => latest(reader.read(pipeline.from(), INPUT).await?.samples),
             false => Sample::numbered(records),
         };
+        if moves_secret {
+            let warning = "a preview gives a hidden secret only to the module that has it now; write the value itself to try the steps";
+            return Ok(Preview {
+                warnings: vec![warning.to_owned()],
+                input: input.into_iter().map(|it| it.record).collect(),
+                ..Preview::default()
+            });
+        }
         let others = reader.read_others(&compiled).await?;
 
         let (plugins, request) = (self.clone(), Arc::new(()));
@@ -112,15 +123,24 @@ impl Plugins {
 }
 
 impl PipelineDraft {
-    fn check(&self, plugins: &Plugins) -> Result<(Pipeline, Compiled), Vec<FileError>> {
+    /// Also tells whether a stored secret would reach another module, which could show it in a record.
+    fn check(&self, plugins: &Plugins) -> Result<(Pipeline, Compiled, bool), Vec<FileError>> {
         let name = self.name.clone().or_else(|| name_in(&self.text));
-        let pipeline = Pipeline::parse(name.as_deref().unwrap_or(NAME_DEFAULT), self.text.as_bytes())?;
-        let module = |written: &str| {
-            let digest = written.parse::<Digest>().ok().or(self.modules.get(written).copied());
-            plugins.module(&digest?)
-        };
+        let name = name.as_deref().unwrap_or(NAME_DEFAULT);
+        let mut pipeline = Pipeline::parse(name, self.text.as_bytes())?;
+        let digest = |written: &str| written.parse::<Digest>().ok().or(self.modules.get(written).copied());
+        let module = |written: &str| plugins.module(&digest(written)?);
+        let (mut secrets, mut entrusted) = (BTreeMap::new(), BTreeSet::new());
+        if let Some(stored) = self.stored.as_ref().filter(|it| !it.secrets.is_empty())
+            && let Ok(current) = Pipeline::parse(name, stored.text.as_bytes())
+        {
+            let stored_digest = |written: &str| stored.modules.get(written)?.parse::<Digest>().ok();
+            (secrets, entrusted) = (stored.secrets.clone(), current.hidden_parameters(&stored_digest));
+        }
+        let moves_secret = !pipeline.hidden_parameters(&digest).is_subset(&entrusted);
+        pipeline.separate_secrets(&secrets, &module)?;
         let compiled = compile(&pipeline, &module)?;
-        Ok((pipeline, compiled))
+        Ok((pipeline, compiled, moves_secret))
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! The text has a placeholder for each, and the values are stored beside it. A text that comes back with a placeholder keeps that value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use plugin::ModuleInfo;
+use plugin::{Digest, ModuleInfo};
 
 use super::chain::Module;
 use super::quoting::{characters, json_string};
@@ -69,6 +69,21 @@ impl Pipeline {
             self.text = hide(&self.text, &places).ok_or_else(failure)?;
         }
         Ok(secrets)
+    }
+
+    /// Each parameter that is written as hidden, with the module that would get its value. `digest` resolves a `module:`.
+    #[must_use]
+    pub fn hidden_parameters(&self, digest: &dyn Fn(&str) -> Option<Digest>) -> BTreeSet<(String, Option<Digest>)> {
+        let mut hidden = BTreeSet::new();
+        for step in &self.steps {
+            let Some(Module { path, config }) = step.module() else {
+                continue;
+            };
+            for (name, _) in config.iter().filter(|(_, setting)| setting.value == HIDDEN) {
+                hidden.insert((format!("{}.{name}", step.state_name()), digest(&path.value)));
+            }
+        }
+        hidden
     }
 }
 
@@ -144,7 +159,7 @@ fn entries(node: &mut Node) -> Option<&mut [Entry]> {
 
 #[cfg(test)]
 mod tests {
-    use plugin::{Descriptor, Digest, Parameter, World};
+    use plugin::{Descriptor, Parameter, World};
 
     use super::*;
     use crate::compile::compile;
@@ -211,6 +226,20 @@ mod tests {
             let original = Pipeline::parse("p", text.as_bytes()).unwrap();
             assert_eq!(compile(&again, &module).unwrap(), compile(&original, &module).unwrap());
         }
+    }
+
+    #[test]
+    fn a_hidden_parameter_names_the_module_that_would_get_it() {
+        let digest = |path: &str| Some(Digest::new([path.as_bytes()[0]; 32]));
+        let hidden = |text: &str| {
+            Pipeline::parse("p", text.as_bytes())
+                .unwrap()
+                .hidden_parameters(&digest)
+        };
+        let with = |path: &str| BTreeSet::from([("wasm.token".to_owned(), digest(path))]);
+        assert_eq!(hidden(&with_token(HIDDEN)), with("m"));
+        let moved = with_token("hush") + "- wasm: { module: other, config: { token: <hidden> } }\n";
+        assert_eq!(hidden(&moved), with("other"));
     }
 
     #[test]

@@ -143,11 +143,17 @@ pub(crate) async fn preview(
 impl PreviewRequest {
     fn read(self, gateway: &Gateway, caller: &CallContext) -> Result<PipelineDraft, Problem> {
         let name = self.name.as_deref().and_then(|name| PipelineName::new(name).ok());
-        let name = name.filter(|it| gateway.allows(caller, Rule::Pipeline(Operation::DescribeConfigs), it.as_str()));
-        let stored = name.and_then(|name| gateway.plugins.pipeline(&name));
-        let stored = stored.map(|it| it.record.modules.clone()).unwrap_or_default();
+        let found = name.and_then(|name| gateway.plugins.pipeline(&name));
+        let record_for = |operation: Operation| {
+            let found = found.as_ref()?;
+            let is_allowed = gateway.allows(caller, Rule::Pipeline(operation), found.name.as_str());
+            is_allowed.then(|| found.record.clone())
+        };
+        let stored = record_for(Operation::Alter);
+        let known = stored.clone().or_else(|| record_for(Operation::DescribeConfigs));
+        let known = known.map(|it| it.modules.clone()).unwrap_or_default();
         let mut modules = BTreeMap::new();
-        for (path, digest) in stored.into_iter().chain(self.modules) {
+        for (path, digest) in known.into_iter().chain(self.modules) {
             modules.insert(path, parsed("modules", digest.parse::<Digest>())?);
         }
         let (now, mut records) = (client::clock::now(), Vec::new());
@@ -164,6 +170,7 @@ impl PreviewRequest {
             name: self.name,
             text: self.text,
             modules,
+            stored,
             records,
         })
     }
