@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use plugin::deployment::Guarantee;
 use plugin::faults::Allowance;
 use plugin::operation::{EmitSpec, JoinSpec, Kind, RekeySpec, TableSpec};
+use plugin::pipeline::PipelineName;
 use plugin::{Deployment, ProcessorName};
 use processors::{Shadow, Stored};
 use security::Operation::Describe;
@@ -194,7 +195,7 @@ impl Processor {
             cache_bytes: deployment.state.cache_bytes,
             max_future_ms: deployment.max_future_ms,
             allow: deployment.allow.clone(),
-            config: shown_config(&deployment.config, module),
+            config: without_pipeline_secrets(gateway, deployment, shown_config(&deployment.config, module)),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
             previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
@@ -206,6 +207,23 @@ impl Processor {
             pipeline: deployment.pipeline().map(str::to_owned),
         }
     }
+}
+
+/// A hidden parameter keeps its value when its step gets another module, which may not mark it as secret.
+fn without_pipeline_secrets(
+    gateway: &Gateway,
+    deployment: &Deployment,
+    mut config: BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    if let Some(stage) = &deployment.stage
+        && let Some(step) = &stage.state
+        && let Ok(name) = PipelineName::new(&stage.pipeline)
+        && let Some(pipeline) = gateway.plugins.pipeline(&name)
+    {
+        let secrets = &pipeline.record.secrets;
+        config.retain(|parameter, _| !secrets.contains_key(&format!("{}.{parameter}", step.name)));
+    }
+    config
 }
 
 /// Deploy a processor
