@@ -299,6 +299,10 @@ final class LogToolCases {
         return Pattern.compile(pattern).matcher(text).results().map(match -> match.group(1)).toList();
     }
 
+    private String transactionRecords(String id) throws Exception {
+        return String.join("\n", decodedLines("__transaction_state", "--transaction-log-decoder", "\"" + id + "\""));
+    }
+
     private void transactions() throws Exception {
         String topic = fixture.topic(1);
         String id = Fixture.name("dumped");
@@ -316,9 +320,9 @@ final class LogToolCases {
         Check.contains(dump(partition(topic, 0).resolve(FIRST + ".txnindex")),
                 "version: 0 producerId: " + producerId + " firstOffset: 2 lastOffset: 3 lastStableOffset: 4");
 
-        String records = String.join("\n",
-                decodedLines("__transaction_state", "--transaction-log-decoder", "\"" + id + "\""));
-        // Millstream writes no CompleteCommit if the next transaction is already waiting.
+        // Millstream writes a Complete record late, and omits it if the next transaction has begun by then.
+        Check.eventually("the completion is in the log", () -> transactionRecords(id).contains("CompleteAbort"));
+        String records = transactionRecords(id);
         String states = String.join(" ", matches("\"transactionStatus\":\"(\\w+)", records));
         Check.equal("Empty Ongoing PrepareCommit Ongoing PrepareAbort CompleteAbort",
                 states.replace("CompleteCommit ", ""), "states");
