@@ -170,7 +170,7 @@ impl Follower {
             }
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
-                if log.reader().may_have_gaps() && target < high_watermark {
+                if log.reader().may_have_gaps() && target < committed {
                     // The leader has never heard of an epoch if it has copied a gap in place of all its records.
                     let is_erased_epoch = high_watermark <= leader_end.end_offset && missed == MissedElection::Clean;
                     if !is_erased_epoch {

@@ -372,3 +372,43 @@ fn a_record_does_not_survive_in_a_copied_gap_if_a_crash_has_lowered_the_high_wat
     catch_up(&mut a, &mut c);
     assert_eq!(a.log().size_bytes(), c.log().size_bytes());
 }
+
+#[test]
+fn a_copied_gap_is_filled_after_an_unclean_election_even_if_a_crash_has_lowered_the_high_watermark() {
+    // The first gap reaches the end of the new leader's log, and the second lies before it.
+    for keys in [["kept", "replaced"], ["replaced", "kept"]] {
+        let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1]);
+        let compacted = LogOptions {
+            compact: true,
+            ..options(Durability::Replicated)
+        };
+        for replica in [&mut a, &mut b, &mut c] {
+            replica.set_options(compacted.clone(), &mut Vec::new());
+            tell(replica, alone(1, 1));
+        }
+        for key in keys {
+            write(&mut a, key, Some("old"));
+        }
+        catch_up(&mut b, &mut a);
+        write(&mut a, "other", Some("lost"));
+        for replica in [&mut a, &mut c] {
+            tell(replica, alone(1, 2));
+        }
+        for key in ["replaced", "last"] {
+            write(&mut a, key, Some("lost"));
+        }
+        compact(&mut a);
+        catch_up(&mut c, &mut a);
+        let mut c = Replica::open(c.broker, c.log, Offset::ZERO).unwrap();
+        let elected = PartitionState {
+            unclean_epoch: Some(LeaderEpoch::new(3)),
+            ..alone(2, 3)
+        };
+        for replica in [&mut b, &mut c] {
+            tell(replica, elected.clone());
+        }
+        catch_up(&mut c, &mut b);
+        assert_eq!(c.log().size_bytes(), b.log().size_bytes(), "{keys:?}");
+        assert!(!c.log().saved_tails().unwrap().is_empty());
+    }
+}
