@@ -420,10 +420,13 @@ fn a_write_that_fails_is_undone_and_the_coordinators_own_are_repeated() {
     world.is_log_full = false;
     world.pass(1000);
     world.is_log_full = true;
+    let prepared = world.end();
     world.write_markers();
     world.pass(1000);
+    assert_eq!(world.end(), prepared);
     world.is_log_full = false;
     world.pass(1000);
+    assert_eq!(world.end(), prepared.plus(1));
     world.fail_over();
     assert_eq!((world.status(), world.markers.len()), (Some("CompleteAbort"), 0));
 }
