@@ -54,28 +54,30 @@ pub(super) async fn ensure_internal_topic(writer: &Writer<'_>, name: &TopicName)
     }
     let mut topic = NewTopic::named(name.clone());
     topic.partitions = Some(1);
-    topic.replication_factor = Some(internal_replication(writer).await);
+    topic.replication_factor = Some(internal_replication(writer).await?);
     topic.configs = compacted(INTERNAL_MESSAGE_BYTES_MAX);
     create(writer, &topic).await
 }
 
 /// The brokers' replication factor for internal topics, at most one replica per broker. The controller adds replicas
 /// when more brokers join.
-async fn internal_replication(writer: &Writer<'_>) -> u16 {
+async fn internal_replication(writer: &Writer<'_>) -> Result<u16, Error> {
     let client = &writer.plugins.client;
-    let cluster = client.describe_cluster(writer.context).await;
-    let brokers = cluster.map(|cluster| cluster.brokers).unwrap_or_default();
-    let Some(broker) = client.local_id().or(brokers.first().map(|broker| broker.id)) else {
-        return 1;
+    let brokers = client.describe_cluster(writer.context).await?.brokers;
+    // The list is empty while the only broker is fenced.
+    let Some(first) = brokers.first() else {
+        return Err(Error::new(Refusal::NotReady, "no broker is live; try again"));
     };
     let keys = [REPLICATION_KEY.to_owned()];
-    let resource = ConfigResource::Broker(broker);
-    let described = client.describe_configs(writer.context, &resource, Some(&keys)).await;
-    let factor = described.unwrap_or_default().into_iter();
-    let mut factor = factor.filter(|entry| entry.name == REPLICATION_KEY);
-    let factor: u16 = factor.next().and_then(|entry| entry.value?.parse().ok()).unwrap_or(1);
-    // The list is empty while the only broker is fenced, or if the lookup has failed.
-    factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX)).max(1)
+    let resource = ConfigResource::Broker(client.local_id().unwrap_or(first.id));
+    let described = match client.describe_configs(writer.context, &resource, Some(&keys)).await {
+        // A worker may not be allowed to read the broker's settings.
+        Err(error) if !error.is_retriable() => Vec::new(),
+        described => described?,
+    };
+    let factor = described.into_iter().find(|entry| entry.name == REPLICATION_KEY);
+    let factor: u16 = factor.and_then(|entry| entry.value?.parse().ok()).unwrap_or(1);
+    Ok(factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX)))
 }
 
 /// Ensures that a processor's topics exist. Returns the number of partitions of its input.
