@@ -1,6 +1,7 @@
 """Consumers on librdkafka: the members of a group, and a read_committed reader. No fault restarts them."""
 
 import collections
+import ctypes
 import logging
 import time
 
@@ -25,6 +26,8 @@ CLIENT_SETTINGS = {
 }
 # The position is out of range, the log was truncated below it, or a batch is corrupt.
 CONSUMER_FAILURES = (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION, KafkaError._BAD_MSG)
+# librdkafka reports statistics every second, with or without brokers, unless its main thread is stuck.
+DEADLOCK_SECONDS = 30
 
 
 def note_error(actor, error):
@@ -98,7 +101,11 @@ class Member(Actor):
 
 
 class CommittedReader(Actor):
-    """Reads the topics of pipeline.py from their start, and passes (topic, partition, record) to `keep`."""
+    """Reads the topics of pipeline.py from their start, and passes (topic, partition, record) to `keep`.
+
+    librdkafka can deadlock when a broker leaves while it validates offsets there (its issue 5476). A new client then
+    continues at the same positions.
+    """
 
     def __init__(self, name, history, keep):
         super().__init__(name, history)
@@ -107,25 +114,42 @@ class CommittedReader(Actor):
         # (topic, partition) → the last stable offset that the reader has reached most recently.
         self.ends = {}
         self._keep = keep
+        self._positions = dict.fromkeys(pipeline.KEYS, 0)
+        self._connect()
+
+    def _connect(self):
         settings = {
-            "group.id": name,
+            "group.id": self.name,
+            "client.id": self.name,
             "isolation.level": "read_committed",
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
             "check.crcs": True,
+            "statistics.interval.ms": 1000,
+            "stats_cb": self._heard,
         }
-        self._client = confluent_kafka.Consumer({**CLIENT_SETTINGS, **settings, "client.id": name})
-        self._client.assign([TopicPartition(*key, 0) for key in pipeline.KEYS])
+        self._heard()
+        self._client = confluent_kafka.Consumer({**CLIENT_SETTINGS, **settings})
+        self._client.assign([TopicPartition(*key, offset) for key, offset in self._positions.items()])
+
+    def _heard(self, _statistics=None):
+        self._heard_at = time.monotonic()
 
     def step(self):
         if (message := self._client.poll(COMMIT_SECONDS)) is None:
+            if time.monotonic() - self._heard_at > DEADLOCK_SECONDS:
+                self.history.say(f"{self.name}: librdkafka is deadlocked, so a new client continues")
+                # The client is leaked, because its destructor would wait for ever.
+                ctypes.pythonapi.Py_IncRef(ctypes.py_object(self._client))
+                self._connect()
             return
         key = message.topic(), message.partition()
         if (error := message.error()) is None:
             window = dict(message.headers() or ()).get("window.start")
             texts = (part and part.decode() for part in (message.key(), message.value()))
             self._keep(*key, pipeline.Record(message.offset(), *texts, window and int(window)))
+            self._positions[key] = message.offset() + 1
             self.counts[message.topic()] += 1
         elif error.code() == KafkaError._PARTITION_EOF:
             self.ends[key] = message.offset()
