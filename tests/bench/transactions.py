@@ -53,6 +53,8 @@ FULL, QUICK = Durations(60, 5, 5, 10), Durations(10, 1, 2, 2)
 CELLS = [Commits(JAVA, 1), Commits(JAVA, 8), Commits(LIBRDKAFKA, 1)]
 # One producer is too slow to bring Kafka's JIT compiler through the hot paths.
 WARM_UP_PRODUCERS = 32
+# Under this load, Kafka often fails a Java producer with INVALID_TXN_STATE. Millstream gets one attempt.
+KAFKA_ATTEMPTS = 10
 
 
 def samples(options):
@@ -86,10 +88,9 @@ def running(side, slow_sync_ms):
 
 
 def run_on(side, server, command, topic, *load):
-    """Under this load, Kafka sometimes fails a Java producer with INVALID_TXN_STATE. Only Kafka gets a second attempt."""
-    for name in [topic] if side.ours else [topic, f"{topic}-again"]:
+    for attempt in range(1 if side.ours else KAFKA_ATTEMPTS):
         try:
-            return run(server, command, name, *load)
+            return run(server, command, f"{topic}-{attempt}", *load)
         except ClientError as error:
             failure = f"{side.title}: {error}"
             print(f"failed on {failure}", file=sys.stderr)
