@@ -166,7 +166,8 @@ async fn describe_partition(session: &Session, partition: &TopicPartition, outpu
     if output.is_json() {
         return print_json(&json!(found));
     }
-    let rows = Vec::from_iter(found.producers.iter().map(|it| (it, it.open_transaction.as_ref())));
+    let mut rows = Vec::from_iter(found.producers.iter().map(|it| (it, it.open_transaction.as_ref())));
+    rows.sort_by_key(|(_, open)| open.is_none());
     Table::of(&rows)
         .column("PRODUCER", |(it, _)| it.producer_id)
         .column("EPOCH", |(it, _)| it.producer_epoch)
@@ -190,7 +191,12 @@ async fn abort(cluster: &ClusterArgs, id: &str, confirm: ConfirmArgs) -> anyhow:
         TransactionAbort::Unconfirmed => tell(&format!(
             "the producer of {id} is fenced, and its transaction has ended; none of its records could be read, so a commit may have come first"
         )),
-        TransactionAbort::NoneOpen => tell(&format!("{id} had no open transaction; its producer is fenced")),
+        TransactionAbort::NoneOpen { last_committed: false } => {
+            tell(&format!("{id} had no open transaction; its producer is fenced"));
+        }
+        TransactionAbort::NoneOpen { last_committed: true } => tell(&format!(
+            "{id} had no open transaction, and its last one is committed; its producer is fenced, and may report that commit as failed"
+        )),
         TransactionAbort::CommittedFirst => {
             bail!("the producer of {id} is fenced, but it committed its transaction just before that")
         }

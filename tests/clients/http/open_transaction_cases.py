@@ -210,11 +210,22 @@ def transactions_are_listed_described_and_aborted():
         assert "transactional id" in call("POST", f"{by_offset}/0/abort", {}).problem(409, "invalid_txn_state")["detail"]
         call("POST", f"{by_offset}/1/abort", {}).problem(404, "resource_not_found")
         for is_first in (True, False):
-            assert call("POST", f"{path}/abort", {}, ok=200).json == {"was_open": is_first, "aborted": is_first}
+            outcome = call("POST", f"{path}/abort", {}, ok=200).json
+            assert outcome == {"was_open": is_first, "aborted": is_first, "last_committed": False}, outcome
         assert values(read(name)) == [1] and call("GET", path, ok=200).json["age_ms"] is None
     call("GET", f"{TRANSACTIONS}/{prefix}").problem(404, "transactional_id_not_found")
     call("POST", f"{TRANSACTIONS}/{prefix}/abort", {}).problem(404, "transactional_id_not_found")
     call("GET", f"{TRANSACTIONS}?limit=0").problem(400, "invalid_request")
+
+
+@case
+def an_abort_that_comes_after_the_commit_says_so():
+    with raw_producer() as producer:
+        producer.write(topic(), 0).commit()
+        path = f"transactions/{producer.name}"
+        until_equal("CompleteCommit", lambda: get(path)["state"], "the state")
+        outcome = call("POST", f"/api/v1/{path}/abort", {}, ok=200).json
+        assert outcome == {"was_open": False, "aborted": False, "last_committed": True}, outcome
 
 
 @case

@@ -3691,6 +3691,8 @@ export interface components {
         TransactionAborted: {
             /** @description Whether that transaction is known to be aborted. If none of its records can be read, the producer's commit may have come first. */
             aborted: boolean;
+            /** @description Whether none was open and the last one is committed. The fenced producer may report that commit as failed. */
+            last_committed: boolean;
             /** @description Whether it had an open transaction. */
             was_open: boolean;
         };

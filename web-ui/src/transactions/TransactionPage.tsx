@@ -53,7 +53,7 @@ export function TransactionPage() {
         <Note tone="warn">
           {outcome.was_open
             ? "The transaction has ended. None of its messages could be read, so a commit may have come first."
-            : "The transaction had already ended, so nothing was aborted."}{" "}
+            : `The transaction had already ${outcome.last_committed ? "committed" : "ended"}, so nothing was aborted.`}{" "}
           The producer is fenced.
         </Note>
       )}

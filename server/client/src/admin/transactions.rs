@@ -22,6 +22,7 @@ use crate::{
 const STATE_TOPIC: &str = "__transaction_state";
 const ONGOING: &str = "Ongoing";
 const PREPARE_COMMIT: &str = "PrepareCommit";
+const COMPLETE_COMMIT: &str = "CompleteCommit";
 /// The start of the names of the states in which the coordinator writes markers.
 const PREPARE: &str = "Prepare";
 
@@ -104,8 +105,9 @@ pub enum TransactionAbort {
     Unconfirmed,
     /// The producer is fenced, but it committed its transaction just before that.
     CommittedFirst,
-    /// The producer is fenced. It had no open transaction.
-    NoneOpen,
+    /// The producer is fenced. It had no open transaction. If it has missed the response to its last commit, it now gets an
+    /// error for that commit, so the caller must learn the outcome here.
+    NoneOpen { last_committed: bool },
     /// Nothing was changed, because a commit cannot be taken back.
     AlreadyCommitting,
 }
@@ -277,7 +279,8 @@ impl Client {
             };
         }
         if !found.is_open() {
-            return Ok(TransactionAbort::NoneOpen);
+            let last_committed = found.state == COMPLETE_COMMIT;
+            return Ok(TransactionAbort::NoneOpen { last_committed });
         }
         // The response to the fence is the same whether it came first or the producer's commit did.
         for transaction in open.iter().filter(|it| it.producer.id == found.producer_id) {

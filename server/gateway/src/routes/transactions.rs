@@ -56,6 +56,8 @@ pub(crate) struct TransactionAborted {
     was_open: bool,
     /// Whether that transaction is known to be aborted. If none of its records can be read, the producer's commit may have come first.
     aborted: bool,
+    /// Whether none was open and the last one is committed. The fenced producer may report that commit as failed.
+    last_committed: bool,
 }
 
 /// List transactional ids
@@ -123,10 +125,10 @@ pub(crate) async fn abort(
     body: SmallBody,
 ) -> Result<Json<TransactionAborted>, Problem> {
     expect_nothing(&body)?;
-    let (was_open, aborted) = match gateway.client.abort_transaction(&context, &id).await? {
-        TransactionAbort::Aborted => (true, true),
-        TransactionAbort::Unconfirmed => (true, false),
-        TransactionAbort::NoneOpen => (false, false),
+    let (was_open, aborted, last_committed) = match gateway.client.abort_transaction(&context, &id).await? {
+        TransactionAbort::Aborted => (true, true, false),
+        TransactionAbort::Unconfirmed => (true, false, false),
+        TransactionAbort::NoneOpen { last_committed } => (false, false, last_committed),
         TransactionAbort::CommittedFirst => {
             let detail = format!("the producer of {id} is fenced, but it committed its transaction just before that");
             return Err(Problem::conflict("already_committed", detail));
@@ -137,7 +139,11 @@ pub(crate) async fn abort(
             return Err(Problem::conflict("already_committed", detail));
         }
     };
-    Ok(Json(TransactionAborted { was_open, aborted }))
+    Ok(Json(TransactionAborted {
+        was_open,
+        aborted,
+        last_committed,
+    }))
 }
 
 /// List a partition's producers and their open transactions

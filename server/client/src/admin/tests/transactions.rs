@@ -154,7 +154,7 @@ async fn no_marker_is_written_while_the_producer_could_still_commit() {
     assert_eq!(abort_hanging(&node, 0).await, Err(ErrorCode::InvalidTxnState));
     assert_eq!(node.asked(ApiKey::WriteTxnMarkers), 0);
     let fenced = node.client().abort_transaction(&context(), "t").await;
-    assert_eq!(fenced.unwrap(), TransactionAbort::NoneOpen);
+    assert_eq!(fenced.unwrap(), TransactionAbort::NoneOpen { last_committed: false });
     assert_eq!(abort_hanging(&node, 0).await, Ok(()));
 }
 
