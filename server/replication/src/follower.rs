@@ -104,7 +104,7 @@ impl Follower {
     pub(crate) fn on_fetched<D: Disk>(
         &mut self,
         log: &mut PartitionLog<D>,
-        (high_watermark, missed): (Offset, MissedElection),
+        (high_watermark, missed, is_electable): (Offset, MissedElection, bool),
         asked: FetchPosition,
         fetched: &Fetched,
         now: Timestamp,
@@ -170,7 +170,9 @@ impl Follower {
             }
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
-                if log.reader().may_have_gaps() && target < committed {
+                // A crash may have lowered the high watermark. An electable replica must keep its committed records.
+                let may_have_lost = missed == MissedElection::Unclean && !is_electable && target < asked.offset;
+                if log.reader().may_have_gaps() && (target < high_watermark || may_have_lost) {
                     // The leader has never heard of an epoch if it has copied a gap in place of all its records.
                     let is_erased_epoch = high_watermark <= leader_end.end_offset && missed == MissedElection::Clean;
                     if !is_erased_epoch {

@@ -53,9 +53,10 @@ impl<D: Disk> Replica<D> {
         follower
             .copy_began
             .take_if(|_| self.state.in_sync.contains(&self.broker));
+        let is_electable = self.state.in_sync.contains(&self.broker) || self.state.eligible.contains(&self.broker);
         let applied = follower.on_fetched(
             &mut self.log,
-            (self.high_watermark, missed),
+            (self.high_watermark, missed, is_electable),
             asked,
             fetched,
             now,

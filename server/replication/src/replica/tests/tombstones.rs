@@ -412,3 +412,21 @@ fn a_copied_gap_is_filled_after_an_unclean_election_even_if_a_crash_has_lowered_
         assert!(!c.log().saved_tails().unwrap().is_empty());
     }
 }
+
+#[test]
+fn an_eligible_replica_keeps_its_committed_records_if_it_cannot_rule_out_an_unclean_election() {
+    let [_, mut b, mut c] = with_copied_gap();
+    tell(&mut c, state(3, 2, 2, &[2, 3]));
+    write(&mut c, "uncommitted", Some("value"));
+    // A node that has loaded a snapshot of the metadata takes the latest election for unclean.
+    let suspected = PartitionState {
+        eligible: vec![c.broker()],
+        unclean_epoch: Some(LeaderEpoch::new(3)),
+        ..state(2, 3, 3, &[2])
+    };
+    for replica in [&mut b, &mut c] {
+        tell(replica, suspected.clone());
+    }
+    fetch(&mut c, &mut b);
+    assert_eq!(c.log().log_end_offset(), b.log().log_end_offset());
+}
