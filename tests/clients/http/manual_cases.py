@@ -205,7 +205,9 @@ def the_examples_of_transactions_work():
             producer.write("orders", 8)
             for text in ("transaction list", "transaction describe"):
                 shell.until(page.take(text), lambda output: "billing-1" in output)
+            equal(True, "billing-1" in shell.run(page.take("open=true")))
             page.run("transaction abort")
+            equal(False, json.loads(shell.run(page.take("billing-1/abort")))["was_open"])
         write("orders", [{"value": 9}])
         wait_for_records(shell, "curl 127.0.0.1:8080/api/v1/topics/orders/records", [{"amount": 30}, 9])
 
