@@ -183,6 +183,19 @@ fn with_copied_gap() -> [Replica<SimDisk>; 3] {
     [a, b, c]
 }
 
+/// Replica 1 leads a compacted log in epoch 1, and is the only one in sync.
+fn compacted_with_lone_leader() -> [Replica<SimDisk>; 3] {
+    replicas(Durability::Replicated, &[1]).map(|mut replica| {
+        let compacted = LogOptions {
+            compact: true,
+            ..options(Durability::Replicated)
+        };
+        replica.set_options(compacted, &mut Vec::new());
+        tell(&mut replica, alone(1, 1));
+        replica
+    })
+}
+
 fn alone(leader: i32, epoch: i32) -> PartitionState {
     PartitionState {
         in_sync_min: 1,
@@ -261,15 +274,7 @@ fn committed_records_of_an_epoch_that_compaction_has_erased_are_not_reported_as_
 
 #[test]
 fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_election() {
-    let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1]);
-    let compacted = LogOptions {
-        compact: true,
-        ..options(Durability::Replicated)
-    };
-    for replica in [&mut a, &mut b, &mut c] {
-        replica.set_options(compacted.clone(), &mut Vec::new());
-        tell(replica, alone(1, 1));
-    }
+    let [mut a, mut b, mut c] = compacted_with_lone_leader();
     for key in ["replaced", "kept"] {
         write(&mut a, key, Some("old"));
     }
@@ -377,15 +382,7 @@ fn a_record_does_not_survive_in_a_copied_gap_if_a_crash_has_lowered_the_high_wat
 fn a_copied_gap_is_filled_after_an_unclean_election_even_if_a_crash_has_lowered_the_high_watermark() {
     // The first gap reaches the end of the new leader's log, and the second lies before it.
     for keys in [["kept", "replaced"], ["replaced", "kept"]] {
-        let [mut a, mut b, mut c] = replicas(Durability::Replicated, &[1]);
-        let compacted = LogOptions {
-            compact: true,
-            ..options(Durability::Replicated)
-        };
-        for replica in [&mut a, &mut b, &mut c] {
-            replica.set_options(compacted.clone(), &mut Vec::new());
-            tell(replica, alone(1, 1));
-        }
+        let [mut a, mut b, mut c] = compacted_with_lone_leader();
         for key in keys {
             write(&mut a, key, Some("old"));
         }
