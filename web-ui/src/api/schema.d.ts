@@ -391,6 +391,197 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/pipeline-plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Plan a file of pipelines
+         * @description Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
+         *     plan, upload the modules, change the topics, and apply each pipeline.
+         */
+        post: operations["plan_pipeline_file"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipeline-preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Preview a pipeline
+         * @description Checks the text, and runs its steps with an empty state on the latest 100 records of `from`. All windows close at the end. Nothing is
+         *     written or created, and the pipeline need not exist. A text with mistakes is answered with 200 too. Up to 50,000 records are read from
+         *     the topics of lookups and joins. A node runs one preview at a time. It reads for 10 seconds at most, and then runs for as long.
+         */
+        post: operations["preview_pipeline"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipeline-schema": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get the JSON Schema of a pipeline file
+         * @description Editors use it to complete and check a file.
+         */
+        get: operations["read_pipeline_schema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipelines": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List pipelines */
+        get: operations["list_pipelines"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipelines/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a pipeline's text
+         * @description The text is as it was written, with its comments. Each secret parameter of a module is `"<hidden>"`, and keeps its value if the
+         *     text is applied again.
+         */
+        get: operations["read_pipeline"];
+        /**
+         * Apply a pipeline
+         * @description The body is one pipeline, with `from` at its top level. Missing outputs are created. The response comes once no task runs an
+         *     earlier version. An unchanged pipeline keeps its version, and a paused one stays paused. After an error, repeat the request.
+         */
+        put: operations["apply_pipeline"];
+        post?: never;
+        /**
+         * Delete a pipeline
+         * @description Also deletes its processors, changelogs, dead letters and repartition topics. The outputs are kept.
+         */
+        delete: operations["delete_pipeline"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipelines/{name}/pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Pause a pipeline
+         * @description State and positions are kept.
+         */
+        post: operations["pause_pipeline"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipelines/{name}/replay": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Replay a pipeline's input
+         * @description Discards the state of all steps and begins at the pipeline's `start`, also if it was paused. Earlier results stay in their
+         *     topics. After an error, repeat the request.
+         */
+        post: operations["replay_pipeline"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipelines/{name}/resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Resume a pipeline
+         * @description Also restarts tasks that have stopped.
+         */
+        post: operations["resume_pipeline"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/pipelines/{name}/status": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a pipeline's status
+         * @description The counts of a task on another broker are about half a second old.
+         */
+        get: operations["pipeline_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/processors": {
         parameters: {
             query?: never;
@@ -1786,6 +1977,26 @@ export interface components {
              */
             version: number | null;
         };
+        /** @description A topic that differs from the file. */
+        DeclaredTopic: {
+            /** @description The values to set. */
+            configs: {
+                [key: string]: string;
+            };
+            /**
+             * Format: int32
+             * @description Null for a new topic.
+             */
+            current_partitions: number | null;
+            name: string;
+            /** Format: int32 */
+            partitions: number;
+            /**
+             * Format: int32
+             * @description Null unless the topic is new and the file gives one.
+             */
+            replication_factor: number | null;
+        };
         /** @description The offsets of a partition from `start` up to, but not including, `end`. */
         DeletedOffsets: {
             /** Format: int64 */
@@ -1895,6 +2106,14 @@ export interface components {
             subject: components["schemas"]["Subject"];
             /** @description What is wrong. */
             title: string;
+        };
+        /** @description What applying a file does. */
+        FilePlan: {
+            /** @description In the order in which they must be applied. */
+            pipelines: components["schemas"]["PipelinePlan"][];
+            /** @description The declared topics that must be created or changed first. */
+            topics: components["schemas"]["DeclaredTopic"][];
+            warnings: string[];
         };
         /**
          * @description The representation of a key or value in JSON.
@@ -2067,6 +2286,14 @@ export interface components {
          * @enum {string}
          */
         HistoryRange: "auto" | "10m" | "1h" | "3h" | "1d" | "7d";
+        /** @description An error response with the fields of `Problem`. If `code` is `invalid_pipeline`, `errors` has the mistakes in the text. */
+        InvalidPipeline: {
+            code: string;
+            detail: string;
+            errors?: components["schemas"]["PipelineError"][];
+            /** Format: int32 */
+            status: number;
+        };
         /**
          * @description `read_committed` hides the records of aborted transactions, and ends where the oldest open transaction starts.
          *     `read_uncommitted` returns all records.
@@ -2209,6 +2436,22 @@ export interface components {
              */
             throttle?: number | null;
             topic: string;
+        };
+        /** @description What a module declares. */
+        NewModule: {
+            name: string;
+            parameters: components["schemas"]["NewParameter"][];
+            sha256: string;
+            stores: string[];
+            /** @description The plugin kind, as in `Module`. */
+            world: string;
+        };
+        /** @description A configuration parameter of a module. */
+        NewParameter: {
+            default?: string | null;
+            doc: string;
+            name: string;
+            required: boolean;
         };
         /** @description A record to be written. */
         NewRecord: {
@@ -2474,10 +2717,167 @@ export interface components {
             /** @description The preferred leader comes first. */
             replicas: components["schemas"]["ReplicaStatus"][];
         };
+        /** @description A mistake in the text of a pipeline. */
+        PipelineError: {
+            /** @description From 1. */
+            column: number;
+            /** @description What the line should probably be. */
+            corrected_line: string | null;
+            /** @description From 1. */
+            line: number;
+            message: string;
+        };
+        /** @description A reason why the results of a pipeline are missing or wrong. */
+        PipelineFault: {
+            /** @description As for a processor, or `unfinished_change`. */
+            code: string;
+            detail: string;
+            /** @description Null if it concerns the whole pipeline. */
+            processor: string | null;
+            remedy: string;
+            title: string;
+        };
+        /** @description What applying a pipeline does. */
+        PipelinePlan: {
+            /** @enum {string} */
+            action: "create" | "update" | "replay" | "none";
+            changes: string[];
+            create_topics: components["schemas"]["PlannedTopic"][];
+            /** @description Why state is lost. */
+            loses_state: string[];
+            name: string;
+            /** @description The change cannot keep the state, and is refused without `replay`. */
+            needs_replay: boolean;
+            /**
+             * Format: int64
+             * @description The version afterwards. A change of comments keeps it.
+             */
+            version: number;
+            warnings: string[];
+        };
+        /** @description What a pipeline would do with some records. */
+        PipelinePreview: {
+            /** @description The mistakes in the text. If there are any, `input` and `steps` are empty. */
+            errors: components["schemas"]["PipelineError"][];
+            input: components["schemas"]["PreviewRecord"][];
+            steps: components["schemas"]["PreviewStep"][];
+            /** @description They also name each topic that is missing, empty or read only in part, and each limit that the preview has reached. */
+            warnings: string[];
+        };
+        /** @description A processor that runs some steps of a pipeline. */
+        PipelineProcessor: {
+            dead_letter_topic: string;
+            /**
+             * Format: int32
+             * @description The indexes of its steps, or of the step for which it only prepares records. Null without steps.
+             */
+            first_step: number | null;
+            input: string;
+            /**
+             * Format: int64
+             * @description The offsets that it has not read, and the records that wait for their turn.
+             */
+            lag: number | null;
+            /** Format: int32 */
+            last_step: number | null;
+            name: string;
+            state: components["schemas"]["ProcessorState"];
+        };
+        /** @description The status of a pipeline. Its `state` is the worst of its processors', and `failed` while a change is unfinished. */
+        PipelineStatus: {
+            /** @description The reasons why results are missing or wrong. */
+            faults: components["schemas"]["PipelineFault"][];
+            from: string;
+            guarantee: components["schemas"]["ProcessorGuarantee"];
+            /**
+             * Format: int64
+             * @description The sum over its processors, or null if that is unknown. At 0, every step has had all records that were written before
+             *     the request.
+             */
+            lag: number | null;
+            /** @description The SHA-256 for each `module` in the text. */
+            modules: {
+                [key: string]: string;
+            };
+            name: string;
+            /** @description Upstream first. */
+            processors: components["schemas"]["PipelineProcessor"][];
+            state: components["schemas"]["ProcessorState"];
+            steps: components["schemas"]["PipelineStep"][];
+            to: string;
+            /**
+             * Format: int64
+             * @description It starts at 1, and increases with each replay and each change of what runs.
+             */
+            version: number;
+            /** @description Small losses, results that wait for more input, and signs of a mistake that may be intended. */
+            warnings: components["schemas"]["PipelineFault"][];
+        };
+        /** @description A step with its committed counts. They start again when the steps of its processor change. */
+        PipelineStep: {
+            /** Format: int64 */
+            dropped: number;
+            /**
+             * Format: int32
+             * @description From 0.
+             */
+            index: number;
+            /** @description Such as `filter`. */
+            kind: string;
+            /** @description The latest reason of one task. The processor's rejections list all. */
+            last_rejection: string | null;
+            /** Format: int64 */
+            late: number;
+            /** @description In the pipeline's text, from 1. */
+            line: number;
+            name: string | null;
+            /** Format: int64 */
+            passed: number;
+            /** @description Null while a change is unfinished. */
+            processor: string | null;
+            /** Format: int64 */
+            received: number;
+            /** Format: int64 */
+            rejected: number;
+            /** Format: int64 */
+            routed: number;
+            summary: string;
+            /** @description Those of a route, a lookup or a join. */
+            topics: string[];
+            waiting: components["schemas"]["StepWaiting"] | null;
+        };
+        /** @description A pipeline. Its fields are explained in `PipelineStatus`. */
+        PipelineSummary: {
+            from: string;
+            guarantee: components["schemas"]["ProcessorGuarantee"];
+            /** Format: int64 */
+            lag: number | null;
+            name: string;
+            state: components["schemas"]["ProcessorState"];
+            /** @description The number of steps. */
+            steps: number;
+            to: string;
+            /** Format: int64 */
+            version: number;
+        };
+        /** @description All pipelines, sorted by name. */
+        Pipelines: {
+            pipelines: components["schemas"]["PipelineSummary"][];
+        };
         /** @description The error of one record in a request. */
         PlacedError: components["schemas"]["RecordProblem"] & {
             /** @description The zero-based index of the record in the request, or among the records for `topic`. */
             index: number;
+        };
+        /** @description A file with `topics` and `pipelines`. */
+        PlanFile: {
+            /** @description The SHA-256 for each path of a module in the text. */
+            modules?: {
+                [key: string]: string;
+            };
+            /** @description Modules that are not uploaded yet. Whether they accept their `config` is checked only afterwards. */
+            new_modules?: components["schemas"]["NewModule"][];
+            text: string;
         };
         /** @description One partition of a plan. Other fields are ignored. */
         PlannedOffset: {
@@ -2491,6 +2891,14 @@ export interface components {
             /** Format: int32 */
             partition: number;
             topic: string;
+        };
+        /** @description A topic that a pipeline creates. A replay creates its changelogs and repartition topics again. */
+        PlannedTopic: {
+            /** @description It is deleted with the pipeline. */
+            internal: boolean;
+            name: string;
+            /** Format: int32 */
+            partitions: number;
         };
         /** @description The mean of each step of a time axis, to three significant digits. Null where nothing was recorded. */
         Points: (number | null)[];
@@ -2510,6 +2918,66 @@ export interface components {
             records: components["schemas"]["PolledRecord"][];
             /** @description The offset of the first record of each partition, for an atomic write. Absent if there are no records. */
             starts?: components["schemas"]["ConsumerOffset"][];
+        };
+        /** @description A record to try. */
+        PreviewInput: {
+            key?: string | null;
+            /**
+             * Format: int64
+             * @description The default is the current time.
+             */
+            timestamp_ms?: number | null;
+            /** @description The text of the value, such as `{"total":5}`. Null is a tombstone. */
+            value?: string | null;
+        };
+        /** @description A record as text. Bytes that are not UTF-8 are replaced. */
+        PreviewRecord: {
+            key: string | null;
+            /** Format: int64 */
+            timestamp_ms: number;
+            value: string | null;
+            window: components["schemas"]["PreviewWindow"] | null;
+        };
+        /** @description A record that a step has not taken. */
+        PreviewRejection: {
+            reason: string;
+            record: components["schemas"]["PreviewRecord"];
+        };
+        /** @description A pipeline to try. */
+        PreviewRequest: {
+            /** @description The SHA-256 for each path of a module in the text. */
+            modules?: {
+                [key: string]: string;
+            };
+            /** @description The pipeline's name. If it exists, a path in the text keeps the module that it has there. */
+            name?: string | null;
+            /** @description The input. Without any, it is the latest records of `from`. */
+            records?: components["schemas"]["PreviewInput"][];
+            /** @description One pipeline, as YAML or JSON. */
+            text: string;
+        };
+        /** @description A step with the records that it gives. */
+        PreviewStep: {
+            /**
+             * Format: int32
+             * @description From 0.
+             */
+            index: number;
+            kind: string;
+            line: number;
+            name: string | null;
+            /** @description What goes on to the next step. */
+            records: components["schemas"]["PreviewRecord"][];
+            /** @description The dead letters and the late records. Those of the pipeline's `time` are at the first step. */
+            rejected: components["schemas"]["PreviewRejection"][];
+            summary: string;
+        };
+        /** @description The window of a result. */
+        PreviewWindow: {
+            /** Format: int64 */
+            end_ms: number;
+            /** Format: int64 */
+            start_ms: number;
         };
         /** @description The module and configuration of a processor before their last change. */
         PreviousProcessor: {
@@ -2629,6 +3097,8 @@ export interface components {
             module: string;
             name: string;
             output: string;
+            /** @description The pipeline that it belongs to. It then changes only with that pipeline. */
+            pipeline?: string;
             previous?: components["schemas"]["PreviousProcessor"] | null;
             rekey?: components["schemas"]["ProcessorRekey"];
             /** @description The processor whose shadow this one is. */
@@ -3426,6 +3896,25 @@ export interface components {
             partition: number;
             topic: string;
         };
+        /** @description What the next window or timer of a step waits for. */
+        StepWaiting: {
+            /**
+             * Format: int64
+             * @description The event time at which it closes.
+             */
+            needs_time_ms: number;
+            /**
+             * Format: int32
+             * @description The partition that is furthest behind. Null if all are silent, so that a later record in any of them helps.
+             */
+            partition: number | null;
+            /**
+             * Format: int64
+             * @description The event time that it has reached.
+             */
+            time_ms: number | null;
+            topic: string;
+        };
         /** @description A key with its value. The value of a window is the result that it would emit now. */
         StoreEntry: {
             key: string | null;
@@ -3556,8 +4045,10 @@ export interface components {
         /** @description A processor that reads or writes the topic. */
         TopicProcessor: {
             name: string;
+            /** @description The pipeline that it belongs to. */
+            pipeline?: string;
             /** @enum {string} */
-            role: "input" | "output" | "dead_letter" | "changelog";
+            role: "input" | "output" | "dead_letter" | "changelog" | "lookup";
         };
         /** @description A group with committed offsets or assignments in the topic. */
         TopicReader: {
@@ -4671,6 +5162,416 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    plan_pipeline_file: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PlanFile"];
+            };
+        };
+        responses: {
+            /** @description The plan */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FilePlan"];
+                };
+            };
+            /** @description The file is invalid */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["InvalidPipeline"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    preview_pipeline: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PreviewRequest"];
+            };
+        };
+        responses: {
+            /** @description The mistakes, or the records after each step */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelinePreview"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_pipeline_schema: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schema */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": unknown;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_pipelines: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All pipelines */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Pipelines"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_pipeline: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The text */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/yaml": string;
+                    "application/json": unknown;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    apply_pipeline: {
+        parameters: {
+            query?: {
+                /** @description Return the plan, and change nothing. */
+                dry_run?: boolean;
+                /** @description Discard the state and read the input again, if the change cannot keep the state. */
+                replay?: boolean;
+                /** @description `PATH=SHA256`: the uploaded module for a path in the text. Without it, a path keeps the module that it has. */
+                module?: string[];
+            };
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": unknown;
+                "application/yaml": string;
+            };
+        };
+        responses: {
+            /** @description What was done or, with `dry_run`, would be done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelinePlan"];
+                };
+            };
+            /** @description The pipeline was created */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelinePlan"];
+                };
+            };
+            /** @description The change needs `replay`, or a name is in use */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The pipeline is invalid */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["InvalidPipeline"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_pipeline: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The pipeline was deleted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    pause_pipeline: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The pipeline is paused */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelineSummary"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    replay_pipeline: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The replay has started */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelinePlan"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    resume_pipeline: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The pipeline was resumed */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelineSummary"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    pipeline_status: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The current status */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PipelineStatus"];
                 };
             };
             /** @description The request failed */

@@ -85,7 +85,10 @@ const LAYERS: &[Layer] = &[
             "model", "protocol", "storage", "raft", "config", "metadata", "security", "network",
         ],
     ),
-    shell("processors", &["model", "plugin", "streams", "pipeline", "security", "client"]),
+    shell(
+        "processors",
+        &["model", "plugin", "streams", "pipeline", "security", "client"],
+    ),
     shell("monitor", &["model", "plugin", "client", "schema-attributes"]),
     shell("registry", &["model", "client"]),
     shell(
@@ -104,7 +107,10 @@ const LAYERS: &[Layer] = &[
         ],
     ),
     shell("management-routes", &["gateway"]),
-    shell("cli", &["model", "plugin", "streams", "pipeline", "wasm", "client", "monitor"]),
+    shell(
+        "cli",
+        &["model", "plugin", "streams", "pipeline", "wasm", "client", "monitor"],
+    ),
     top("millstream"),
     top("simulator"),
     top("xtask"),

@@ -1,1 +1,0 @@
-import{wn as e}from"./shared-Bj8EUI5D.js";import{s as t,t as n}from"./describe-OWo-f_Yd.js";function r({text:r}){let[i]=e();return t(n(r),i)}export{r as t};
