@@ -1,4 +1,4 @@
-"""Consumers on librdkafka: the members of a group, and a read_committed reader. No fault restarts them."""
+"""Consumers on librdkafka: the members of a group, and a read_committed reader. Only a deadlock replaces a client."""
 
 import collections
 import ctypes
