@@ -178,14 +178,16 @@ def a_group_and_a_partition_name_the_transaction_that_holds_them_back():
 
 
 @case
-def a_processor_names_the_transaction_that_it_waits_for():
-    with mixed_topic() as (name, producer), Processor(name, rekey={"field": ""}) as copy:
+def a_processor_and_the_one_behind_it_name_the_transaction_that_they_wait_for():
+    rekey = {"field": ""}
+    with mixed_topic() as (name, producer), Processor(name, rekey=rekey) as copy, Processor(copy.output, rekey=rekey) as last:
 
         def waits():
-            return [it["detail"] for it in copy.status()["warnings"] if it["code"] == "open_transaction"]
+            warnings = copy.status()["warnings"] + last.status()["warnings"]
+            return [it["detail"] for it in warnings if it["code"] == "open_transaction"]
 
-        [detail] = until(waits, "the transaction is old enough for a warning")
-        assert f"{name}-0 is held back at offset 4 by a transaction of producer {producer.raw.id} ({producer.name})" in detail
+        for detail in until(waits, "the transaction is old enough for a warning", lambda found: len(found) == 2):
+            assert f"{name}-0 is held back at offset 4 by a transaction of producer {producer.raw.id} ({producer.name})" in detail
         producer.commit()
         until_equal([], waits, "the warnings")
 

@@ -278,21 +278,23 @@ pub(crate) async fn status(
     Ok(Json(shown))
 }
 
-/// A warning that names an open transaction at which a running task has arrived.
+/// A warning that names an open transaction at which a running task has arrived, here or in a processor upstream.
 pub(super) async fn awaited_transaction(
     gateway: &Gateway,
     context: &CallContext,
     status: &running::ProcessorStatus,
 ) -> Option<Fault> {
     let mut positions = BTreeMap::new();
-    for task in status.tasks.iter().filter(|task| task.phase == TaskPhase::Running) {
-        let sides = [
-            (task.position, task.end_offset),
-            (task.right_position, task.right_end_offset),
-        ];
-        for (topic, (position, end)) in status.deployed.deployment.inputs().zip(sides) {
-            let behind = position.filter(|_| position < end);
-            positions.extend(behind.map(|position| (topic.partition(task.partition), position)));
+    for status in status.upstream.iter().chain([status]) {
+        for task in status.tasks.iter().filter(|task| task.phase == TaskPhase::Running) {
+            let sides = [
+                (task.position, task.end_offset),
+                (task.right_position, task.right_end_offset),
+            ];
+            for (topic, (position, end)) in status.deployed.deployment.inputs().zip(sides) {
+                let behind = position.filter(|_| position < end);
+                positions.extend(behind.map(|position| (topic.partition(task.partition), position)));
+            }
         }
     }
     let partitions = positions.keys().cloned().gather();
