@@ -65,7 +65,8 @@ impl Budget {
     }
 
     #[inline]
-    pub(crate) fn is_spent(&self) -> bool {
+    #[must_use]
+    pub fn is_spent(&self) -> bool {
         self.left.get() == 0
     }
 }

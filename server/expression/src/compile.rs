@@ -49,7 +49,8 @@ pub struct Scope {
 /// Where an expression stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// A call that can never succeed is no compile error here. The API of searches counts it as an error on each record.
+    /// The API of searches is closer to plain CEL. A call that can never succeed is an error on each record, `7 / 2` is 3, and
+    /// `has` fails on null.
     Search,
     Step(Scope),
     /// A field of an aggregate.
@@ -66,6 +67,12 @@ pub(crate) fn compile(source: &str, place: Place) -> Result<(Node, Vec<Aggregate
     if source.len() > SOURCE_BYTES_MAX {
         let message = format!("an expression must be at most {SOURCE_BYTES_MAX} bytes");
         return Err(CompileError { at: 0, message });
+    }
+    if let Some(at) = syntax::first_comment(source).filter(|_| place != Place::Search) {
+        // YAML joins the lines of most expressions, and a comment would then hide those after it.
+        let message = "`//` would begin a comment; write comments with `#` outside the expression, or divide with math.floor(a / b)";
+        let message = message.to_owned();
+        return Err(CompileError { at, message });
     }
     let tree = syntax::parse(source)?;
     let mut compiler = Compiler {
@@ -238,7 +245,7 @@ impl Compiler<'_> {
     }
 
     fn field(&mut self, of: &IdedExpr, name: &str, access: Access, depth: u16) -> Compiled {
-        let of = self.node(of, depth)?;
+        let mut of = self.node(of, depth)?;
         if matches!(of.operation, Operation::Variable(Variable::Window)) && !WINDOW_FIELDS.contains(&name) {
             let hint = nearest(name, WINDOW_FIELDS).map_or_else(
                 || "it has `start` and `end`".to_owned(),
@@ -252,6 +259,11 @@ impl Compiler<'_> {
             Access::Test => format!("has({}.{name})", of.operand_text()),
         };
         let operation = Operation::Field(name.to_owned(), of.access(access));
+        let is_optional = of.access(Access::Required) == Access::Optional;
+        if self.place == Place::Search && access == Access::Test && !is_optional {
+            let written = of.text.clone();
+            of = Node::new(Operation::Require, vec![of], written);
+        }
         Ok(Node::new(operation, vec![of], text))
     }
 
@@ -266,7 +278,12 @@ impl Compiler<'_> {
             return self.function(call, depth);
         };
         let operands = self.nodes(&call.args, depth)?;
+        let drops_remainder = self.place == Place::Search && are_integers(&operands);
         match operation {
+            Operation::Binary(Operator::Calculate(Arithmetic::Divide)) if drops_remainder => {
+                let operation = Operation::Binary(Operator::Calculate(Arithmetic::DivideIntegers));
+                self.fold(operator(operation, "/", operands))
+            }
             Operation::Index(access) => Ok(index(access, operands)),
             operation => self.fold(operator(operation, name.trim_matches(['_', '@']), operands)),
         }
@@ -370,14 +387,11 @@ fn operation_of(name: &str) -> Option<Operation> {
     })
 }
 
+fn are_integers(nodes: &[Node]) -> bool {
+    nodes.iter().all(|it| it.is_integer)
+}
+
 fn operator(operation: Operation, symbol: &str, operands: Vec<Node>) -> Node {
-    let are_integers = |nodes: &[Node]| nodes.iter().all(|it| it.is_integer);
-    let operation = match operation {
-        Operation::Binary(Operator::Calculate(Arithmetic::Divide)) if are_integers(&operands) => {
-            Operation::Binary(Operator::Calculate(Arithmetic::DivideIntegers))
-        }
-        other => other,
-    };
     let is_integer = match operation {
         Operation::Binary(Operator::Calculate(Arithmetic::Remainder)) => true,
         Operation::Binary(Operator::Calculate(_)) | Operation::Negate => are_integers(&operands),

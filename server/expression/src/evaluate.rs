@@ -8,7 +8,7 @@ use crate::error::{Cause, Error, quoted};
 use crate::functions::{ARGUMENTS_MAX, Call, Run};
 use crate::node::{Access, Loop, Node, Operation, Operator};
 use crate::number::Arithmetic;
-use crate::record::Record;
+use crate::record::{Record, Variable};
 use crate::time;
 use crate::value::{Entry, Value};
 
@@ -79,19 +79,55 @@ impl<'a> Evaluator<'a, '_> {
     fn field(&mut self, of: &'a Node, name: &str, access: Access) -> Result<Value<'a>, Error> {
         let container = self.value(of)?;
         match (container.field(name, self.budget)?, access) {
-            (found, Access::Test) => Ok(Value::Bool(found.is_some())),
+            (Some(_), Access::Test) => Ok(Value::Bool(true)),
             (Some(found), _) => Ok(found),
-            (None, Access::Optional) => Ok(Value::Null),
-            (None, Access::Required) => Err(missing(&format!("{}.{name}", of.operand_text()), of, &container)),
+            (None, Access::Test) if may_lack_field(&container) => Ok(Value::Bool(false)),
+            (None, Access::Optional) if may_lack_field(&container) => Ok(Value::Null),
+            (None, _) => Err(self.missing(&format!("{}.{name}", of.operand_text()), of, &container)),
         }
     }
 
     fn index(&mut self, of: &'a Node, index: &'a Node, access: Access) -> Result<Value<'a>, Error> {
         let (container, key) = (self.value(of)?, self.value(index)?);
+        let may_lack =
+            || may_lack_field(&container) || (container.type_name() == "list" && matches!(key, Value::Number(..)));
         match container.get(&key, self.budget)? {
             Some(found) => Ok(found),
-            None if access == Access::Optional => Ok(Value::Null),
-            None => Err(missing_item(of, &container, &key)),
+            None if access == Access::Optional && may_lack() => Ok(Value::Null),
+            None => Err(self.missing_item(of, &container, &key)),
+        }
+    }
+
+    #[cold]
+    fn missing(&self, path: &str, of: &Node, container: &Value<'_>) -> Error {
+        let is_unreadable = match of.operation {
+            Operation::Variable(Variable::Value) => matches!(self.record.value.json(), Ok(None)),
+            Operation::Variable(Variable::KeyJson) => matches!(self.record.key.json(), Ok(None)),
+            _ => false,
+        };
+        let (text, of) = (format!("the field {} is missing", quoted(path)), quoted(&of.text));
+        let reason = match container.described() {
+            "map" => return Error::of(Cause::MissingField, text),
+            "null" => return Error::of(Cause::Null, format!("{text}, because {of} is null")),
+            "bytes" if is_unreadable => "not UTF-8".to_owned(),
+            _ if is_unreadable => "not valid JSON".to_owned(),
+            other => format!("{other}, not a JSON object"),
+        };
+        Error::of(Cause::MissingField, format!("{text}, because {of} is {reason}"))
+    }
+
+    #[cold]
+    fn missing_item(&self, of: &Node, container: &Value<'_>, key: &Value<'_>) -> Error {
+        let index = match key {
+            Value::Text(name) => format!("\"{name}\""),
+            other => plain_text(other).map_or_else(|| other.described().to_owned(), Cow::into_owned),
+        };
+        let path = format!("{}[{index}]", of.operand_text());
+        match (container.described(), key) {
+            ("map" | "null", _) | (_, Value::Text(_)) => self.missing(&path, of, container),
+            ("list", Value::Number(..)) => Error::new(format!("the list has no item {}", quoted(&path))),
+            ("list", _) => key.mismatch(&format!("the index of {}", quoted(&of.text)), "a number"),
+            _ => container.mismatch(&quoted(&of.text), "a list or a map"),
         }
     }
 
@@ -227,6 +263,11 @@ impl<'a> Evaluator<'a, '_> {
     }
 }
 
+/// A text is no object without the field. It may be JSON with a mistake, which a filter must not drop in silence.
+fn may_lack_field(container: &Value<'_>) -> bool {
+    container.is_null() || container.type_name() == "map"
+}
+
 #[inline]
 fn apply<'a>(operator: Operator, left: &Value<'a>, right: &Value<'a>, budget: &Budget) -> Result<Value<'a>, Error> {
     let order = || left.compare(right).ok_or_else(|| mixed("compare", left, right));
@@ -304,33 +345,5 @@ fn name_null(error: Error, operands: &[Node], values: &[Value<'_>]) -> Error {
     match operands.iter().zip(values).find(|(_, value)| value.is_null()) {
         Some((operand, _)) if error.cause == Cause::Null => null(operand),
         _ => error,
-    }
-}
-
-#[cold]
-fn missing(path: &str, of: &Node, container: &Value<'_>) -> Error {
-    let (text, of) = (format!("the field {} is missing", quoted(path)), quoted(&of.text));
-    match container.described() {
-        "map" => Error::of(Cause::MissingField, text),
-        "null" => Error::of(Cause::Null, format!("{text}, because {of} is null")),
-        other => Error::of(
-            Cause::MissingField,
-            format!("{text}, because {of} is {other}, not a JSON object"),
-        ),
-    }
-}
-
-#[cold]
-fn missing_item(of: &Node, container: &Value<'_>, key: &Value<'_>) -> Error {
-    let index = match key {
-        Value::Text(name) => format!("\"{name}\""),
-        other => plain_text(other).map_or_else(|| other.described().to_owned(), Cow::into_owned),
-    };
-    let path = format!("{}[{index}]", of.operand_text());
-    match (container.described(), key) {
-        ("map" | "null", _) | (_, Value::Text(_)) => missing(&path, of, container),
-        ("list", Value::Number(..)) => Error::new(format!("the list has no item {}", quoted(&path))),
-        ("list", _) => key.mismatch(&format!("the index of {}", quoted(&of.text)), "a number"),
-        _ => container.mismatch(&quoted(&of.text), "a list or a map"),
     }
 }

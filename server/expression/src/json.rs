@@ -15,6 +15,8 @@ const TOKENS_MAX: usize = 1 << 21;
 /// A thread keeps so many buffers of up to so many tokens, so that ordinary records need no allocation.
 const SPARE_BUFFERS_MAX: usize = 8;
 const SPARE_TOKENS_MAX: usize = 1 << 10;
+/// The first record of a file from Windows may begin with it.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 const NO_CONTAINER: u32 = u32::MAX;
 
 thread_local! {
@@ -148,7 +150,8 @@ fn scan(bytes: &[u8], tokens: &mut Vec<Token>) -> Option<()> {
     u32::try_from(bytes.len()).ok()?;
     // The innermost open container, and the bracket that ends it. In ASCII, that is two after the opening one.
     let (mut open, mut closer) = (NO_CONTAINER, 0_u8);
-    let mut at = after_space(bytes, 0);
+    let mark_bytes = bytes.len() - bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes).len();
+    let mut at = after_space(bytes, mark_bytes);
     while tokens.len() < TOKENS_MAX {
         let mut token = Token::default();
         if closer == b'}' {

@@ -16,8 +16,7 @@ pub(crate) struct Node {
     pub text: String,
     /// The text needs parentheses as an operand.
     pub is_compound: bool,
-    /// It is written as an integer, such as `2` or `size(a)`. Only a division of two such nodes drops the remainder, because
-    /// 5 and 5.0 are the same in JSON.
+    /// It is written as an integer, such as `2` or `size(a)`. In a search, a division of two such nodes drops the remainder.
     pub is_integer: bool,
 }
 

@@ -44,6 +44,13 @@ impl Compiler<'_> {
             true => Some(self.pattern(name, operands.get(1))?),
             false => None,
         };
+        if let (Some(pattern), Some(Value::Text(new))) = (&pattern, operands.get(2).and_then(Node::constant))
+            && let Some(group) = (1..pattern.captures_len()).find(|group| new.contains(&format!("${group}")))
+        {
+            return Err(self.error(format!(
+                "`{name}`: a group in the replacement is written as r\"\\{group}\", not ${group}"
+            )));
+        }
         if let Err(error) = self.check_arguments(function, &operands) {
             return match self.place {
                 Place::Search => Ok(Node::new(Operation::Fail(error), Vec::new(), text)),

@@ -27,9 +27,22 @@ pub(super) fn parse(source: &str) -> Result<IdedExpr, CompileError> {
                 it.msg.trim_start_matches("Syntax error: ")
             }),
         };
-        let message = message.replace("<EOF>", "the end");
+        let message = match message.contains("unescape") {
+            true => {
+                r#"a backslash begins an unknown escape; write a pattern as a raw string, such as r"\d+""#.to_owned()
+            }
+            false => message.replace("<EOF>", "the end"),
+        };
         CompileError { at, message }
     })
+}
+
+/// The byte offset of the first comment.
+pub(super) fn first_comment(source: &str) -> Option<usize> {
+    let mut lexer = Lexer::new(source);
+    // Each token has at least one byte.
+    let mut tokens = std::iter::repeat_with(|| lexer.lex()).take(source.len());
+    tokens.find(|it| it.kind == TokenKind::TokComment).map(|it| it.start)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

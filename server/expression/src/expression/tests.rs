@@ -75,7 +75,10 @@ fn numbers_are_exact() {
         ("int(value.big / 7)", "2635249153387078802"),
         ("value.?none.orValue(5) / 2", "2.5"),
         ("(true ? value.total : 1) / 4", "2.5"),
-        ("[int(value.total) / 4, offset / 2, 7 / 2, 7 / 2.0]", "[2,3,3,3.5]"),
+        (
+            "[int(value.total) / 4, offset / 2, 9 / 5 * value.total, value.total % 7 / 2]",
+            "[2.5,3.5,18,1.5]",
+        ),
         ("1e30 + 1e-20", "1000000000000000000000000000000"),
         (
             "[round(2.5), round(-2.5), math.round(2.675, 2), round(1250, -2), round(1e-60)]",
@@ -132,6 +135,23 @@ fn optional_fields_are_null_if_they_are_missing() {
             "[true,false,false,false]",
         ),
     ]);
+}
+
+#[test]
+fn a_value_that_is_no_object_does_not_just_lack_a_field() {
+    for source in ["has(value.a)", "value.?a.hasValue()", "value[?'a'].hasValue()"] {
+        for (value, cause) in [
+            (r#"{"a":1,"b":NaN}"#, "not valid JSON"),
+            (r#"{"a":"#, "not valid JSON"),
+            ("[1]", "is list"),
+        ] {
+            assert!(
+                value_of(source, value).unwrap_err().contains(cause),
+                "{source} on {value}"
+            );
+        }
+        assert_eq!(value_of(source, "\u{feff}{\"a\":1}"), Ok("true".to_owned()), "{source}");
+    }
 }
 
 #[test]
@@ -294,6 +314,7 @@ fn errors_name_the_expression_and_the_cause() {
         ("timestamp(value.name)", "parseTime"),
         ("timestamp(value.total * 170000000000)", "timestamp(NUMBER, \"ms\")"),
         ("parseTime(value.name, '%Y')", "does not fit the pattern"),
+        ("parseTime('1/3/' + string(value.total), '%m/%d/%Y')", "read it with %y"),
     ] {
         let error = value_of(source, ORDER).unwrap_err();
         assert!(
@@ -315,6 +336,9 @@ fn compile_errors_point_at_the_mistake() {
         ),
         ("'é' + §paid", "write value.paid for a field or \"paid\" for text"),
         ("§list", "unknown variable `list`"),
+        ("key == 'http://a' && value.n §// 60", "math.floor(a / b)"),
+        (r"key.matches(§'\d')", "raw string"),
+        ("regex.§replace(key, '(a)(b)', '$2')", r#"r"\2", not $2"#),
         ("value.a.all(item, item > 0) && §item", "unknown variable `item`"),
         ("key.trim().§startswith('a')", "did you mean `startsWith`?"),
         ("math.§rond(1)", "did you mean `math.round`?"),

@@ -185,3 +185,17 @@ fn compile_errors_have_a_line_and_a_column() {
         assert!(error.starts_with(start), "{error}");
     }
 }
+
+#[test]
+fn integer_division_and_has_follow_plain_cel() {
+    assert_eq!(
+        run("7 / 2 == 3 && !has(value.a) && !has(value.?a.b) // a comment", b"{}"),
+        Ok(true)
+    );
+    for value in ["null", "text", "[1]", "1"] {
+        assert!(
+            judge("!has(value.a)", value.as_bytes()).unwrap_err().is_absent_field,
+            "{value}"
+        );
+    }
+}

@@ -49,6 +49,13 @@ pub(super) fn parse_time(call: &Call<'_>) -> Outcome {
     let (text, pattern) = (call.text(0)?, pattern(call)?);
     let unfit = |error: jiff::Error| call.error(format_args!("{} does not fit the pattern: {error}", quoted(text)));
     let parts = BrokenDownTime::parse(pattern, text).map_err(unfit)?;
+    let is_short = |year: i16| (0..100).contains(&year) && !text.contains(&format!("{year:04}"));
+    if pattern.contains("%Y") && parts.year().is_some_and(is_short) {
+        return Err(call.error(format_args!(
+            "{} has a year with two digits; read it with %y",
+            quoted(text)
+        )));
+    }
     let instant = if parts.timestamp().is_some() || parts.offset().is_some() {
         parts.to_timestamp()
     } else {

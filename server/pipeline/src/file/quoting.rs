@@ -3,6 +3,8 @@
 //! A line is split as its author sees it: quotes and brackets hold together what is between them. That is a guess, so it
 //! is used only for lines that have caused an error.
 
+use expression::{Expression, Scope};
+
 use super::FileError;
 use crate::yaml::Position;
 
@@ -146,11 +148,23 @@ fn value(text: &str, in_flow: bool, reason: &mut Option<&'static str>) -> String
         Some(_) => match misreading(text, in_flow) {
             Some(cause) => {
                 *reason = reason.or(Some(cause));
-                quoted(text)
+                quoted(without_outer_quotes(text).unwrap_or(text))
             }
             None => text.to_owned(),
         },
     }
+}
+
+/// The expression in `'value.s == 'x''`, whose author has put it in quotes that it also contains.
+fn without_outer_quotes(text: &str) -> Option<&str> {
+    let quote = text.chars().next().filter(|it| matches!(it, '"' | '\''))?;
+    let inner = text[1..].strip_suffix(quote)?;
+    let scope = Scope {
+        has_window: true,
+        has_position: true,
+    };
+    let is_valid = |source: &str| Expression::compile(source, scope).is_ok();
+    (!is_valid(text) && is_valid(inner)).then_some(inner)
 }
 
 fn misreading(text: &str, in_flow: bool) -> Option<&'static str> {

@@ -90,13 +90,15 @@ fn replace_lookalikes(lines: &mut [String]) -> BTreeMap<usize, FileError> {
 }
 
 fn indenting_tabs(lines: &[String]) -> Vec<FileError> {
+    // Beside spaces, a tab could stand for any number of them.
+    let has_spaces = lines.iter().any(|line| line.starts_with(' ') && has_content(line));
     let error = |(number, line): (usize, &String)| {
         let (margin, content) = line.split_at(line.len() - line.trim_start_matches([' ', '\t']).len());
         let at = Position {
             line: number,
             column: margin.find('\t').filter(|_| has_content(line))? + 1,
         };
-        let corrected = (line.len() <= LINE_BYTES_MAX).then(|| margin.replace('\t', "  ") + content);
+        let corrected = (line.len() <= LINE_BYTES_MAX && !has_spaces).then(|| margin.replace('\t', "  ") + content);
         Some(FileError::new(at, "YAML does not allow tabs for indentation; use spaces").corrected(corrected))
     };
     (1_usize..).zip(lines).filter_map(error).take(ERRORS_MAX).collect()

@@ -13,6 +13,8 @@ use super::{Label, Resources};
 
 /// The most records that one record becomes in a task.
 pub(super) const EXPLODED_RECORDS_MAX: usize = 10_000;
+const TOO_MANY_COPIES: &str =
+    "a copy of the value for each item is too costly; leave out `as`, so that each record has only its item";
 /// A longer id is replaced by its hash, because it becomes a key of the state.
 const ID_BYTES_MAX: usize = 128;
 
@@ -199,7 +201,7 @@ fn explode(
     field: Option<&str>,
     record: &Record<'_>,
     budget: &Budget,
-) -> Result<Vec<Vec<u8>>, Error> {
+) -> Result<Vec<Vec<u8>>, Refusal> {
     // Each new record gets its own key and headers.
     let value_bytes = record.value.bytes().map_or(0, <[u8]>::len);
     let copied_bytes = record.size_bytes() - value_bytes + record.headers.len() * size_of::<plugin::Header>();
@@ -207,7 +209,10 @@ fn explode(
     for item in items.items(record, budget, EXPLODED_RECORDS_MAX)? {
         budget.charge(copied_bytes)?;
         values.push(match field {
-            Some(field) => record.value.edited(&[(field, Some(item))], budget)?,
+            Some(field) => match record.value.edited(&[(field, Some(item))], budget) {
+                Err(_) if budget.is_spent() => return Err(Refusal::Unfit(TOO_MANY_COPIES)),
+                edited => edited?,
+            },
             // As a tombstone, a null item would delete its key.
             None => item.into_value(budget)?.unwrap_or_else(|| b"null".to_vec()),
         });

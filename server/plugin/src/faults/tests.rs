@@ -419,6 +419,15 @@ fn late_records_of_a_stage_are_no_certain_loss_once_a_writer_has_repeated_some()
 }
 
 #[test]
+fn a_stage_warns_of_dates_as_digits() {
+    let mut status = stage(r#""window":{"type":"tumbling","size_ms":1,"grace_ms":0},"emit":"update""#);
+    for (time_ms, expected) in [(202_503_011_000, &["unclear_time_unit"][..]), (1_740_823_200_000, &[])] {
+        status.tasks[0].stream_time = Some(Timestamp::from_millis(time_ms));
+        assert_eq!(warning_codes(&status, 0), expected);
+    }
+}
+
+#[test]
 fn a_stage_warns_only_of_what_its_windows_wait_for() {
     let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
     status.upstream.push(processor(2, r#""config":{}"#));

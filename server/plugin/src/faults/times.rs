@@ -62,15 +62,18 @@ impl ProcessorStatus {
             .window
             .as_ref()
             .is_some_and(|it| *it != WindowSpec::Global {});
-        (has_windows && self.unclear_time_unit().is_none() && times.any(|it| MISREAD_MS.contains(&it.millis()))).then(
-            || {
-                let detail =
-                    "Its event times are in 1970. They may have another unit, or be dates as digits.".to_owned();
-                let remedy =
-                    "Correct the unit in `--time`, or write Unix times or RFC 3339 times. Then replay the processor.";
-                incomplete("unclear_time_unit", "may misread its event times", detail, remedy)
-            },
-        )
+        // The `time` of a pipeline cannot name a unit to settle this, as a time field can.
+        let is_stage = self.deployed.deployment.stage.is_some();
+        let year = times.find_map(|time| match time.millis() {
+            millis if MISREAD_MS.contains(&millis) => Some(1970),
+            millis => (is_stage && DATES_AS_DIGITS.contains(&millis)).then_some(1976),
+        })?;
+        (has_windows && self.unclear_time_unit().is_none()).then(|| {
+            let detail = format!("Its event times are in {year}. They may have another unit, or be dates as digits.");
+            let remedy =
+                "Correct the unit in `--time`, or write Unix times or RFC 3339 times. Then replay the processor.";
+            incomplete("unclear_time_unit", "may misread its event times", detail, remedy)
+        })
     }
 
     /// The field may be a due date, so this is only a warning. It stays after `time` is corrected, until a replay.

@@ -129,6 +129,11 @@ fn the_traps_of_yaml_show_the_corrected_line() {
             "for text",
             r#"- set: { day: '"2026-01-31"' }"#,
         ),
+        (
+            "- filter: §'value.s == 'x''",
+            "closing quote",
+            r#"- filter: "value.s == 'x'""#,
+        ),
         ("- set: { §a:1 }", "space after a colon", "- set: { a: 1 }"),
     ] {
         check_correction(&with_steps(marked), part, corrected);
