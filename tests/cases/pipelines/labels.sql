@@ -13,7 +13,7 @@ SELECT origin AS key, json AS value FROM punctual WHERE NOT is_known;
 
 -- results: labels
 SELECT iata AS key, iata AS code,
-  json_array(source, "partition", "offset") AS "source [json]",
+  json_array(source, "partition") AS "source [json]",
   replace(trim(name), 'Intl', 'International') AS name,
   json_array(
     city || '/' || state, upper(substr(city, 1, instr(city || ' ', ' ') - 1)), lower(iata) || upper(city), substr(date, 12),

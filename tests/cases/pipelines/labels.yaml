@@ -16,7 +16,7 @@ pipelines:
       - lookup: { topic: airports, key: value.code, as: airport }
       - map:
           code: value.code
-          source: [headers.source, partition, offset]
+          source: [headers.source, partition]
           name: value.airport.name.trim().replace("Intl", "International")
           texts:
             - '[value.airport.city, value.airport.state].join("/")'

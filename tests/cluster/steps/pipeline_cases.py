@@ -131,10 +131,9 @@ class Input:
         for name, function in SQL_FUNCTIONS.items():
             database.create_function(name, -1, function, deterministic=True)
         database.create_aggregate("sketched_percentile", 2, SketchedPercentile)
-        offsets, rows = collections.defaultdict(itertools.count), collections.defaultdict(list)
+        rows = collections.defaultdict(list)
         for position, it in enumerate(self.events):
             place = {"position": position, "time": it.time, "partition": it.partition}
-            place["offset"] = next(offsets[it.topic, it.partition])
             key = {"symbol": it.key} if it.topic == "targets" else {}
             rows[it.topic].append({**place, "json": compact(it.value), **it.headers, **key, **(it.value or {})})
         rows["airports"] = list(filter(None, {it.key: it.value for it in self.table}.values()))
