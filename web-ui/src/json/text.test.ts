@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { elements, integerOf, members, pretty, spans, stringOf, jsonError } from "./text";
+import { elements, integerOf, members, pretty, spans, stringOf, jsonError, wrappingParts } from "./text";
 
 const EXACT = [
   "9223372036854775807",
@@ -82,4 +82,10 @@ it("spans cover a text that is cut off anywhere", () => {
     expect(spans(text.slice(0, length)).map((span) => span.text).join("")).toBe(text.slice(0, length));
   }
   expect(spans(text).map(({ kind }) => kind).filter((kind) => kind !== "punctuation")).toEqual(["name", "string", "literal"]);
+});
+
+it("a line breaks only outside numbers and strings, and no text is lost", () => {
+  const unbroken = wrappingParts('{"a":-1.50,"b, c":"x\\", y", "d":[1,2]}').filter((_, index) => index % 2 === 1);
+  expect(unbroken).toEqual(['{"a":-1.50,', '"b, c":"x\\", y",', '"d":[1,', "2]}"]);
+  for (const text of ['{"cut":"of', " plain,, text\n", "1,".repeat(5000)]) expect(wrappingParts(text).join("")).toBe(text);
 });

@@ -144,3 +144,12 @@ export function spans(text: string): Span[] {
     return { kind: literal === undefined ? "punctuation" : "literal", text: span };
   });
 }
+
+const UNBROKEN = /((?:"(?:[^"\\]|\\.)*"|[^\s,"])+,?)/;
+/** Each part becomes an element, so a longer text stays whole. */
+const WRAPPING_CHARS_MAX = 2000;
+
+/** Splits any text at the commas and spaces outside its strings. The parts with odd indexes should each stay on one line. */
+export function wrappingParts(text: string): string[] {
+  return text.length > WRAPPING_CHARS_MAX ? [text] : text.split(UNBROKEN);
+}

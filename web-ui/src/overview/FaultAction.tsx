@@ -2,9 +2,10 @@
 import { Link, linkOptions } from "@tanstack/react-router";
 import type { Schemas } from "../api/client";
 import { faultDestination } from "../transactions/faults";
+import { type Owned, pipelineOf } from "./attention";
 
-export function FaultAction({ fault }: { fault: Schemas["Fault"] }) {
-  const [label, options] = faultDestination(fault.code, fault.partitions) ?? destination(fault);
+export function FaultAction({ fault, processors }: { fault: Schemas["Fault"]; processors: Owned[] }) {
+  const [label, options] = faultDestination(fault.code, fault.partitions) ?? destination(fault, processors);
   return (
     <Link {...options} className="button">
       {label}
@@ -12,9 +13,11 @@ export function FaultAction({ fault }: { fault: Schemas["Fault"] }) {
   );
 }
 
-function destination({ code, partitions, subject: { kind, name } }: Schemas["Fault"]) {
+function destination({ code, partitions, subject: { kind, name } }: Schemas["Fault"], processors: Owned[]) {
   if (code === "disk_filling") return ["Show largest topics", linkOptions({ to: "/topics", search: { internal: "shown" } })] as const;
   if (kind === "group") return ["Open group", linkOptions({ to: "/groups/$group", params: { group: name } })] as const;
+  const pipeline = kind === "processor" ? pipelineOf(name, processors) : undefined;
+  if (pipeline !== undefined) return ["Open pipeline", linkOptions({ to: "/pipelines/$pipeline", params: { pipeline } })] as const;
   if (kind === "processor") return ["Open processor", linkOptions({ to: "/processors/$processor", params: { processor: name } })] as const;
   if (kind === "topic") return ["Open topic", linkOptions({ to: "/topics/$topic/partitions", params: { topic: name } })] as const;
   if (partitions.length === 0) return ["Show brokers", linkOptions({ to: "/brokers" })] as const;

@@ -11,6 +11,7 @@ import { Throughput } from "../parts/Throughput";
 import { Todo } from "../parts/Todo";
 import { useZone } from "../parts/zone";
 import { FirstTopic } from "../topics/FirstTopic";
+import { useProcessorsFor } from "./attention";
 import { BrokerRows } from "./BrokerRows";
 import { FaultAction } from "./FaultAction";
 import { headline } from "./headline";
@@ -21,12 +22,13 @@ const route = getRouteApi("/");
 export function OverviewPage() {
   const query = useQuery(overviewQuery);
   const overview = query.data;
+  const processors = useProcessorsFor(overview?.faults ?? []);
   const faults = (overview?.faults ?? []).map((fault) => ({
     code: fault.code,
     severity: fault.severity,
     title: fault.title,
     text: `${fault.detail} ${fault.remedy}`,
-    action: <FaultAction fault={fault} />,
+    action: <FaultAction fault={fault} processors={processors} />,
   }));
   const hasWarnings = overview !== undefined && overview.warnings.length > 0;
   return (

@@ -47,9 +47,9 @@ function item({ code, severity, title, text, action }: TodoItem, index: number) 
   );
 }
 
-/** Shows the parts of a server's text that are between backticks as code. */
+/** Shows the parts of a server's text that are between backticks as code. A backtick without a partner stays. */
 export function withCode(text: string): ReactNode {
-  return text.split("`").map(textPart);
+  return text.split(/`([^`]+)`/).map(textPart);
 }
 
 function textPart(text: string, index: number) {

@@ -2,14 +2,17 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useBlocker } from "@tanstack/react-router";
 import { type FormEvent, type ReactNode, useEffect, useRef, useState } from "react";
+import { formatQuantity } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Section } from "../parts/Head";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
+import { Reason } from "../processors/Reason";
 import { applyEdit, CodeArea } from "./CodeArea";
 import { type Edit, offsetOf, replaceLine } from "./editing";
+import { titleOf } from "./flow";
 import { PlanDialog } from "./PlanDialog";
-import { type Draft, previewQuery, putPipeline, type TextError, textErrorsOf } from "./requests";
+import { type Draft, type Preview, previewQuery, putPipeline, type TextError, textErrorsOf } from "./requests";
 import { Samples } from "./Samples";
 
 /** The pause in typing after which the text is checked. */
@@ -57,6 +60,7 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
           <CodeArea ref={area} label="Text" text={text} errors={areErrorsCurrent ? errors : []} onChange={change} />
           <div aria-live="polite">
             <Errors errors={errors} text={areErrorsCurrent ? text : null} onEdit={edit} />
+            <RejectingSteps steps={preview?.steps ?? []} text={isChecked ? text : null} onEdit={edit} />
           </div>
           {isPlanned && planning.isError && refusals.length === 0 && (
             <ProblemNotice error={planning.error} title="Could not plan the pipeline" />
@@ -91,19 +95,14 @@ function useSettled(value: string): string {
   return settled;
 }
 
-interface ErrorsProps {
-  errors: TextError[];
-  /** Null if the text has changed since the errors were found. They then stay listed, so that the page does not jump. */
+interface NotesProps {
+  /** Null if the text has changed since the notes were made. They then stay listed, so that the page does not jump. */
   text: string | null;
   onEdit: (edit: Edit) => void;
 }
 
-function Errors({ errors, text, onEdit }: ErrorsProps) {
+function Errors({ errors, text, onEdit }: NotesProps & { errors: TextError[] }) {
   const noteOf = ({ line, column, message, corrected_line: corrected }: TextError, index: number) => {
-    const show = () => {
-      const at = offsetOf(text ?? "", line, column);
-      onEdit({ from: at, to: at, insert: "", selection: [at, at] });
-    };
     const action = typeof corrected === "string" && (
       <button type="button" className="button" disabled={text === null} onClick={() => onEdit(replaceLine(text ?? "", line, corrected))}>
         Correct line {line}
@@ -112,16 +111,39 @@ function Errors({ errors, text, onEdit }: ErrorsProps) {
     return (
       <Note key={index} tone="bad" action={action}>
         <p className="wrap" data-error={`${line}:${column}`}>
-          <button type="button" className="name result-key" title="Go to this place" disabled={text === null} onClick={show}>
-            Line {line}, column {column}:
-          </button>{" "}
-          {withCode(message)}
+          <GoTo line={line} column={column} text={text} onEdit={onEdit} /> {withCode(message)}
         </p>
         {typeof corrected === "string" && <pre>{corrected}</pre>}
       </Note>
     );
   };
   return errors.map(noteOf);
+}
+
+function RejectingSteps({ steps, text, onEdit }: NotesProps & { steps: Preview["steps"] }) {
+  return steps
+    .filter(({ rejected }) => rejected.length > 0)
+    .map((step) => (
+      <Note key={step.index} tone="warn">
+        <p className="wrap" data-rejecting={step.line}>
+          <GoTo line={step.line} text={text} onEdit={onEdit} /> {titleOf(step)} rejects {formatQuantity(step.rejected.length, "record")} of
+          the preview. First reason: <Reason text={step.rejected[0]?.reason} />
+        </p>
+      </Note>
+    ));
+}
+
+function GoTo({ line, column, text, onEdit }: NotesProps & { line: number; column?: number }) {
+  const show = () => {
+    const at = offsetOf(text ?? "", line, column ?? 1);
+    onEdit({ from: at, to: at, insert: "", selection: [at, at] });
+  };
+  return (
+    <button type="button" className="name result-key" title="Go to this place" disabled={text === null} onClick={show}>
+      Line {line}
+      {column !== undefined && `, column ${column}`}:
+    </button>
+  );
 }
 
 interface Place {

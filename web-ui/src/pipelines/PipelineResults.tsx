@@ -12,7 +12,7 @@ import { Lines } from "../processors/Chart";
 import { numericFields } from "../processors/fields";
 import { FieldSelect } from "../processors/FieldSelect";
 import { type Followed, FollowedResults } from "../processors/FollowedResults";
-import { hasWindows, shapeOf, stepOf } from "../processors/kinds";
+import { fitsWindow, hasWindows, shapeOf, stepOf } from "../processors/kinds";
 import { type Processor, processorQuery } from "../processors/queries";
 import { searchSelector, type WindowResult } from "../processors/results";
 import { topSeriesOf } from "../processors/series";
@@ -70,12 +70,13 @@ function LiveResults({ view, state, isPartial, status, last, isWindowed }: LiveR
     void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
   const select = useMemo(() => searchSelector({ filter }), [filter]);
   const found = select(view);
+  const charted = useMemo(() => (isWindowed ? found.filter((result) => fitsWindow(last, result)) : []), [found, last, isWindowed]);
   const others = view.others > 0 && `Not shown: ${formatQuantity(view.others, "record")} without a window. `;
   if (view.results.length === 0) {
     return view.isCaughtUp ? <Empty>No results yet. {others || reasonOf(status, last)}</Empty> : <Loading what="the results" />;
   }
-  const samples = isWindowed ? found.slice(0, FIELD_SAMPLES) : [];
-  const fields = [...new Set(samples.flatMap((result) => Array.from(numericFields(result).keys())))];
+  const misfits = isWindowed ? found.length - charted.length : 0;
+  const fields = [...new Set(charted.slice(0, FIELD_SAMPLES).flatMap((result) => Array.from(numericFields(result).keys())))];
   const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
   return (
     <div data-results={view.isCaughtUp ? "caught-up" : "reading"} data-windows={found.length} data-records={view.records}>
@@ -84,7 +85,8 @@ function LiveResults({ view, state, isPartial, status, last, isWindowed }: LiveR
         <Find label="Filter by key" value={filter} onChange={(text) => change({ filter: text })} />
         {state.phase !== "open" && <StreamBadge state={state} />}
       </div>
-      {field !== undefined && <KeysChart results={found} field={field} spansGaps={stepOf(last) === undefined} />}
+      {field !== undefined && <KeysChart results={charted} field={field} spansGaps={stepOf(last) === undefined} />}
+      {misfits > 0 && <p className="footnote">Not plotted: {formatQuantity(misfits, "result")} with another window size.</p>}
       {found.length === 0 ? (
         <Empty onClear={() => change({ filter: undefined })}>No keys match in the latest results.</Empty>
       ) : (

@@ -20,18 +20,28 @@ interface RecordRowsProps<Row> {
   below?: (row: Row) => ReactNode;
 }
 
+/** A longer value does not fit beside the key and the time, so the values get lines of their own. */
+const COLUMN_CHARS_MAX = 36;
+
 const textCell = (text: string | null) => <Folded payload={text === null ? { kind: "null", text: "" } : { kind: "text", text }} />;
 
 export function RecordRows<Row extends ShownRecord>({ label, rows, isWindowed, below }: RecordRowsProps<Row>) {
   const columns: Column<Row>[] = [
-    { header: "Key", className: "w20 mono wrap", cell: ({ key }) => textCell(key) },
+    { header: "Key", className: "mono wrap", cell: ({ key }) => textCell(key) },
     {
       header: isWindowed ? "Window start" : "Time",
       className: "fit under",
       cell: ({ start }) => (start === null ? "–" : <Time millis={start} />),
     },
-    { header: "Value", className: "full mono wrap", cell: ({ value }) => textCell(value) },
   ];
+  const hasLongValues = rows.some(({ value }) => value !== null && value.length > COLUMN_CHARS_MAX);
+  if (!hasLongValues) columns.push({ header: "Value", className: "full mono wrap", cell: ({ value }) => textCell(value) });
+  const valueBelow = (row: Row) => (
+    <>
+      <div className="mono wrap">{textCell(row.value)}</div>
+      {below?.(row)}
+    </>
+  );
   return (
     <Rows
       label={label}
@@ -39,7 +49,7 @@ export function RecordRows<Row extends ShownRecord>({ label, rows, isWindowed, b
       rows={rows}
       rowKey={({ id }) => id}
       marks={({ key, value }) => ({ "data-key": key ?? undefined, "data-value": value ?? "null" })}
-      below={below}
+      below={hasLongValues ? valueBelow : below}
     />
   );
 }

@@ -21,11 +21,9 @@ const KINDS_WITH_STATE = new Set(["aggregate", "dedupe", "join"]);
 export function Steps({ status, at }: { status: Status; at: number }) {
   const { name, from, to, steps, processors } = status;
   const rates = useRates(status, at);
-  const rateMax = Math.max(0, ...rates.map((rate) => rate ?? 0));
+  const rateMax = Math.max(0, ...rates.map(({ sent }) => sent ?? 0));
   const inlets = inletsOf(name, steps, processors);
-  const arrow = (index: number) => (
-    <Arrow rate={rates[index] ?? null} rateMax={rateMax} readers={inlets[index]?.readers ?? []} from={from} />
-  );
+  const arrow = (index: number) => <Arrow rates={rates[index]} rateMax={rateMax} readers={inlets[index]?.readers ?? []} from={from} />;
   return (
     <ol className="steps">
       <li>
@@ -46,12 +44,21 @@ export function Steps({ status, at }: { status: Status; at: number }) {
   );
 }
 
-/** The rate into each step, and last the one into the output. */
-function useRates({ version, steps }: Status, at: number): (number | null)[] {
+/** The rates at the two ends of an arrow. They differ while a repartition topic between them gains or loses lag. */
+interface Rates {
+  sent: number | null;
+  received: number | null;
+}
+
+/** The rates into each step, and last those into the output. */
+function useRates({ version, steps }: Status, at: number): Rates[] {
   const [history, setHistory] = useState(NO_HISTORY);
-  const counts = [...steps.slice(0, 1).map(({ received }) => received), ...steps.map(({ passed }) => passed)];
+  const counts = steps.flatMap(({ received, passed }) => [received, passed]);
   if (history.readings.at(-1)?.at !== at) setHistory(withReading(history, { at, version, counts }));
-  return counts.map((_, counter) => rateOf(history, counter));
+  return Array.from({ length: steps.length + 1 }, (_, index) => ({
+    sent: rateOf(history, Math.max(0, 2 * index - 1)),
+    received: rateOf(history, 2 * index),
+  }));
 }
 
 function Topic({ topic }: { topic: string }) {
@@ -62,7 +69,8 @@ function Topic({ topic }: { topic: string }) {
   );
 }
 
-function Arrow({ rate, rateMax, readers, from }: { rate: number | null; rateMax: number; readers: Stage[]; from: string }) {
+function Arrow({ rates, rateMax, readers, from }: { rates: Rates | undefined; rateMax: number; readers: Stage[]; from: string }) {
+  const { sent: rate = null, received = null } = rates ?? {};
   const pixels = Math.max(ARROW_PIXELS_MIN, Math.round((ARROW_PIXELS_MAX * (rate ?? 0)) / (rateMax || 1)));
   return (
     <div className="down" style={{ "--wide": `${pixels}px` } as CSSProperties}>
@@ -74,7 +82,8 @@ function Arrow({ rate, rateMax, readers, from }: { rate: number | null; rateMax:
           </span>
         ) : (
           <p key={reader.name} data-repartition={reader.input}>
-            Repartitioned through <TopicLink topic={reader.input} />, <Lag stage={reader} />
+            Repartitioned through <TopicLink topic={reader.input} />,{" "}
+            {received !== null && <span className="nowrap">read at {formatRate(received)} records/s,</span>} <Lag stage={reader} />
           </p>
         ),
       )}
@@ -145,7 +154,8 @@ function Waiting({ kind, waiting }: { kind: string; waiting: NonNullable<Step["w
       <Time millis={needed} />.{" "}
       {partition === null ? (
         <>
-          <TopicLink topic={topic} /> is read to its end, and {time}. A later record moves its time on.
+          <TopicLink topic={topic} /> is read to its end, and {time}. A later record moves its time on. If the pipeline has{" "}
+          <code>idle_after</code>, so does the clock.
         </>
       ) : (
         <>

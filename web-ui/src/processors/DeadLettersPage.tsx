@@ -11,6 +11,7 @@ import { rejectionsQuery } from "./queries";
 import { Reason } from "./Reason";
 import { Redrive } from "./Redrive";
 import { PendingSummary } from "./Rejections";
+import { SourceLink } from "./SourceLink";
 
 type DeadLetter = Schemas["DeadLetter"];
 
@@ -25,7 +26,7 @@ const COLUMNS: Column<DeadLetter>[] = [
     header: "Source",
     className: "fit under",
     before: "Source:",
-    cell: ({ source }) => (source === null ? "–" : <MessageLink at={source} />),
+    cell: ({ source }) => (source === null ? "–" : <SourceLink at={source} />),
   },
   {
     header: "Dead letter",

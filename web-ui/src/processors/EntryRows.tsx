@@ -2,6 +2,7 @@
 import type { ReactNode } from "react";
 import type { Payload } from "../api/records";
 import { formatCount } from "../format";
+import { wrappingParts } from "../json/text";
 import { type Column, Rows } from "../parts/Rows";
 import { Time } from "../parts/Time";
 import type { Entry } from "./entries";
@@ -51,16 +52,24 @@ export function Folded({ payload: { kind, text } }: { payload: Payload }) {
     <>
       {kind === "base64" && <i className="quiet">base64 </i>}
       {text.length <= CHARS_MAX ? (
-        text
+        unbroken(text)
       ) : (
         <details className="folded">
           <summary>
-            <span>{text.slice(0, CHARS_MAX)}… </span>
+            <span>{unbroken(text.slice(0, CHARS_MAX))}… </span>
             <i className="quiet">{formatCount(text.length)} characters</i>
           </summary>
-          {text}
+          {unbroken(text)}
         </details>
       )}
     </>
   );
+}
+
+function unbroken(text: string): ReactNode {
+  return wrappingParts(text).map(partOf);
+}
+
+function partOf(text: string, index: number) {
+  return index % 2 === 0 ? text : <span key={index} className="unbroken">{text}</span>;
 }

@@ -14,7 +14,7 @@ export function FaultNotes({ faults, warnings }: { faults: Fault[]; warnings: Fa
   return (
     <>
       {faults.map((fault) => (
-        <Note key={idOf(fault)} tone={isStalling(fault) ? "bad" : "warn"} role="alert" action={actionOf(fault)}>
+        <Note key={idOf(fault)} tone={isStalling(fault) ? "bad" : "warn"} role="alert" action={actionOf(fault, "button")}>
           <b data-fault={fault.code}>{fault.title}:</b>{" "}
           <span className="wrap">
             <Reason text={fault.detail} />
@@ -22,23 +22,30 @@ export function FaultNotes({ faults, warnings }: { faults: Fault[]; warnings: Fa
           <p className="wrap">{withCode(fault.remedy)}</p>
         </Note>
       ))}
-      {warnings.map((warning) => (
-        <Note key={idOf(warning)} tone="warn" action={actionOf(warning)}>
-          <b data-warning={warning.code}>{warning.title}:</b> <span className="wrap">{withCode(warning.detail)}</span>
-          <details className="wrap">
-            <summary>What to do</summary>
-            <p>{withCode(warning.remedy)}</p>
-          </details>
+      {warnings.length > 0 && (
+        <Note tone="warn">
+          <div className="warnings wrap">
+            {warnings.map((warning) => (
+              <details key={idOf(warning)}>
+                <summary>
+                  <b data-warning={warning.code}>{warning.title}:</b> {withCode(warning.detail)}
+                </summary>
+                <p>
+                  {withCode(warning.remedy)} {actionOf(warning)}
+                </p>
+              </details>
+            ))}
+          </div>
         </Note>
-      ))}
+      )}
     </>
   );
 }
 
-function actionOf({ processor }: Fault) {
+function actionOf({ processor }: Fault, className?: string) {
   if (!processor) return null;
   return (
-    <Link className="button" to="/processors/$processor" params={{ processor }} title={processor}>
+    <Link className={className} to="/processors/$processor" params={{ processor }} title={processor}>
       Open processor
     </Link>
   );

@@ -11,6 +11,7 @@ import { Marked } from "../parts/Mark";
 import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import { type Column, Rows } from "../parts/Rows";
+import { withCode } from "../parts/Todo";
 import { DeployForm } from "./DeployForm";
 import { guaranteeText, STATES, statesText } from "./describe";
 import { isDeployable } from "./kinds";
@@ -153,7 +154,7 @@ function explanationOf({ processor, status }: ProcessorStats) {
   if (status.state === "running" || status.state === "paused") return <Marked tone="warn">{status.faults.map(({ title }) => `${title}.`).join(" ")}</Marked>;
   return (
     <span className="wrap">
-      {worst.title}. <Reason text={worst.detail} /> {worst.remedy}{" "}
+      {worst.title}. <Reason text={worst.detail} /> {withCode(worst.remedy)}{" "}
       {status.state === "rejecting" && processor.shadow_of === undefined && !processor.pipeline && (
         <Link to="/processors/$processor" params={{ processor: processor.name }} search={{ edit: "yes" }}>
           Edit the processor

@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
 import { Section } from "../parts/Head";
-import { MessageLink, TopicLink } from "../parts/Links";
+import { TopicLink } from "../parts/Links";
 import { QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { useProcessor } from "./current";
@@ -11,6 +11,7 @@ import { Excerpt } from "./Excerpt";
 import { rejectionsQuery } from "./queries";
 import { Reason } from "./Reason";
 import { Redrive } from "./Redrive";
+import { SourceLink } from "./SourceLink";
 
 const OUTCOMES = { rejected: "rejected", late: "late", null_key: "no key" };
 
@@ -28,7 +29,7 @@ const COLUMNS: Column<ReasonRow>[] = [
   { header: "Outcome", className: "fit grow", cell: ({ outcome }) => OUTCOMES[outcome] },
   { header: "Reason", className: "full wrap", cell: ({ reason }) => <Reason text={reason} /> },
   { header: "Example", className: "w30 full", cell: ({ example }) => example && <Excerpt record={example} /> },
-  { header: "Source", className: "fit under", cell: ({ example, source }) => example && <MessageLink at={source ?? example} /> },
+  { header: "Source", className: "fit under", cell: ({ example, source }) => example && <SourceLink at={source ?? example} /> },
 ];
 
 export function Rejections() {

@@ -1,5 +1,6 @@
 // The kinds of processors: which modules they run, and what their results look like.
 import type { Schemas } from "../api/client";
+import type { Millis } from "../time";
 import type { Module, Processor } from "./queries";
 
 export type Kind = Schemas["ProcessorKind"];
@@ -42,6 +43,16 @@ const CALENDAR_MS = { day: DAY_MS, week: 7 * DAY_MS, month: (365.25 / 12) * DAY_
 export function stepOf({ window }: Processor): number | undefined {
   if (window?.unit !== undefined) return CALENDAR_MS[window.unit];
   return window?.type === "sliding" ? undefined : (window?.advance_ms ?? window?.size_ms);
+}
+
+/** February, and a day on which the clocks change, differ from the mean by less than this share. */
+const CALENDAR_TOLERANCE = 0.1;
+
+/** Whether a result has the length of the processor's windows. Its output can have others from before a change. */
+export function fitsWindow({ window }: Pick<Processor, "window">, { start, end }: { start: Millis; end: Millis }): boolean {
+  if (window === undefined || window.type === "session") return true;
+  const length = Number(BigInt(end) - BigInt(start));
+  return window.unit === undefined ? length === window.size_ms : Math.abs(length / CALENDAR_MS[window.unit] - 1) < CALENDAR_TOLERANCE;
 }
 
 /** Whether the end of a window is its last millisecond. Otherwise it is the first one after the window. */

@@ -37,7 +37,7 @@ export function topSeriesOf(results: KeyedWindow[], field: string | undefined): 
   for (const result of results) {
     const line = lines.get(result.key) ?? new Map<Millis, KeyedWindow>();
     lines.set(result.key, line);
-    // After a change of the window's size, a key has two windows with one start.
+    // After a change of the gap, a key can have two sessions with one start.
     if (result.arrival >= (line.get(result.start)?.arrival ?? 0)) line.set(result.start, result);
   }
   const ranked = [...lines].flatMap(([key, line]) => {

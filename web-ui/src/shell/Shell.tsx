@@ -5,6 +5,7 @@ import { Fragment, type MouseEvent, useCallback, useState } from "react";
 import { serverUrl } from "../api/client";
 import { overviewQuery } from "../brokers/queries";
 import { formatCount, formatQuantity } from "../format";
+import { attentionOf, useProcessorsFor } from "../overview/attention";
 import { Dialog } from "../parts/Dialog";
 import { Icon } from "../parts/Icon";
 import { changeSettings, type Theme, useSettings } from "../parts/settings";
@@ -57,7 +58,8 @@ export function Shell() {
 }
 
 function Navigation() {
-  const counts: Partial<Record<string, number>> = useQuery(overviewQuery).data?.attention ?? {};
+  const { attention, faults = [] } = useQuery(overviewQuery).data ?? {};
+  const counts: Partial<Record<string, number>> = { ...attention, ...attentionOf(faults, useProcessorsFor(faults)) };
   return (
     <nav className="nav" aria-label="Pages">
       {PAGES.map(({ area, name, to }) => {

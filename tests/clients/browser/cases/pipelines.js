@@ -41,11 +41,12 @@ journey("pipelines_one_is_written_watched_and_deleted", async ({ open }) => {
   const [name, input] = [unique("revenue"), await orders()];
   const page = await open("pipelines");
   await follow(page, "Create a pipeline");
-  await page.getByLabel("Name").fill(name);
+  await page.getByLabel("Name", { exact: true }).fill(name);
   await textArea(page).fill(revenue(name, input).replace("filter: value.total > 0", "filter: !(value.total <= 0)"));
   await check(page, "pipeline-error", page.locator('[data-line="3"] mark'));
   await press(page, "Correct line 3");
   await page.locator('[data-sample="0"][data-records="3"][data-rejected="1"]').waitFor();
+  await page.locator('form [data-rejecting="3"] code').first().waitFor();
   await checkLayout(page, "pipeline-preview", page.locator('[data-sample="3"] [data-key="FR"]'));
   await press(page, "Review the plan");
   await checkLayout(page, "pipeline-plan", page.locator('[data-plan="create"]').getByText(`${name}-out`).first());
@@ -82,6 +83,7 @@ test("pipelines_an_edit_loses_neither_text_nor_state_without_asking", async (bro
   await page.getByRole("heading", { name: "Deployment" }).waitFor();
   assert.equal(await page.getByRole("main").getByRole("button").count(), 0);
   await follow(page, name);
+  await page.locator('[data-results][data-windows="2"]').waitFor();
   await press(page, "Pause");
   await page.locator('.head [data-state="paused"]').waitFor();
   await press(page, "Resume");
@@ -98,6 +100,7 @@ test("pipelines_an_edit_loses_neither_text_nor_state_without_asking", async (bro
   await page.getByLabel(/to confirm/).fill(name);
   await save(page, "Apply and replay");
   assert.equal(await textOf(name), edited);
+  await page.getByText("Not plotted: 2 results with another window size.").waitFor();
   await follow(page, "Pipelines");
   await checkLayout(page, "pipelines", page.locator(`[data-pipeline="${name}"]`));
   await api.call("DELETE", `/api/v1/pipelines/${name}`);

@@ -1,1 +1,0 @@
-import{kn as e}from"./shared-Cl7sWNmK.js";import{l as t,n}from"./describe-DeOhUY6N.js";function r({text:r}){let[i]=e();return t(n(r),i)}export{r as t};
