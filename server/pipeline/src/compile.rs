@@ -17,7 +17,7 @@ use model::TopicName;
 use plugin::deployment::{CLOCK_SKEW_MS, From as Start, StateSettings};
 use plugin::operation::{Operation, WindowSpec};
 use plugin::pipeline::REPARTITION_SUFFIX;
-use plugin::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Writer};
+use plugin::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Template, Writer};
 use plugin::{Deployment, Digest, ModuleInfo, ProcessorName};
 
 use self::modules::Modules;
@@ -36,6 +36,19 @@ pub struct Compiled {
     pub inputs: Vec<TopicName>,
     /// `to`, then the topics of routes, then the late topic if a step has state.
     pub outputs: Vec<TopicName>,
+}
+
+impl Compiled {
+    /// Whether several tasks of this stage would put the records of a key out of order. `dedupe` spreads them by their ids, and only a
+    /// later step with state would sort them again.
+    #[must_use]
+    pub fn needs_one_task(&self, stage: &Deployment) -> bool {
+        let mut writers = self.stages.iter().filter(|(_, it)| it.output == stage.input);
+        let last_step = writers.find_map(|(_, it)| it.stage.as_ref()?.steps().last());
+        let by_key = Template::Expression("key".to_owned());
+        let spreads_keys = last_step.is_some_and(|it| matches!(&it.action, Action::PrepareDedupe(id) if *id != by_key));
+        spreads_keys && !self.repartition_topics.contains(&stage.output)
+    }
 }
 
 /// `module` finds a module by one of [`Pipeline::modules`].
@@ -269,6 +282,7 @@ impl Draft {
                 is_shadow: false,
                 first_partitions: None,
                 first_offsets: Vec::new(),
+                changelog_id: None,
                 allow: pipeline.allow.clone(),
                 owner: None,
                 stage: None,

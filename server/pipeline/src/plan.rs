@@ -32,7 +32,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner`, `first_partitions` and `first_offsets`.
+/// `owner`, `first_partitions`, `first_offsets` and `changelog_id`.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -71,6 +71,7 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         owner: None,
         first_partitions: None,
         first_offsets: Vec::new(),
+        changelog_id: None,
         ..deployment.clone()
     };
     stages.iter().map(|(name, it)| (name, definition(it))).collect()
@@ -235,12 +236,14 @@ impl Findings {
         }
         for step in added {
             let index = removed.iter().position(|other| other.kind == step.kind);
-            self.changes
-                .push(match index.map(|index| removed.remove(index).label()) {
-                    Some(label) if label == step.label() => format!("step {label} changes"),
-                    Some(label) => format!("step {label} becomes {}", step.label()),
-                    None => format!("step {} is added", step.label()),
-                });
+            self.changes.push(match index.map(|index| removed.remove(index)) {
+                Some(old) if old.text == step.text => format!("step {} changes", step.label()),
+                Some(old) => {
+                    let ([old, new], kind) = (differing(&old.text, &step.text), step.kind);
+                    format!("step `{kind}: {old}` becomes `{kind}: {new}`")
+                }
+                None => format!("step {} is added", step.label()),
+            });
         }
         self.changes
             .extend(removed.iter().map(|step| format!("step {} is removed", step.label())));
@@ -285,7 +288,25 @@ fn calls(fields: &[(String, String)]) -> BTreeSet<String> {
 }
 
 fn change(what: &str, old: &str, new: &str) -> Option<String> {
-    (old != new).then(|| format!("{what} changes from {} to {}", brief(old), brief(new)))
+    let [from, to] = differing(old, new);
+    (old != new).then(|| format!("{what} changes from {from} to {to}"))
+}
+
+/// Two texts in brief. If that would hide their difference, they begin at the item or word before it.
+fn differing(old: &str, new: &str) -> [String; 2] {
+    let same = old
+        .char_indices()
+        .zip(new.chars())
+        .take_while(|((_, old), new)| old == new);
+    let same = &old[..same.last().map_or(0, |((at, _), _)| at)];
+    match same
+        .rfind(", ")
+        .or(same.rfind(' '))
+        .filter(|_| brief(old) == brief(new))
+    {
+        Some(at) => [old, new].map(|text| format!("…{}", brief(&text[at + 1..]))),
+        None => [old, new].map(brief),
+    }
 }
 
 /// White space outside strings is no change.

@@ -223,6 +223,9 @@ pub struct Deployment {
     /// much later.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub first_offsets: Vec<Vec<Option<i64>>>,
+    /// The topic id of a stage's changelog. A topic that was created in its place lacks the state.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub changelog_id: Option<String>,
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub allow: Vec<Allowance>,
@@ -256,6 +259,12 @@ impl Deployment {
     #[must_use]
     pub fn is_exactly_once(&self) -> bool {
         self.guarantee == Guarantee::ExactlyOnce
+    }
+
+    /// False if the changelog topic is known to have had another id.
+    #[must_use]
+    pub fn has_changelog(&self, id: TopicId) -> bool {
+        self.changelog_id.as_ref().is_none_or(|own| *own == id.to_string())
     }
 
     /// The name of the pipeline that the processor belongs to.
@@ -532,6 +541,7 @@ mod tests {
             stage: None,
             first_partitions: None,
             first_offsets: Vec::new(),
+            changelog_id: None,
             allow: Vec::new(),
         }
     }

@@ -12,9 +12,10 @@ use std::ops::Range;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::From;
+use crate::deployment::{Deployment, From};
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
+use crate::stage::Stage;
 use crate::tally::{DAY_MS, MODULE, RecordCounts, SETTINGS};
 
 /// Results that wait for more input are a fault once they are overdue by this much.
@@ -73,7 +74,7 @@ pub struct Fault {
 /// The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Impact {
-    /// A task gives no results until somebody acts.
+    /// A task gives no results, and probably will not until somebody acts.
     Stalled,
     /// The results lack records.
     Incomplete,
@@ -108,7 +109,10 @@ impl ProcessorStatus {
             (Allowance::Late, self.split_sessions()),
             (Allowance::Misordered, self.outdated_output()),
             (Allowance::EventTime, self.unused_time_field()),
-            (Allowance::EventTime, self.clock_skew()),
+            (
+                Allowance::EventTime,
+                self.clock_skew().or_else(|| self.slow_partition(now)),
+            ),
             (Allowance::EventTime, self.times_in_1970()),
             (Allowance::Unmatched, self.disjoint_tables()),
             (Allowance::Repeated, self.possibly_repeated_input()),
@@ -158,7 +162,7 @@ impl ProcessorStatus {
                 _ if self.deployed.deployment.paused => return None,
                 TaskPhase::BackingOff { reason } => (
                     "processor_retrying",
-                    Impact::Delayed,
+                    if task.is_stuck { Impact::Stalled } else { Impact::Delayed },
                     "is retrying",
                     reason.as_str(),
                     "It continues by itself when the cause is gone.",
@@ -205,12 +209,19 @@ impl ProcessorStatus {
     /// Other windows say this in a header of their results.
     fn partial_totals(&self, now: Timestamp) -> Option<Fault> {
         let is_new = now.millis().saturating_sub(self.deployed.since.millis()) < DAY_MS;
-        let wants_all =
-            self.operation().window == Some(WindowSpec::Global {}) && self.deployed.deployment.from == From::Earliest;
-        let task = self
-            .tasks
-            .iter()
-            .find(|task| is_new && wants_all && task.tally.joined_at_ms.is_some())?;
+        let pipeline = self.deployed.deployment.pipeline();
+        let is_source = |it: &&ProcessorStatus| {
+            let Deployment { stage, from, .. } = &*it.deployed.deployment;
+            *from == From::Earliest && !stage.as_ref().is_some_and(Stage::is_repartitioned)
+        };
+        let siblings = self.upstream.iter();
+        let siblings = siblings.filter(|it| pipeline.is_some() && it.deployed.deployment.pipeline() == pipeline);
+        let mut tasks = siblings.chain([self]).filter(is_source).flat_map(|it| &it.tasks);
+        let task = tasks.find(|task| match pipeline {
+            Some(_) => task.position.is_some() && !task.tally.has_seen_all_offsets,
+            None => task.tally.joined_at_ms.is_some(),
+        });
+        let task = task.filter(|_| is_new && self.operation().window == Some(WindowSpec::Global {}))?;
         let detail = format!(
             "The first records of partition {} were deleted before it started.",
             task.partition

@@ -158,9 +158,14 @@ impl StageStatus {
         }
         tasks.iter().zip(ends).try_fold(0_i64, |sum, (task, end)| {
             let unread = end.since(task.position.filter(|position| position <= end)?);
-            let waiting = task.stage.as_ref().map_or(0, |progress| progress.waiting_records);
-            // The offsets include the waiting records, unless the two numbers are from different moments.
-            Some(sum.saturating_add(unread.max(i64::try_from(waiting).unwrap_or(i64::MAX))))
+            // Progress records and markers lie between the waiting records.
+            let waiting = task.stage.as_ref().filter(|it| it.waiting_records > 0).map(|it| {
+                let beyond = end.get().saturating_sub(it.read_offset).clamp(0, unread);
+                beyond
+                    .saturating_add_unsigned(it.waiting_records)
+                    .min(unread.max(it.waiting_records.cast_signed()))
+            });
+            Some(sum.saturating_add(waiting.unwrap_or(unread)))
         })
     }
 
@@ -187,7 +192,8 @@ impl StageStatus {
             let reason = task.last_rejection.as_deref()?;
             let is_own = match blamed_step(reason) {
                 Some(step) => step == index,
-                None => self.has_state_at(index) && !reason.starts_with(TIME_BLAME),
+                None if reason.starts_with(TIME_BLAME) => step_counts(task).first().is_some_and(|it| it.index == index),
+                None => self.has_state_at(index),
             };
             let has_rejected = step_counts(task).iter().any(|it| it.index == index && it.rejected > 0);
             (is_own && has_rejected).then_some(reason)

@@ -74,6 +74,8 @@ pub struct TaskStatus {
     pub future_rows: u64,
     /// Whether all recent rows, or all recent results, were rejected.
     pub is_rejecting: bool,
+    /// Whether it is backing off, and has failed again and again for a long time.
+    pub is_stuck: bool,
     /// The reason for the most recent rejection.
     pub last_rejection: Option<String>,
     /// Module calls since the task started.
@@ -108,6 +110,7 @@ impl TaskStatus {
             rejected: 0,
             future_rows: 0,
             is_rejecting: false,
+            is_stuck: false,
             last_rejection: None,
             guest_calls: 0,
             traps: 0,

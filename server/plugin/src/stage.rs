@@ -184,6 +184,27 @@ impl Stage {
     }
 }
 
+impl Action {
+    /// The word for the step in a file.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Action::Filter(_) => "filter",
+            Action::Map(_) => "map",
+            Action::Set(_) => "set",
+            Action::Remove(_) => "remove",
+            Action::Key(_) => "key",
+            Action::Explode { .. } => "explode",
+            Action::Route(_) => "route",
+            Action::Lookup { .. } => "lookup",
+            Action::Wasm { .. } => "wasm",
+            Action::PrepareAggregate => "aggregate",
+            Action::PrepareDedupe(_) => "dedupe",
+            Action::PrepareJoin(_) => "join",
+        }
+    }
+}
+
 /// A reason that names its step, counted from 1.
 #[must_use]
 pub fn blame(index: u16, kind: &str, cause: impl Display) -> String {
@@ -247,7 +268,7 @@ pub trait LookupTable: Send + Sync {
     fn get(&self, key: &[u8]) -> Option<Bytes>;
 }
 
-/// The committed counts of one step in one task. They start again when the stage's list of steps changes.
+/// The committed counts of one step in one task. They start again when the stage gains or loses a step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StepCounts {
@@ -271,6 +292,8 @@ pub struct StageProgress {
     pub waits_for: Option<Laggard>,
     /// Records that were read from a repartition topic, and wait for their turn. The task's position has not passed them.
     pub waiting_records: u64,
+    /// The repartition topic has no record below this offset that the task has not read.
+    pub read_offset: i64,
     /// The task reads nothing, because it is ahead and its repartition topic is full.
     pub is_held: bool,
     /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.

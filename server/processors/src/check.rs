@@ -374,6 +374,7 @@ mod tests {
             stage: None,
             first_partitions: None,
             first_offsets: Vec::new(),
+            changelog_id: None,
             allow: Vec::new(),
         }
     }

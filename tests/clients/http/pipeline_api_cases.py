@@ -12,7 +12,9 @@ import textwrap
 
 import server
 from api import JSON, TOPICS, base, call, case, connection, own_node, read, records, topic, wait_ready, write
+from cluster import until
 from plugin_files import send_module
+from raw_transactions import raw_producer
 
 YAML = {"content-type": "application/yaml"}
 COMMAND_SECONDS_MAX = 200
@@ -143,6 +145,61 @@ def a_pipeline_is_planned_applied_edited_replayed_and_deleted():
         call("DELETE", totals.path, ok=204)
         assert list(topics_of(name)) == [f"{name}-out"]
         call("GET", f"/api/v1/processors/{paid}").problem(404, "unknown_processor")
+
+
+@case
+def counts_include_unreadable_times_and_outlast_an_edit():
+    with Totals() as totals:
+        totals.edit("steps:", "time: value.amount\nsteps:")
+        totals.put(ok=201)
+        totals.pay(10, "yesterday")
+        settled(totals.name)
+        totals.edit("> 0", "> 5")
+        totals.put(ok=200)
+        totals.pay(20)
+        first = settled(totals.name)["steps"][0]
+        assert (first["received"], first["rejected"], first["passed"]) == (3, 1, 2), first
+
+
+@case
+def a_changelog_that_was_created_again_needs_a_replay_which_names_what_it_lacks():
+    with Totals() as totals:
+        changelog = f"{totals.name}.paid-changelog"
+        totals.put(ok=201)
+        write(totals.source, [{"partition": 0, "value": {"user": "ada", "amount": it}} for it in (1, 10)])
+        assert totals.results() == {"ada": 11}
+        call("DELETE", f"/api/v1/topics/{changelog}", ok=204)
+        call("POST", "/api/v1/topics", {"name": changelog, "partitions": 2, "configs": {"cleanup.policy": "compact"}}, ok=201)
+        until(lambda: totals.status()["faults"], "the loss is a fault", lambda it: "created again" in json.dumps(it))
+        totals.put().problem(409, "needs_replay")
+        call("DELETE", records(totals.source), {"partitions": [{"partition": 0, "before": 1}]}, ok=200)
+        warnings = totals.put("?replay=true", ok=200).json["warnings"]
+        assert any(f"the first records of {totals.source} are deleted" in it for it in warnings), warnings
+        assert totals.results() == {"ada": 10}
+        assert "deleted_unread" in [it["code"] for it in totals.status()["warnings"]]
+
+
+@case
+def a_pipeline_names_the_transaction_that_holds_back_its_lookup():
+    table = topic()
+    with Totals() as totals, raw_producer() as producer:
+        producer.write(table, 0)
+        call("PATCH", f"/api/v1/topics/{table}/configs", {"configs": {"cleanup.policy": "compact"}}, ok=204)
+        totals.edit("to:", f"  - lookup: {{ topic: {table}, key: key, as: user }}\nto:")
+        totals.put(ok=201)
+        until(lambda: totals.status()["warnings"], "there is a warning", lambda it: f"{table}-0 is held back" in json.dumps(it))
+        producer.commit()
+        assert settled(totals.name)["warnings"] == []
+
+
+@case
+def dedupe_keeps_the_order_of_a_key():
+    with Totals() as totals:
+        totals.text = f"from: {totals.source}\nsteps:\n  - dedupe: {{ by: value, within: 1h }}\nto: {totals.name}-out\n"
+        write(totals.source, [{"key": "ada", "value": it} for it in range(50) for _ in range(2)])
+        totals.put(ok=201)
+        settled(totals.name)
+        assert [it["value"] for it in read(f"{totals.name}-out", "?from=earliest")["records"]] == list(range(50))
 
 
 @case

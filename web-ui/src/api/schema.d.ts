@@ -2813,7 +2813,10 @@ export interface components {
             /** @description Small losses, results that wait for more input, and signs of a mistake that may be intended. */
             warnings: components["schemas"]["PipelineFault"][];
         };
-        /** @description A step with its committed counts. They start again when the steps of its processor change. */
+        /**
+         * @description A step with its committed counts. They start again when its processor gains or loses a step. The first step also counts the records
+         *     that are rejected for their time.
+         */
         PipelineStep: {
             /** Format: int64 */
             dropped: number;

@@ -108,7 +108,13 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
         let pipeline = found.context("the plan names an unknown pipeline")?;
         // No state is discarded that the plan has not named, even if somebody has changed the pipeline since.
         let done = apply_pipeline(&api, &source, pipeline, planned["needs_replay"] == true).await;
-        applied.push(done.with_context(|| format!("applying pipeline {name}"))?);
+        let done = done.with_context(|| format!("applying pipeline {name}"))?;
+        if replay && matches!(text(&done, "action"), "update" | "none") {
+            tell(&format!(
+                "pipeline {name} keeps its state and is not replayed; to process its input again, run `millstream pipeline replay {name}`"
+            ));
+        }
+        applied.push(done);
     }
     plan["pipelines"] = applied.into();
     match file.output.is_json() {

@@ -45,7 +45,9 @@ fn plan_lines(plan: &Value) -> Vec<String> {
                 "topic"
             };
             let partitions = counted(&topic["partitions"], "partition");
-            lines.push(format!("  create {kind} {} with {partitions}", cell(topic, "name")));
+            let is_reset = topic["internal"] == true && pipeline["action"] == "replay";
+            let verb = if is_reset { "start an empty" } else { "create" };
+            lines.push(format!("  {verb} {kind} {} with {partitions}", cell(topic, "name")));
         }
     }
     if !has_changes {

@@ -167,6 +167,7 @@ impl ProcessorSpec<'_> {
             stage: None,
             first_partitions: None,
             first_offsets: Vec::new(),
+            changelog_id: None,
             allow: optional("allow", self.allow)?.unwrap_or_default(),
         };
         check_outputs(&deployment)?;

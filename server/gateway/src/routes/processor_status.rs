@@ -7,11 +7,13 @@ use axum::Json;
 use axum::extract::State;
 use client::CallContext;
 use client::clock::now;
-use model::Gather;
+use client::log_bounds::partitions_of;
+use model::{Gather, Offset};
 use monitor::transaction_documents::OpenTransaction;
 use plugin::Deployment;
 use plugin::faults::{Fault, Impact};
 use plugin::running::{self, TaskPhase, TaskStatus};
+use plugin::stage::Stage;
 use plugin::tally::RecordCounts;
 use serde::Serialize;
 use tokio::time::timeout;
@@ -278,7 +280,8 @@ pub(crate) async fn status(
     Ok(Json(shown))
 }
 
-/// A warning that names an open transaction at which a running task has arrived, here or in a processor upstream.
+/// A warning that names an open transaction at which a running task has arrived, here or in a processor upstream, or one
+/// that holds back the topic of a lookup.
 pub(super) async fn awaited_transaction(
     gateway: &Gateway,
     context: &CallContext,
@@ -286,12 +289,25 @@ pub(super) async fn awaited_transaction(
 ) -> Option<Fault> {
     let mut positions = BTreeMap::new();
     for status in status.upstream.iter().chain([status]) {
+        let deployment = &status.deployed.deployment;
+        for topic in deployment.lookup_topics() {
+            let described = timeout(
+                TRANSACTION_LOOKUP_WAIT_MAX,
+                gateway.client.describe_topic(context, topic),
+            );
+            let table = described.await.ok()?.ok().into_iter().flat_map(|it| partitions_of(&it));
+            positions.extend(table.map(|partition| (partition, Offset::new(i64::MAX))));
+        }
+        // The transactions in a repartition topic are the pipeline's own.
+        if deployment.stage.as_ref().is_some_and(Stage::is_repartitioned) {
+            continue;
+        }
         for task in status.tasks.iter().filter(|task| task.phase == TaskPhase::Running) {
             let sides = [
                 (task.position, task.end_offset),
                 (task.right_position, task.right_end_offset),
             ];
-            for (topic, (position, end)) in status.deployed.deployment.inputs().zip(sides) {
+            for (topic, (position, end)) in deployment.inputs().zip(sides) {
                 let behind = position.filter(|_| position < end);
                 positions.extend(behind.map(|position| (topic.partition(task.partition), position)));
             }

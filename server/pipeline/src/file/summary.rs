@@ -52,23 +52,24 @@ pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str,
         let topic = (1_u32..).zip(routes).find(|(output, _)| *output == branch.output);
         format!("to {} when {}", topic.map_or("", |(_, it)| it.as_str()), branch.when)
     };
-    match action {
-        Action::Filter(condition) => ("filter", condition.clone()),
-        Action::Map(template) => ("map", of_template(template)),
-        Action::Set(fields) => ("set", of_fields(fields)),
-        Action::Remove(names) => ("remove", names.join(", ")),
-        Action::Key(template) => ("key", of_template(template)),
+    let text = match action {
+        Action::Filter(condition) => condition.clone(),
+        Action::Map(template) => of_template(template),
+        Action::Set(fields) => of_fields(fields),
+        Action::Remove(names) => names.join(", "),
+        Action::Key(template) => of_template(template),
         Action::Explode { items, field } => match field {
-            Some(field) => ("explode", format!("{items} as {field}")),
-            None => ("explode", items.clone()),
+            Some(field) => format!("{items} as {field}"),
+            None => items.clone(),
         },
-        Action::Route(branches) => ("route", listed(branches.iter().map(branch))),
-        Action::Lookup { topic, key, field } => ("lookup", format!("{topic} by {} as {field}", of_template(key))),
-        Action::Wasm { name, .. } => ("wasm", name.clone()),
-        Action::PrepareAggregate => ("aggregate", String::new()),
-        Action::PrepareDedupe(id) => ("dedupe", of_template(id)),
-        Action::PrepareJoin(key) => ("join", key.as_ref().map(of_template).unwrap_or_default()),
-    }
+        Action::Route(branches) => listed(branches.iter().map(branch)),
+        Action::Lookup { topic, key, field } => format!("{topic} by {} as {field}", of_template(key)),
+        Action::Wasm { name, .. } => name.clone(),
+        Action::PrepareAggregate => String::new(),
+        Action::PrepareDedupe(id) => of_template(id),
+        Action::PrepareJoin(key) => key.as_ref().map(of_template).unwrap_or_default(),
+    };
+    (action.kind(), text)
 }
 
 pub(crate) fn of_template(template: &Template) -> String {

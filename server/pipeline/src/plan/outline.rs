@@ -37,7 +37,7 @@ pub(super) struct State<'a> {
 pub(super) struct Stateless<'a> {
     action: &'a Action,
     pub(super) kind: &'static str,
-    text: String,
+    pub(super) text: String,
 }
 
 impl<'a> Outline<'a> {

@@ -82,6 +82,13 @@ fn an_edit_that_changes_no_processor_is_none() {
 }
 
 #[test]
+fn a_change_at_the_end_of_a_long_step_is_shown() {
+    let text = STATELESS.replace("value.k", &format!("[{}value.k]", "value.a, ".repeat(20)));
+    let shown = "step `key: …value.k]` becomes `key: …value.j]`".to_owned();
+    assert_eq!(edit(&text, "value.k", "value.j"), Edit::KeepsState(vec![shown]));
+}
+
+#[test]
 fn edits_that_keep_the_state_say_what_changes() {
     let filter = "  - filter: value.a > 0\n";
     for (text, old, new, expected) in [

@@ -270,7 +270,10 @@ impl ProcessorStatus {
             threshold,
             code: "unmatched_records",
             condition,
-            what: "of the stream found no partner.".to_owned(),
+            what: match join {
+                Some(JoinSpec::StreamStream { .. }) => "of both streams found no partner.".to_owned(),
+                _ => "of the stream found no partner.".to_owned(),
+            },
             remedy: match join {
                 Some(JoinSpec::StreamTable { .. }) => {
                     "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \

@@ -1,8 +1,14 @@
 //! Adapts the faults of a processor that belongs to a pipeline. It changes only through the pipeline's file.
 
-use super::Fault;
-use crate::running::ProcessorStatus;
-use crate::stage::Stage;
+use model::Timestamp;
+
+use super::{Fault, QUIET_MS_MIN, incomplete, rounded_up};
+use crate::running::{ProcessorStatus, TaskPhase};
+use crate::stage::{Order, Source, Stage};
+
+/// With a larger lag, a partition is behind because of its backlog.
+const SMALL_LAG_MAX: i64 = 1_000;
+const BEHIND_MS_MIN: i64 = 60_000;
 
 impl ProcessorStatus {
     /// Whether the writers of its repartition topic may have gone back in time. That is unknown without their status.
@@ -14,9 +20,49 @@ impl ProcessorStatus {
             && (self.upstream.is_empty() || tasks.any(|task| !task.tally.repeated_from.is_empty()))
     }
 
+    /// Records and windows wait for the partition that is furthest behind in event time, even if it has no lag.
+    pub(super) fn slow_partition(&self, now: Timestamp) -> Option<Fault> {
+        let Source::Repartition { writers, order } = &self.deployed.deployment.stage.as_ref()?.source else {
+            return None;
+        };
+        let mut stages = self.tasks.iter().filter_map(|task| task.stage.as_ref());
+        let laggard = stages
+            .find(|it| it.waiting_records > 0 && *order != Order::Arrival)?
+            .waits_for?;
+        let is_writer = |it: &&ProcessorStatus| writers.iter().any(|writer| writer.processor == it.deployed.name);
+        let tasks = self.upstream.iter().filter(is_writer).flat_map(|it| &it.tasks);
+        let latest_ms = tasks.filter_map(|task| task.stream_time).max()?.millis();
+        let writer = writers.get(usize::from(laggard.writer))?;
+        let source = self.upstream.iter().find(|it| it.deployed.name == writer.processor)?;
+        let task = source.tasks.iter().find(|it| it.partition.get() == laggard.partition)?;
+        let is_read = task.phase == TaskPhase::Running && task.end_offset?.since(task.position?) <= SMALL_LAG_MAX;
+        let is_active = now.millis().saturating_sub(task.tally.read_at_ms?) < QUIET_MS_MIN;
+        let is_settled = now.millis().saturating_sub(self.deployed.since.millis()) >= QUIET_MS_MIN;
+        let state = match laggard.time_ms.map(|time_ms| latest_ms.saturating_sub(time_ms)) {
+            Some(behind_ms @ BEHIND_MS_MIN..) => {
+                format!("is {} behind the others", rounded_up(behind_ms.unsigned_abs()))
+            }
+            Some(_) => return None,
+            None => "is unknown".to_owned(),
+        };
+        (is_read && is_active && is_settled).then(|| {
+            let detail = format!(
+                "Partition {} of {} gets records, but its event time {state}. The records of the other partitions wait until it \
+                 catches up or falls silent.",
+                laggard.partition, writer.input
+            );
+            let remedy = "Check the clock of its producer, and whether it gets only tombstones or rejected records.";
+            incomplete("clock_skew", "waits for one partition", detail, remedy)
+        })
+    }
+
     pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
         let pipeline = self.deployed.deployment.pipeline();
-        match pipeline.and_then(|pipeline| remedy(fault.code, pipeline)) {
+        let follows_clock = fault.code == "overdue_results" && self.operation().idle_after_ms.is_some();
+        match pipeline
+            .filter(|_| !follows_clock)
+            .and_then(|pipeline| remedy(fault.code, pipeline))
+        {
             Some(remedy) => Fault { remedy, ..fault },
             None => fault,
         }
@@ -28,12 +74,18 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
     let action = match code {
         "processor_failed" => {
             return Some(format!(
-                "Remove the cause, then run `millstream pipeline resume {pipeline}`."
+                "Remove the cause, then run `millstream pipeline resume {pipeline}`. If its input or an internal topic was deleted, \
+                 it needs `millstream pipeline replay {pipeline}`."
             ));
         }
+        "processor_retrying" => {
+            let remedy =
+                "It continues by itself when the cause is gone. If one of its topics is missing, apply its file again.";
+            return Some(remedy.to_owned());
+        }
         "overdue_results" => {
-            let remedy = "With `idle_after`, the clock closes what is open. That takes up to the length of a window plus the grace \
-                          period. With `emit: update`, windows give their results at once.";
+            let remedy = "Set `idle_after`, so that the clock closes what is open. That takes up to the length of a window plus the \
+                          grace period. With `emit: update`, windows give their results at once.";
             return Some(remedy.to_owned());
         }
         "processor_rejecting" | "rejected_records" | "rejected_results" | "keyless_records" => {
@@ -58,6 +110,7 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "{action} Then apply the file. `millstream pipeline replay {pipeline}` computes the earlier results again."
+        "{action} Then apply the file. `millstream pipeline replay {pipeline}` computes all earlier results again, \
+         and appends them to the output."
     ))
 }

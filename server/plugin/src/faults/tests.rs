@@ -318,6 +318,10 @@ fn the_worst_task_gives_the_fault() {
     let (mut status, reason) = (join(3, ""), || "the cause".to_owned());
     status.tasks[0].phase = TaskPhase::BackingOff { reason: reason() };
     assert_eq!(codes(&status, 0), ["processor_retrying"]);
+    for (is_stuck, impact) in [(true, Impact::Stalled), (false, Impact::Delayed)] {
+        status.tasks[0].is_stuck = is_stuck;
+        assert_eq!(status.task_fault().unwrap().impact, impact);
+    }
     status.tasks[1].is_rejecting = true;
     assert_eq!(codes(&status, 0), ["processor_rejecting"]);
     status.tasks[2].phase = TaskPhase::Stopped { reason: reason() };
@@ -415,6 +419,34 @@ fn late_records_of_a_stage_are_no_certain_loss_once_a_writer_has_repeated_some()
         status.upstream[0].tasks[0].tally.repeated_from = repeated_from;
         let detail = status.faults(Timestamp::from_millis(0)).remove(0).detail;
         assert_eq!(detail.contains("no loss"), is_doubtful, "{detail}");
+    }
+}
+
+#[test]
+fn a_stage_names_the_partition_whose_slow_clock_holds_the_others_back() {
+    let (mut status, mut writer) = (stage(r#""config":{}"#), processor(2, r#""config":{}"#));
+    writer.tasks[0].stream_time = Some(Timestamp::from_millis(1_000_000));
+    (writer.tasks[1].position, writer.tasks[1].tally.read_at_ms) = (Some(model::Offset::ZERO), Some(19_000));
+    for (time_ms, lag, is_named) in [
+        (Some(0), 0, true),
+        (None, 0, true),
+        (Some(990_000), 0, false),
+        (Some(0), 5_000, false),
+    ] {
+        let progress = status.tasks[0].stage.as_mut().unwrap();
+        let laggard = Laggard {
+            writer: 0,
+            partition: 1,
+            time_ms,
+        };
+        (progress.waiting_records, progress.waits_for) = (400, Some(laggard));
+        writer.tasks[1].end_offset = Some(model::Offset::new(lag));
+        status.upstream = vec![writer.clone()];
+        assert_eq!(
+            warning_codes(&status, 20_000).contains(&"clock_skew"),
+            is_named,
+            "{time_ms:?} {lag}"
+        );
     }
 }
 

@@ -35,7 +35,7 @@ impl ProcessorStatus {
 
     /// Its time stands still while a task upstream does, so that the records of that task are not late.
     pub(super) fn halted_upstream(&self) -> Option<Fault> {
-        let (name, partition, state) = self.upstream.iter().find_map(|source| {
+        let (deployed, partition, state) = self.upstream.iter().find_map(|source| {
             source.tasks.iter().find_map(|task| {
                 let state = match task.phase {
                     TaskPhase::Paused => "is paused",
@@ -44,15 +44,17 @@ impl ProcessorStatus {
                     TaskPhase::Restoring | TaskPhase::Running => return None,
                 };
                 (!self.deployed.deployment.paused && self.waits_for(source, task)).then_some((
-                    &source.deployed.name,
+                    &source.deployed,
                     task.partition,
                     state,
                 ))
             })
         })?;
+        let name = &deployed.name;
         let detail =
             format!("The task of {name} for partition {partition} {state}. No window closes until it goes on.");
-        let remedy = format!("Resume {name}, or remove the cause that its status gives.");
+        let subject = deployed.deployment.pipeline().unwrap_or(name.as_str());
+        let remedy = format!("Resume {subject}, or remove the cause that its status gives.");
         Some(incomplete(
             "waits_for_upstream",
             "waits for a processor upstream",

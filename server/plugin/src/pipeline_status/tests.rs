@@ -25,6 +25,10 @@ fn caught_up(name: &str, input: &str, stage: Stage) -> StageStatus {
         position: Some(Offset::new(10)),
         end_offset: Some(Offset::new(10)),
         stage: Some(StageProgress::default()),
+        tally: crate::tally::Tally {
+            has_seen_all_offsets: true,
+            ..Default::default()
+        },
         ..TaskStatus::new(PartitionIndex::new(partition), BrokerId::new(1), TaskPhase::Running)
     };
     let deployed = Deployed {
@@ -132,11 +136,18 @@ fn counts(index: u16, [received, passed, dropped, rejected]: [u64; 4]) -> StepCo
 #[test]
 fn the_lag_is_zero_only_if_no_record_is_unread_or_waits() {
     type Change = fn(&mut PipelineStatus);
-    let cases: [(Change, Option<i64>); 8] = [
+    let cases: [(Change, Option<i64>); 9] = [
         (|_| {}, Some(0)),
         (|it| it.stages[0].ends.as_mut().unwrap()[1] = Offset::new(13), Some(3)),
         (|it| task(it, 1, 0).position = Some(Offset::new(8)), Some(2)),
         (|it| progress(it, 1, 1).waiting_records = 5, Some(5)),
+        (
+            |it| {
+                task(it, 1, 1).position = Some(Offset::ZERO);
+                (progress(it, 1, 1).waiting_records, progress(it, 1, 1).read_offset) = (2, 9);
+            },
+            Some(3),
+        ),
         (|it| it.stages[1].ends = None, None),
         (|it| it.stages[0].ends.as_mut().unwrap().push(Offset::ZERO), None),
         (|it| task(it, 0, 0).position = None, None),
@@ -175,8 +186,7 @@ fn a_rejection_is_shown_only_at_its_own_step() {
     for (stage, reason, expected) in [
         (0, crate::stage::blame(0, "filter", "no field a"), Some(0)),
         (0, crate::stage::blame(1, "key", "no field a"), Some(1)),
-        (0, format!("{TIME_BLAME}no field at"), None),
-        (1, format!("{TIME_BLAME}no field at"), None),
+        (0, format!("{TIME_BLAME}no field at"), Some(0)),
         (1, "a module's own reason".to_owned(), Some(2)),
     ] {
         let mut status = status();

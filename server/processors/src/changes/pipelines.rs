@@ -277,6 +277,8 @@ impl Writer<'_> {
             if is_fresh {
                 as_noted.from = change.start_of(deployment);
                 stored.first_offsets = first_offsets(self, deployment).await?;
+                let changelog = topics::find(self, &name.changelog_topic()).await?;
+                stored.changelog_id = changelog.map(|topic| topic.id.to_string());
             }
             noted.push((name.clone(), Some(as_noted)));
             stages.push((name.clone(), Some(stored)));

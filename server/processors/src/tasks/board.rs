@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use model::{BrokerId, Offset, PartitionIndex, TopicPartition};
+use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicPartition};
 use plugin::ProcessorName;
 use plugin::report::{ReportKey, TaskAssignment, TaskReport};
 use plugin::running::{TaskPhase, TaskStatus};
@@ -13,10 +14,39 @@ use streams::{Refusal, Refused, Rejections, Task};
 use tokio::sync::watch;
 
 use super::queries::Queries;
+use crate::clock::monotonic;
+
+/// A task that has failed for this long is a fault of the cluster.
+const STUCK_AFTER: Duration = Duration::from_secs(60);
+/// A task restores and may run for a moment between two attempts. After this long without a failure, it has recovered.
+const RECOVERED_AFTER: Duration = Duration::from_secs(10);
+
+/// The latest series of failures of a task.
+#[derive(Clone, Copy, Default)]
+struct Failures {
+    first: Option<Monotonic>,
+    /// When the task last left the phase of backing off. `None` during that phase.
+    retried: Option<Monotonic>,
+}
+
+impl Failures {
+    fn note(&mut self, is_backing_off: bool, now: Monotonic) {
+        if !is_backing_off {
+            self.retried.get_or_insert(now);
+        } else if self.retried.take().is_some_and(|at| now.since(at) >= RECOVERED_AFTER) || self.first.is_none() {
+            self.first = Some(now);
+        }
+    }
+
+    fn is_stuck(self, now: Monotonic) -> bool {
+        self.retried.is_none() && self.first.is_some_and(|at| now.since(at) >= STUCK_AFTER)
+    }
+}
 
 /// The status entry of one task.
 pub(super) struct TaskEntry {
     status: Mutex<TaskStatus>,
+    failures: Mutex<Failures>,
     /// The input, then the right side of a join.
     pub(super) inputs: Vec<TopicPartition>,
     /// `None` for an entry that stands for no task.
@@ -39,7 +69,15 @@ impl TaskEntry {
     }
 
     pub(super) fn status(&self) -> TaskStatus {
-        self.lock().clone()
+        let is_stuck = self.failures().is_stuck(monotonic());
+        TaskStatus {
+            is_stuck,
+            ..self.lock().clone()
+        }
+    }
+
+    fn failures(&self) -> MutexGuard<'_, Failures> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The position of the last commit.
@@ -55,6 +93,8 @@ impl TaskEntry {
 
     pub(super) fn set_phase(&self, phase: TaskPhase) {
         self.set_held(false);
+        let is_backing_off = matches!(phase, TaskPhase::BackingOff { .. });
+        self.failures().note(is_backing_off, monotonic());
         self.lock().phase = phase;
         self.changes.send_modify(|changes| *changes += 1);
     }
@@ -242,6 +282,7 @@ impl TaskBoard {
     ) -> Arc<TaskEntry> {
         let entry = Arc::new(TaskEntry {
             status: Mutex::new(TaskStatus::new(partition, self.broker, phase)),
+            failures: Mutex::default(),
             inputs,
             assignment: Mutex::default(),
             results: Mutex::default(),
@@ -301,5 +342,31 @@ impl TaskBoard {
         let entries = self.lock();
         let mut tasks = entries.values().flat_map(Tasks::values);
         tasks.any(|entry| entry.lock().phase == TaskPhase::Restoring)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_is_stuck_after_a_minute_of_failures_without_a_recovery() {
+        let mut failures = Failures::default();
+        let events = [
+            (0, true),
+            (30, false),
+            (31, true),
+            (61, true),
+            (62, false),
+            (63, true),
+            (64, false),
+            (74, true),
+        ];
+        let stuck = events.map(|(second, is_backing_off)| {
+            let now = Monotonic::from_start(Duration::from_secs(second));
+            failures.note(is_backing_off, now);
+            failures.is_stuck(now)
+        });
+        assert_eq!(stuck, [false, false, false, true, false, true, false, false]);
     }
 }

@@ -142,6 +142,15 @@ impl Job {
         }
     }
 
+    /// What a user replays or deletes.
+    fn subject(&self) -> &'static str {
+        if self.deployment.stage.is_some() {
+            "pipeline"
+        } else {
+            "processor"
+        }
+    }
+
     /// Gives the changelog topic as many partitions as the input has.
     async fn changelog_topic(&self) -> Result<(), Halt> {
         let layout = self.parts.placement.layout();
@@ -149,8 +158,15 @@ impl Job {
         let topic = layout.topic(name);
         // A changelog topic created in the meantime belongs to a different task.
         let topic = topic.filter(|topic| topic.id == self.ids.changelog);
-        let missing = || format!("topic {name} does not exist; if it was deleted, replay the processor");
+        let subject = self.subject();
+        let missing = || format!("topic {name} does not exist; if it was deleted, replay the {subject}");
         let topic = topic.ok_or_else(|| Halt::Again(missing()))?;
+        // The task retries, because after a replay this node may still know the earlier topic.
+        if !self.deployment.has_changelog(topic.id) {
+            let reason =
+                format!("topic {name} was deleted and created again, so the state is lost; replay the {subject}");
+            return Err(Halt::Again(reason));
+        }
         if (self.partition().get() as usize) < topic.partitions {
             return Ok(());
         }
@@ -259,8 +275,9 @@ impl Job {
         if from < start {
             return Err(Halt::Stop(format!(
                 "cannot restore the state because the records of {} before offset {start} were deleted: delete the \
-                 processor with its state, deploy it again, and keep cleanup.policy=compact on its changelog",
-                self.changelog
+                 {} with its state, deploy it again, and keep cleanup.policy=compact on its changelog",
+                self.changelog,
+                self.subject()
             )));
         }
         if let Some(stored) = store.epoch.get().filter(|stored| Some(*stored) < epoch) {
@@ -371,13 +388,14 @@ impl Job {
     fn refusal(&self, error: TakeError) -> Halt {
         match error {
             TakeError::OtherInput => Halt::Stop(format!(
-                "the state belongs to another input, or topic {} was deleted and recreated: replay the processor, or \
+                "the state belongs to another input, or topic {} was deleted and recreated: replay the {}, or \
                  delete it and deploy it again",
                 self.deployment
                     .inputs()
                     .map(TopicName::as_str)
                     .collect::<Vec<_>>()
-                    .join(" or ")
+                    .join(" or "),
+                self.subject()
             )),
             TakeError::Restore(error) => halt(error),
         }

@@ -59,6 +59,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         stage: None,
         first_partitions: None,
         first_offsets: Vec::new(),
+        changelog_id: None,
         allow: Vec::new(),
     }
 }

@@ -229,6 +229,7 @@ impl Staging {
             closes_at_ms: self.closes_at.map(Timestamp::millis),
             waits_for: sequencer.and_then(Sequencer::laggard),
             waiting_records: sequencer.map_or(0, Sequencer::waiting_records) as u64,
+            read_offset: sequencer.map_or(self.position, Sequencer::first_unread).get(),
             is_held: false,
             withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),
         }

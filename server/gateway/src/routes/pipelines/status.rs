@@ -99,7 +99,8 @@ pub(crate) struct PipelineFault {
     processor: Option<String>,
 }
 
-/// A step with its committed counts. They start again when the steps of its processor change.
+/// A step with its committed counts. They start again when its processor gains or loses a step. The first step also counts the records
+/// that are rejected for their time.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PipelineStep {
     /// From 0.
@@ -258,8 +259,7 @@ pub(crate) async fn status(
     let (mut found, mut transactions) = (gateway.plugins.pipeline_status(&name).await?, Vec::new());
     for stage in &mut found.stages {
         gateway.hide_reasons(&context, &mut stage.processor);
-        // The transactions in a repartition topic are the pipeline's own.
-        if !stage.stage().is_some_and(Stage::is_repartitioned)
+        if transactions.is_empty()
             && let Some(warning) = awaited_transaction(&gateway, &context, &stage.processor).await
         {
             transactions.push(PipelineFault::show((Some(&stage.processor.deployed.name), warning)));

@@ -1,10 +1,12 @@
 //! Checks a pipeline and decides what applying it does. Whatever can refuse a request is here, before the first write.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use client::CallContext;
 use client::admin::NewTopic;
+use client::log_bounds::{bounds, partitions_of};
 use model::TopicName;
 use pipeline::plan::{Edit, compare};
 use plugin::deployment::{From, encode_value};
@@ -16,7 +18,7 @@ use plugin::{Deployment, ModuleInfo, ProcessorName};
 use super::candidate::{Candidate, module_info};
 use super::topic_plan::{Shape, Shapes};
 use crate::changes::deploying::check_count;
-use crate::changes::topics::check_deletion_enabled;
+use crate::changes::topics::{check_deletion_enabled, find_topic};
 use crate::error::{Error, Refusal, blocking};
 use crate::owner;
 use crate::plugins::Plugins;
@@ -104,7 +106,7 @@ impl<'a> Planner<'a> {
         for topic in &candidate.record.topics {
             self.planned_owners.insert(topic.clone(), candidate.name.clone());
         }
-        let warnings = self.warnings(&candidate, change.plan.action, &shapes);
+        let warnings = self.warnings(&candidate, change.plan.action).await?;
         change.plan.warnings.extend(warnings);
         Ok(change)
     }
@@ -168,10 +170,10 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    fn warnings(&self, candidate: &Candidate, action: PlanAction, shapes: &Shapes) -> Vec<String> {
+    async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
         let mut warnings = Vec::new();
         if action != PlanAction::Replay {
-            return warnings;
+            return Ok(warnings);
         }
         let Candidate { record, compiled, .. } = candidate;
         if compiled
@@ -183,9 +185,15 @@ impl<'a> Planner<'a> {
             warnings.push(format!(
                 "with `start: latest`, the replay skips all records that {from} has now"
             ));
-            return warnings;
+            return Ok(warnings);
         }
-        if shapes.has(&record.to) {
+        if self.offsets(&record.from).await?.iter().any(|it| it.start > 0) {
+            let from = &record.from;
+            warnings.push(format!(
+                "the first records of {from} are deleted, so the results of the replay lack them"
+            ));
+        }
+        if self.offsets(&record.to).await?.iter().any(|it| !it.is_empty()) {
             let to = &record.to;
             warnings.push(format!(
                 "the replay adds its results to those in {to}; set `to` to a new topic to keep them apart"
@@ -196,7 +204,15 @@ impl<'a> Planner<'a> {
             warnings
                 .extend(read.map(|input| format!("processor {name} reads {input} and gets the results of both runs")));
         }
-        warnings
+        Ok(warnings)
+    }
+
+    /// The offsets in each partition. None if the topic is missing, or if a leader does not answer.
+    async fn offsets(&self, topic: &TopicName) -> Result<Vec<Range<i64>>, Error> {
+        let (plugins, found) = (self.plugins, find_topic(self.plugins, topic).await?);
+        let partitions = found.as_ref().map(partitions_of).unwrap_or_default();
+        let found = bounds(&plugins.client, &plugins.context, &partitions).await;
+        Ok(found.unwrap_or_default().into_values().collect())
     }
 }
 
@@ -229,7 +245,7 @@ impl Change {
         for (_, stage) in &mut change.stages {
             (stage.version, stage.paused) = (change.record.version, change.record.paused);
             if starts_over {
-                stage.first_partitions = shapes.model_for(candidate, stage).map(|it| it.partitions);
+                stage.first_partitions = shapes.tasks_of(candidate, stage);
             }
         }
         change
@@ -278,6 +294,14 @@ impl Change {
                 self.plan.loses_state.push(format!("topic {topic} was deleted"));
             }
         }
+        for (name, stage) in &earlier {
+            let topic = name.changelog_topic();
+            if shapes.id(&topic).is_some_and(|id| !stage.has_changelog(id)) {
+                self.plan
+                    .loses_state
+                    .push(format!("topic {topic} was deleted and created again"));
+            }
+        }
         self.plan.needs_replay = !self.plan.loses_state.is_empty();
         if !self.plan.needs_replay {
             self.keep_state(stored, &earlier);
@@ -293,6 +317,7 @@ impl Change {
             };
             stage.first_partitions = known.first_partitions;
             stage.first_offsets.clone_from(&known.first_offsets);
+            stage.changelog_id.clone_from(&known.changelog_id);
             let alike = Deployment {
                 version: known.version,
                 paused: known.paused,

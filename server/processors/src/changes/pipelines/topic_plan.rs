@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use client::CallContext;
 use client::admin::{ConfigResource, NewTopic};
-use model::{Gather, TopicName};
+use model::{Gather, TopicId, TopicName};
 use plugin::Deployment;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
 
@@ -19,6 +19,8 @@ use crate::error::{Error, Refusal};
 /// A topic as it is, or as it will be once the earlier parts of a file are applied.
 #[derive(Clone)]
 pub(super) struct Shape {
+    /// `None` for a topic that is only planned.
+    pub(super) id: Option<TopicId>,
     pub(super) partitions: u32,
     pub(super) replication_factor: Option<u16>,
     /// The effective values.
@@ -41,6 +43,7 @@ impl Planner<'_> {
         // A moving partition lists both its old and its new replicas.
         let factor = found.partitions.iter().map(|it| it.replicas.len()).min();
         Ok(Some(Shape {
+            id: Some(found.id),
             partitions: u32::try_from(found.partitions.len()).unwrap_or(u32::MAX),
             replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
             configs: entries.into_iter().filter_map(|it| Some((it.name, it.value?))).gather(),
@@ -56,6 +59,7 @@ impl Planner<'_> {
         configs.extend(topic.configs.clone());
         let partitions = topic.partitions.or(checked.partitions).unwrap_or(1);
         let shape = Shape {
+            id: None,
             partitions,
             replication_factor: topic.replication_factor.or(checked.replication_factor),
             configs,
@@ -108,6 +112,10 @@ impl Shapes {
         self.0.contains_key(topic)
     }
 
+    pub(super) fn id(&self, topic: &TopicName) -> Option<TopicId> {
+        self.0.get(topic)?.id
+    }
+
     fn check_inputs(&self, candidate: &Candidate) -> Result<(), Error> {
         let Candidate { name, compiled, .. } = candidate;
         if let Some(topic) = compiled.inputs.iter().find(|topic| !self.has(topic)) {
@@ -133,8 +141,15 @@ impl Shapes {
         }
     }
 
-    /// The user's topic that gives a stage its number of tasks. A repartition topic is like the pipeline's input.
-    pub(super) fn model_for(&self, candidate: &Candidate, stage: &Deployment) -> Option<&Shape> {
+    pub(super) fn tasks_of(&self, candidate: &Candidate, stage: &Deployment) -> Option<u32> {
+        match candidate.compiled.needs_one_task(stage) {
+            true => Some(1),
+            false => Some(self.model_for(candidate, stage)?.partitions),
+        }
+    }
+
+    /// The user's topic that the new topics of a stage resemble. A repartition topic is like the pipeline's input.
+    fn model_for(&self, candidate: &Candidate, stage: &Deployment) -> Option<&Shape> {
         let is_repartitioned = candidate.compiled.repartition_topics.contains(&stage.input);
         self.0.get(match is_repartitioned {
             true => &candidate.record.from,
@@ -159,6 +174,7 @@ impl Shapes {
             if starts_over && compiled.repartition_topics.contains(&stage.input) {
                 wanted.push((stage.input.clone(), repartition_configs(largest)));
             }
+            let state_topics = wanted.len();
             let written = stage.written_topics().map(|(_, topic)| topic.clone());
             for topic in written.chain([name.dead_letter_topic()]) {
                 if !self.has(&topic) && !compiled.repartition_topics.contains(&topic) {
@@ -166,10 +182,13 @@ impl Shapes {
                 }
             }
             let model = self.model_for(candidate, stage);
-            for (topic, configs) in wanted {
+            for (index, (topic, configs)) in wanted.into_iter().enumerate() {
                 if topics.iter().all(|known| known.name != topic) {
                     topics.push(NewTopic {
-                        partitions: model.map(|it| it.partitions),
+                        partitions: match index < state_topics {
+                            true => self.tasks_of(candidate, stage),
+                            false => model.map(|it| it.partitions),
+                        },
                         replication_factor: model.and_then(|it| it.replication_factor),
                         configs,
                         ..NewTopic::named(topic)

@@ -7,7 +7,7 @@ use plugin::stage::{CountChange, Fate, Stage, Step, StepCounts};
 
 #[derive(Clone)]
 pub(super) struct Counts {
-    /// Identifies the steps. The counts of other steps are not restored.
+    /// Identifies the kinds of the steps. The counts of another list are not restored.
     hash: u32,
     pub before: ListCounts,
     pub state: Option<StepCounts>,
@@ -37,15 +37,16 @@ impl Counts {
             index: state.index,
             ..StepCounts::default()
         });
+        let kinds = |steps: &[Step]| Vec::from_iter(steps.iter().map(|step| step.action.kind()));
         Counts {
-            hash: crc32c(&encode_value(&(&stage.before, &stage.state, &stage.after))),
+            hash: crc32c(&encode_value(&(kinds(&stage.before), kinds(&stage.after)))),
             before: ListCounts::new(&stage.before),
             state,
             after: ListCounts::new(&stage.after),
         }
     }
 
-    /// One entry for each step of the file.
+    /// One entry for each step of the file. The first also counts the records that are rejected for their time.
     pub(super) fn show(&self) -> Vec<StepCounts> {
         let mut shown = self.before.show();
         if let Some(mut state) = self.state {
@@ -57,6 +58,10 @@ impl Counts {
             shown.push(state);
         }
         shown.extend(self.after.show());
+        if let Some(first) = shown.first_mut() {
+            first.received += self.before.turned_away;
+            first.rejected += self.before.turned_away;
+        }
         shown
     }
 

@@ -218,6 +218,13 @@ impl Sequencer {
         })
     }
 
+    pub(super) fn first_unread(&self) -> Offset {
+        self.sources
+            .values()
+            .map(|it| it.unread_from)
+            .fold(self.frontier, Ord::min)
+    }
+
     pub(super) fn waiting_records(&self) -> usize {
         self.sources.values().map(Source::waiting_records).sum()
     }
