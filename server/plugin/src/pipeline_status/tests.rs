@@ -8,6 +8,7 @@ use crate::operation::WindowSpec;
 use crate::pipeline::DeployedPipeline;
 use crate::running::{Deployed, TaskPhase};
 use crate::stage::{Action, Laggard, Order, StageProgress, StateAction, StateStep, Step, Template, Writer};
+use crate::tally::Tally;
 
 const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
 
@@ -21,14 +22,13 @@ fn caught_up(name: &str, input: &str, stage: Stage) -> StageStatus {
     let mut deployment: Deployment = decode_value(json.as_bytes()).unwrap();
     deployment.operation.window = stage.state.as_ref().map(|_| WindowSpec::Global {});
     deployment.stage = Some(stage);
+    let mut tally = Tally::default();
+    tally.has_seen_all_offsets = true;
     let task = |partition| TaskStatus {
         position: Some(Offset::new(10)),
         end_offset: Some(Offset::new(10)),
         stage: Some(StageProgress::default()),
-        tally: crate::tally::Tally {
-            has_seen_all_offsets: true,
-            ..Default::default()
-        },
+        tally: tally.clone(),
         ..TaskStatus::new(PartitionIndex::new(partition), BrokerId::new(1), TaskPhase::Running)
     };
     let deployed = Deployed {
