@@ -263,10 +263,12 @@ impl Writer<'_> {
     }
 
     async fn store_stages(&mut self, change: &Change, is_fresh: bool) -> Result<(), Error> {
+        // The ids come from the controller, because a broker that is behind may still show the topics of the last run.
+        let mut ids = BTreeMap::new();
         for topic in &change.plan.create_topics {
             self.confirm_turn().await?;
             if is_fresh && change.record.topics.contains(&topic.name) && !change.keeps_dead_letters_in(&topic.name) {
-                topics::create_anew(self, topic).await?;
+                ids.insert(&topic.name, topics::create_anew(self, topic).await?);
             } else {
                 topics::create(self, topic).await?;
             }
@@ -277,8 +279,7 @@ impl Writer<'_> {
             if is_fresh {
                 as_noted.from = change.start_of(deployment);
                 stored.first_offsets = first_offsets(self, deployment).await?;
-                let changelog = topics::find(self, &name.changelog_topic()).await?;
-                stored.changelog_id = changelog.map(|topic| topic.id.to_string());
+                stored.changelog_id = ids.get(&name.changelog_topic()).map(ToString::to_string);
             }
             noted.push((name.clone(), Some(as_noted)));
             stages.push((name.clone(), Some(stored)));

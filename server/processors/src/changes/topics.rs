@@ -9,7 +9,7 @@ use bytes::Bytes;
 use client::admin::{ConfigResource, NewTopic};
 use client::log_bounds::partitions_of;
 use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
-use model::{ErrorCode, Offset, TopicName};
+use model::{ErrorCode, Offset, TopicId, TopicName};
 use plugin::deployment::{CHANGELOG_SUFFIX, StateSettings};
 use plugin::operation::TimeSource;
 use plugin::running::DeploymentError;
@@ -402,9 +402,9 @@ pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
 }
 
 /// For a topic that must be new. Brokers create one with their defaults for any client that asks for it, and those can lose records.
-pub(super) async fn create_anew(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Error> {
+pub(super) async fn create_anew(writer: &Writer<'_>, topic: &NewTopic) -> Result<TopicId, Error> {
     match writer.plugins.client.create_topic(writer.context, topic, false).await {
-        Ok(_) => Ok(()),
+        Ok(created) => Ok(created.id),
         Err(error) if error.code() == ErrorCode::TopicAlreadyExists => {
             let name = &topic.name;
             let detail =
