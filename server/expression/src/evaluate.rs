@@ -6,6 +6,7 @@ use crate::budget::{Budget, ITERATION_COST, too_costly};
 use crate::encode::plain_text;
 use crate::error::{Cause, Error, quoted};
 use crate::functions::{ARGUMENTS_MAX, Call, Run};
+use crate::json::Json;
 use crate::node::{Access, Loop, Node, Operation, Operator};
 use crate::number::Arithmetic;
 use crate::record::{Record, Variable};
@@ -42,6 +43,7 @@ impl<'a> Evaluator<'a, '_> {
     fn value(&mut self, node: &'a Node) -> Result<Value<'a>, Error> {
         let operands = &node.operands[..];
         let value = match &node.operation {
+            Operation::Field(..) if let Some(json) = self.json_at(node) => Value::of_json(json),
             Operation::Constant(value) => Ok(value.borrowed()),
             Operation::Variable(variable) => self.record.read(*variable, self.budget),
             Operation::Local(at) => Ok(self.locals[*at].clone()),
@@ -62,6 +64,18 @@ impl<'a> Evaluator<'a, '_> {
         }?;
         self.budget.charge(value.cost())?;
         Ok(value)
+    }
+
+    /// Follows a path such as `value.order.total` without making a value of each part. `None` if that does not lead to JSON.
+    fn json_at(&self, node: &Node) -> Option<Json<'a>> {
+        match &node.operation {
+            Operation::Variable(Variable::Value) => self.record.value.json().ok()?,
+            Operation::Field(name, Access::Required | Access::Optional) => {
+                let object = self.json_at(&node.operands[0]).filter(|it| it.is_object())?;
+                object.field(name, self.budget).ok()?
+            }
+            _ => None,
+        }
     }
 
     fn aggregate(&self, at: usize) -> Value<'a> {
@@ -165,9 +179,13 @@ impl<'a> Evaluator<'a, '_> {
     }
 
     fn binary(&mut self, operator: Operator, operands: &'a [Node]) -> Result<Value<'a>, Error> {
-        let values = [self.value(&operands[0])?, self.value(&operands[1])?];
-        let result = apply(operator, &values[0], &values[1], self.budget);
-        result.map_err(|error| name_null(error, operands, &values))
+        let (left, computed) = (self.value(&operands[0])?, &mut None);
+        let right: &Value<'a> = match operands[1].constant() {
+            Some(constant) => self.budget.charge(constant.cost()).map(|()| constant)?,
+            None => computed.insert(self.value(&operands[1])?),
+        };
+        let result = apply(operator, &left, right, self.budget);
+        result.map_err(|error| name_null(error, operands, &[left.clone(), right.clone()]))
     }
 
     fn list(&mut self, operands: &'a [Node], are_optional: &[bool]) -> Result<Value<'a>, Error> {

@@ -208,7 +208,7 @@ fn after_space(bytes: &[u8], mut at: usize) -> usize {
 }
 
 /// The position after the closing quote, and whether the string has escapes. `at` is after the opening quote.
-#[inline]
+#[inline(always)]
 fn string_end(bytes: &[u8], mut at: usize) -> Option<(usize, bool)> {
     const ONES: u64 = u64::MAX / 0xff;
     // Sets the top bit of the first byte that is below the limit, and of no byte before it.

@@ -73,7 +73,8 @@ impl<'a> Value<'a> {
         })
     }
 
-    #[inline]
+    /// A call would copy the result twice, which takes longer than making it.
+    #[inline(always)]
     pub(crate) fn of_json(json: Json<'a>) -> Result<Self, Error> {
         let raw = json.raw();
         Ok(match raw[0] {
