@@ -24,6 +24,19 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
         &["tests/cluster/run"],
         &["--jobs", "1", "pipeline_results"],
     ),
+    (
+        "properties",
+        &[
+            "env",
+            "PROPTEST_CASES=10000",
+            "cargo",
+            "test",
+            "--workspace",
+            "--test",
+            "task",
+        ],
+        &[],
+    ),
     ("sandbox", &["tests/acceptance/sandbox.py"], &[]),
     ("languages", &["tests/acceptance/languages.py"], &[]),
     (
