@@ -68,23 +68,9 @@ impl From<Error> for Refusal {
 
 impl Compiled {
     pub(super) fn new(step: &stage::Step, resources: &mut dyn Resources) -> Result<Self, String> {
-        let kind = match &step.action {
-            Action::Filter(_) => "filter",
-            Action::Map(_) => "map",
-            Action::Set(_) => "set",
-            Action::Remove(_) => "remove",
-            Action::Key(_) => "key",
-            Action::Explode { .. } => "explode",
-            Action::Route(_) => "route",
-            Action::Lookup { .. } => "lookup",
-            Action::Wasm { .. } => "wasm",
-            Action::PrepareAggregate => "aggregate",
-            Action::PrepareDedupe(_) => "dedupe",
-            Action::PrepareJoin(_) => "join",
-        };
         let label = Label {
             index: step.index,
-            kind,
+            kind: step.action.kind(),
         };
         Compiled::of(&step.action, label, resources).map_err(|cause| label.blame(cause))
     }
