@@ -10,7 +10,7 @@
 //! - A leader that has copied a gap does not know where in it an epoch began, so its epochs may not confirm the end of a
 //!   compacted log. The follower then drops the records that it does not know to be committed.
 //! - It copies a compacted log again after an election that has lost committed records. One of the two logs may lack values
-//!   that those records had replaced.
+//!   that those records had replaced. An unfinished copy may lack them although all its records are the leader's.
 //! - It saves the records that it drops if they may have been committed.
 //! - It takes the leader's high watermark only from an answer that confirms its log.
 
@@ -20,7 +20,7 @@ use model::record_batch::{BatchError, BatchHeader, Batches};
 use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, Timestamp};
 use storage::{AppendError, DeleteRecordsError, Disk, EpochEnd, PartitionLog};
 
-use crate::fetch::{FetchPosition, Fetched};
+use crate::fetch::{FetchPosition, Fetched, LogEnds};
 use crate::high_watermark::{batch_end, counted};
 use crate::tombstones::{RemovedTombstones, compacted_to};
 
@@ -99,6 +99,12 @@ impl Follower {
         })
     }
 
+    /// Whether the log has gaps but not the records that caused them, and an election may have lost those records.
+    pub(crate) fn has_doubtful_gaps<D: Disk>(&self, log: &PartitionLog<D>, missed: MissedElection) -> bool {
+        let is_unfinished = !is_empty(log) && log.log_end_offset() < log.reader().complete_at();
+        is_unfinished && missed != MissedElection::Clean && self.copy_began.is_none() && !self.has_appended
+    }
+
     /// Applies the answer to a fetch from `asked`. An answer for another epoch or offset is ignored. Records below
     /// `high_watermark` are committed. The high watermark lags, after a crash by seconds, so any record may be.
     pub(crate) fn on_fetched<D: Disk>(
@@ -110,7 +116,8 @@ impl Follower {
         now: Timestamp,
         lower: &mut LowerCheckpoints<'_>,
     ) -> Result<(), FollowError> {
-        if asked.leader_epoch != Some(self.leader_epoch) || asked.offset != log.log_end_offset() {
+        let is_probe = asked.offset == Offset::MAX && !is_electable && self.has_doubtful_gaps(log, missed);
+        if asked.leader_epoch != Some(self.leader_epoch) || (asked.offset != log.log_end_offset() && !is_probe) {
             return Ok(());
         }
         let committed = match missed {
@@ -161,7 +168,7 @@ impl Follower {
                     self.copy_failed = was_too_slow.then_some(now);
                     return Ok(());
                 }
-                self.append(log, (records, arrivals), ends.log_start_offset, now, lower)?;
+                self.append(log, (records, arrivals), *ends, now, lower)?;
                 self.has_appended |= log.log_end_offset() > asked.offset;
                 self.leader_high_watermark = ends.high_watermark;
                 let committed = ends.high_watermark.min(log.log_end_offset());
@@ -171,11 +178,11 @@ impl Follower {
             Fetched::Diverged(leader_end) => {
                 let target = common_end(log, *leader_end);
                 // A crash may have lowered the high watermark. An electable replica must keep its committed records.
-                let may_have_lost = missed == MissedElection::Unclean && !is_electable && target < asked.offset;
-                if log.reader().may_have_gaps() && (target < high_watermark || may_have_lost) {
+                let may_have_lost = missed != MissedElection::Clean && !is_electable && target < asked.offset;
+                if (log.reader().may_have_gaps() || is_probe) && (target < high_watermark || may_have_lost) {
                     // The leader has never heard of an epoch if it has copied a gap in place of all its records.
                     let is_erased_epoch = high_watermark <= leader_end.end_offset && missed == MissedElection::Clean;
-                    if !is_erased_epoch {
+                    if !is_erased_epoch && target < log.log_end_offset() {
                         log.save_tail(target, self.leader_epoch)?;
                     }
                     return Ok(restart(log, log.log_start_offset(), now, lower)?);
@@ -254,7 +261,7 @@ impl Follower {
         &self,
         log: &mut PartitionLog<D>,
         (records, arrivals): (&[u8], &Arrivals),
-        leader_start: Offset,
+        leader: LogEnds,
         now: Timestamp,
         lower: &mut LowerCheckpoints<'_>,
     ) -> Result<(), FollowError> {
@@ -264,9 +271,13 @@ impl Follower {
         };
         // DeleteRecords can put a log start offset inside a batch. All records before that offset are deleted.
         if first.first_offset() < log.log_end_offset()
-            && log.log_end_offset() <= leader_start.max(log.log_start_offset())
+            && log.log_end_offset() <= leader.log_start_offset.max(log.log_start_offset())
         {
             restart(log, first.first_offset(), now, lower)?;
+        }
+        if log.options().compact && compacted_to(records, log.log_end_offset()) > Offset::ZERO {
+            // Only committed records replace others.
+            log.set_complete_at(leader.high_watermark.max(log.reader().complete_at()))?;
         }
         log.append_as_follower(records, arrivals.as_slice(), now)?;
         Ok(())
@@ -311,5 +322,6 @@ fn restart<D: Disk>(
 ) -> io::Result<()> {
     // A crash can leave any prefix of the segments, so no checkpoint may promise records.
     lower(Offset::ZERO)?;
-    log.restart_at(start, now, lower).map(|_| ())
+    log.restart_at(start, now, lower)?;
+    log.set_complete_at(Offset::ZERO)
 }

@@ -126,6 +126,7 @@ pub(crate) struct Shared<D: Disk> {
     /// See [`LogReader::foreign_gaps_to`].
     pub(crate) foreign_gaps_to: AtomicI64,
     pub(crate) tombstones_removed_to: AtomicI64,
+    pub(crate) complete_at: AtomicI64,
     /// Whether [`crate::PartitionLog::save_tail`] has left files that may still exist.
     pub(crate) has_saved_tails: AtomicBool,
     pub(crate) quarantine: Quarantine<D>,

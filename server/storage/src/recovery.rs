@@ -113,9 +113,9 @@ impl<D: Disk> PartitionLog<D> {
             true => read_recorded(&disk, directory)?,
             false => Recorded::default(),
         };
-        let tombstones_removed_to = match names.iter().any(|entry| entry.name == REMOVED_TOMBSTONES) {
+        let compaction_offsets = match names.iter().any(|entry| entry.name == REMOVED_TOMBSTONES) {
             true => read_removed_tombstones(&disk, directory)?,
-            false => Some(Offset::ZERO),
+            false => Some([Offset::ZERO; 2]),
         };
         let has_saved_tails = names.iter().any(|entry| entry.name.ends_with(TRUNCATED_SUFFIX));
         let has_epoch_checkpoint = names.iter().any(|entry| entry.name == LEADER_EPOCH_CHECKPOINT);
@@ -182,6 +182,8 @@ impl<D: Disk> PartitionLog<D> {
         let last_with_gaps = last_sealed.filter(|_| lacks_list).or(segment_list.last_with_gaps);
         let after_gaps = segments.iter().find(|it| Some(it.base_offset) > last_with_gaps);
         let foreign_gaps_to = after_gaps.map_or(opened.end, |it| it.base_offset);
+        // Values that are too high only make a follower copy the log again.
+        let [tombstones_removed_to, complete_at] = compaction_offsets.unwrap_or([opened.end, Offset::MAX]);
         let shared = Shared {
             foreign_gaps_to: AtomicI64::new(foreign_gaps_to.get()),
             segments: ArcSwap::from_pointee(segments),
@@ -193,8 +195,8 @@ impl<D: Disk> PartitionLog<D> {
             damage: ArcSwap::default(),
             offline: AtomicBool::new(false),
             has_gaps: AtomicBool::new(options.compact || segment_list.last_with_gaps.is_some()),
-            // A value that is too high only makes a follower copy the log again.
-            tombstones_removed_to: AtomicI64::new(tombstones_removed_to.unwrap_or(opened.end).get()),
+            tombstones_removed_to: AtomicI64::new(tombstones_removed_to.get()),
+            complete_at: AtomicI64::new(complete_at.get()),
             has_saved_tails: AtomicBool::new(has_saved_tails),
             quarantine: Quarantine::new(disk.clone(), directory.to_owned(), lost, &recorded),
             arrival_times: ArrivalTimes::new(disk.clone(), directory),

@@ -1,6 +1,6 @@
 //! The inputs of a replica that follows.
 
-use model::{BrokerId, Timestamp};
+use model::{BrokerId, LeaderEpoch, Offset, Timestamp};
 use storage::Disk;
 
 use super::{Effect, Replica, Role};
@@ -11,12 +11,22 @@ use crate::waiters::WaiterId;
 impl<D: Disk> Replica<D> {
     /// Returns the position to fetch from `leader`. Returns `None` if this replica does not follow that broker, is
     /// offline or must first sync or settle a torn tail. Before it truncates one, it fetches once from its start.
+    ///
+    /// A log with doubtful gaps fetches from beyond all offsets. The leader then only tells where the two logs part, whereas a fetch
+    /// from the log's end could put the replica in sync.
     #[must_use]
     pub fn fetch_position(&self, leader: BrokerId) -> Option<FetchPosition> {
         match &self.role {
             Role::Follower(follower) if self.state.leader == Some(leader) && !self.offline && !self.must_withdraw() => {
                 match self.torn_from() {
-                    None => follower.position(&self.log, self.log.log_end_offset()),
+                    None => {
+                        let mut position = follower.position(&self.log, self.log.log_end_offset())?;
+                        let is_doubtful = follower.has_doubtful_gaps(&self.log, self.missed_since(position.last_epoch));
+                        if is_doubtful && position.last_epoch.is_some() && !self.is_electable() {
+                            position.offset = Offset::MAX;
+                        }
+                        Some(position)
+                    }
                     Some(_) if follower.has_heard_leader => None,
                     Some(from) => follower.position(&self.log, from),
                 }
@@ -40,11 +50,7 @@ impl<D: Disk> Replica<D> {
         lower_checkpoints: &mut LowerCheckpoints<'_>,
         effects: &mut Vec<Effect>,
     ) -> Result<Option<WaiterId>, FollowError> {
-        let missed = match asked.last_epoch {
-            last if last < self.state.unclean_epoch => MissedElection::Unclean,
-            last if last < self.state.compared_epoch => MissedElection::Comparison,
-            _ => MissedElection::Clean,
-        };
+        let (missed, is_electable) = (self.missed_since(asked.last_epoch), self.is_electable());
         let (Role::Follower(follower), false) = (&mut self.role, self.offline) else {
             return Ok(None);
         };
@@ -53,7 +59,6 @@ impl<D: Disk> Replica<D> {
         follower
             .copy_began
             .take_if(|_| self.state.in_sync.contains(&self.broker));
-        let is_electable = self.state.in_sync.contains(&self.broker) || self.state.eligible.contains(&self.broker);
         let applied = follower.on_fetched(
             &mut self.log,
             (self.high_watermark, missed, is_electable),
@@ -68,6 +73,18 @@ impl<D: Disk> Replica<D> {
         self.want_sync(effects);
         applied?;
         Ok((self.durable_end() < log_end).then(|| self.fetchers.add(log_end, &mut self.numbers)))
+    }
+
+    fn missed_since(&self, last_epoch: Option<LeaderEpoch>) -> MissedElection {
+        match last_epoch {
+            last if last < self.state.unclean_epoch => MissedElection::Unclean,
+            last if last < self.state.compared_epoch => MissedElection::Comparison,
+            _ => MissedElection::Clean,
+        }
+    }
+
+    fn is_electable(&self) -> bool {
+        self.state.in_sync.contains(&self.broker) || self.state.eligible.contains(&self.broker)
     }
 
     /// Returns how many committed records a follower lacked at the leader's last answer.

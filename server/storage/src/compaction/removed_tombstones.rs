@@ -1,7 +1,9 @@
-//! The offset below which a log may lack tombstones and transaction markers, because compaction removed them.
+//! Two offsets that tell whether a copy of a compacted log can be completed. They are stored as text in a file that Kafka ignores.
 //!
-//! A copy of the log that ends below this offset cannot be completed: it may have records whose tombstones are gone. The
-//! offset is stored as text in a file that Kafka ignores. It is durable before a tombstone is removed.
+//! - Below the first, the log may lack tombstones and transaction markers. A copy that ends below it may have records whose
+//!   tombstones are gone. It is durable before a tombstone is removed.
+//! - The second is where the log must reach to have the records that replaced those in its gaps. It is durable before a gap is
+//!   copied.
 
 use std::io;
 use std::path::Path;
@@ -16,17 +18,16 @@ use crate::partition_log::PartitionLog;
 
 const FILE_BYTES_MAX: usize = 64;
 
-/// Returns `None` for a malformed file.
-pub(crate) fn read_removed_tombstones<D: Disk>(disk: &D, directory: &Path) -> io::Result<Option<Offset>> {
+/// Returns both offsets, or `None` for a malformed file.
+pub(crate) fn read_removed_tombstones<D: Disk>(disk: &D, directory: &Path) -> io::Result<Option<[Offset; 2]>> {
     let bytes = match read_small_file(disk, &directory.join(REMOVED_TOMBSTONES), FILE_BYTES_MAX) {
         Err(error) if error.kind() == io::ErrorKind::FileTooLarge => return Ok(None),
         read => read?,
     };
-    Ok(String::from_utf8_lossy(&bytes)
-        .trim()
-        .parse()
-        .ok()
-        .and_then(Offset::from_wire))
+    let text = String::from_utf8_lossy(&bytes);
+    let (removed_to, complete_at) = text.trim().split_once('\n').unwrap_or((text.trim(), "0"));
+    let parse = |line: &str| line.parse().ok().and_then(Offset::from_wire);
+    Ok(parse(removed_to).zip(parse(complete_at)).map(<[Offset; 2]>::from))
 }
 
 impl<D: Disk> LogReader<D> {
@@ -34,6 +35,12 @@ impl<D: Disk> LogReader<D> {
     #[must_use]
     pub fn tombstones_removed_to(&self) -> Offset {
         Offset::new(self.shared().tombstones_removed_to.load(Ordering::Acquire))
+    }
+
+    /// Returns the offset that the log must reach to have a value for each key whose earlier value is in a gap that it has copied.
+    #[must_use]
+    pub fn complete_at(&self) -> Offset {
+        Offset::new(self.shared().complete_at.load(Ordering::Acquire))
     }
 }
 
@@ -43,11 +50,25 @@ impl<D: Disk> PartitionLog<D> {
     /// # Errors
     /// Returns any I/O error.
     pub fn set_tombstones_removed_to(&mut self, offset: Offset) -> io::Result<()> {
-        let path = self.directory().join(REMOVED_TOMBSTONES);
-        replace_file(self.disk(), &path, format!("{offset}\n").as_bytes())?;
-        self.shared()
-            .tombstones_removed_to
-            .store(offset.get(), Ordering::Release);
+        self.write_removed_tombstones(offset, self.reader().complete_at())
+    }
+
+    /// Durably changes [`LogReader::complete_at`].
+    ///
+    /// # Errors
+    /// Returns any I/O error.
+    pub fn set_complete_at(&mut self, offset: Offset) -> io::Result<()> {
+        match offset == self.reader().complete_at() {
+            true => Ok(()),
+            false => self.write_removed_tombstones(self.reader().tombstones_removed_to(), offset),
+        }
+    }
+
+    fn write_removed_tombstones(&mut self, removed_to: Offset, complete_at: Offset) -> io::Result<()> {
+        let (path, shared) = (self.directory().join(REMOVED_TOMBSTONES), self.shared());
+        replace_file(self.disk(), &path, format!("{removed_to}\n{complete_at}\n").as_bytes())?;
+        shared.tombstones_removed_to.store(removed_to.get(), Ordering::Release);
+        shared.complete_at.store(complete_at.get(), Ordering::Release);
         Ok(())
     }
 }

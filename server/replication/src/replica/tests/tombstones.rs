@@ -272,8 +272,9 @@ fn committed_records_of_an_epoch_that_compaction_has_erased_are_not_reported_as_
     assert!(a.log().saved_tails().unwrap().is_empty());
 }
 
-#[test]
-fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_election() {
+/// Replica 1 has replaced the value at offset 0 with a record that replica 2 lacks. Replica 3 is in the middle of its copy: it has the
+/// gap, and ends where replica 2 does.
+fn with_unfinished_copy() -> [Replica<SimDisk>; 3] {
     let [mut a, mut b, mut c] = compacted_with_lone_leader();
     for key in ["replaced", "kept"] {
         write(&mut a, key, Some("old"));
@@ -285,7 +286,6 @@ fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_el
     }
     compact(&mut a);
     tell(&mut c, alone(1, 2));
-    // This replica is in the middle of its copy, so it has the gap but none of the lost records.
     fetch_changed(&mut c, &mut a, |answer| {
         if let Fetched::Records { records, .. } = answer {
             records.truncate(BatchHeader::parse(records).unwrap().size_bytes());
@@ -295,23 +295,67 @@ fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_an_unclean_el
         (first_offset(&a), first_offset(&c), c.log().log_end_offset().get()),
         (1, 1, 2)
     );
-    for replica in [&mut a, &mut b, &mut c] {
-        let unclean_epoch = Some(LeaderEpoch::new(3));
-        tell(
-            replica,
-            PartitionState {
-                unclean_epoch,
-                ..alone(2, 3)
-            },
-        );
+    [a, b, c]
+}
+
+/// Replica 2 leads after an unclean election, or after a comparison in which a log was a restored snapshot.
+fn elections_that_lose_records() -> [PartitionState; 2] {
+    let epoch = Some(LeaderEpoch::new(3));
+    [(epoch, None), (None, epoch)].map(|(unclean_epoch, compared_epoch)| PartitionState {
+        unclean_epoch,
+        compared_epoch,
+        ..alone(2, 3)
+    })
+}
+
+#[test]
+fn a_value_that_lost_records_had_replaced_is_on_all_replicas_after_the_election() {
+    for elected in elections_that_lose_records() {
+        let [mut a, mut b, mut c] = with_unfinished_copy();
+        for replica in [&mut a, &mut b, &mut c] {
+            tell(replica, elected.clone());
+        }
+        catch_up(&mut a, &mut b);
+        assert_eq!(first_offset(&a), 0);
+        assert!(!a.log().saved_tails().unwrap().is_empty());
+        write(&mut b, "next", Some("new"));
+        catch_up(&mut a, &mut b);
+        catch_up(&mut c, &mut b);
+        assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (0, 3));
     }
-    catch_up(&mut a, &mut b);
-    assert_eq!(first_offset(&a), 0);
-    assert!(!a.log().saved_tails().unwrap().is_empty());
-    write(&mut b, "next", Some("new"));
-    catch_up(&mut a, &mut b);
-    catch_up(&mut c, &mut b);
-    assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (0, 3));
+}
+
+#[test]
+fn an_unfinished_copy_that_ends_where_the_new_leader_does_gets_in_sync_only_with_all_values() {
+    for elected in elections_that_lose_records() {
+        let [_, mut b, mut c] = with_unfinished_copy();
+        c.log_mut().sync_now().unwrap();
+        let mut c = idle(3, c.log().disk(), Durability::Replicated);
+        c.set_options(b.log().options().clone(), &mut Vec::new());
+        for replica in [&mut b, &mut c] {
+            tell(replica, elected.clone());
+        }
+        assert!(!fetch(&mut c, &mut b).contains(&Effect::Propose));
+        catch_up(&mut c, &mut b);
+        assert_eq!((first_offset(&c), c.log().log_end_offset().get()), (0, 2));
+        assert!(c.log().saved_tails().unwrap().is_empty());
+        assert!(b.take_proposal().is_some());
+    }
+}
+
+#[test]
+fn a_finished_copy_is_kept_if_the_new_leader_has_all_its_records() {
+    let [mut a, _, mut c] = with_unfinished_copy();
+    catch_up(&mut c, &mut a);
+    let suspected = PartitionState {
+        unclean_epoch: Some(LeaderEpoch::new(3)),
+        ..alone(1, 3)
+    };
+    for replica in [&mut a, &mut c] {
+        tell(replica, suspected.clone());
+    }
+    assert!(fetch(&mut c, &mut a).contains(&Effect::Propose));
+    assert_eq!(c.log().log_end_offset().get(), 4);
 }
 
 #[test]
@@ -379,9 +423,13 @@ fn a_record_does_not_survive_in_a_copied_gap_if_a_crash_has_lowered_the_high_wat
 }
 
 #[test]
-fn a_copied_gap_is_filled_after_an_unclean_election_even_if_a_crash_has_lowered_the_high_watermark() {
+fn a_copied_gap_is_filled_after_an_election_that_lost_records_even_if_a_crash_has_lowered_the_high_watermark() {
     // The first gap reaches the end of the new leader's log, and the second lies before it.
-    for keys in [["kept", "replaced"], ["replaced", "kept"]] {
+    let orders = [["kept", "replaced"], ["replaced", "kept"]];
+    for (keys, elected) in orders
+        .into_iter()
+        .flat_map(|keys| elections_that_lose_records().map(|it| (keys, it)))
+    {
         let [mut a, mut b, mut c] = compacted_with_lone_leader();
         for key in keys {
             write(&mut a, key, Some("old"));
@@ -397,10 +445,6 @@ fn a_copied_gap_is_filled_after_an_unclean_election_even_if_a_crash_has_lowered_
         compact(&mut a);
         catch_up(&mut c, &mut a);
         let mut c = Replica::open(c.broker, c.log, Offset::ZERO).unwrap();
-        let elected = PartitionState {
-            unclean_epoch: Some(LeaderEpoch::new(3)),
-            ..alone(2, 3)
-        };
         for replica in [&mut b, &mut c] {
             tell(replica, elected.clone());
         }
