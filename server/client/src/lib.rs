@@ -27,8 +27,8 @@ pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, OutOfRange, 
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use network::Connector;
 pub use producer::{
-    Acknowledged, BatchOutcome, EncodedBatch, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError,
-    TransactionError, TransactionalProducer,
+    Acknowledged, BatchOutcome, EncodedBatch, Filled, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError,
+    RecordSlot, TransactionError, TransactionalProducer,
 };
 pub use routing::{Node, Partition, Topic};
 pub use security::CallContext;

@@ -17,6 +17,7 @@
 //! A [`TransactionalProducer`] uses the same lanes. There, a batch that fails takes its transaction with it.
 
 mod delivery;
+mod groups;
 mod lane;
 pub mod partitioner;
 mod session;
@@ -26,6 +27,7 @@ mod transaction;
 mod transactional;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -37,19 +39,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use crate::Boxed;
-use crate::clock::now;
 use crate::retry::retrying;
 use crate::{CallContext, Client, Error, Topic};
 use delivery::Identities;
+use groups::{Encoded, Group, Groups};
 use lane::{Collector, Lane, Pending, Ticket};
 use partitioner::Sticky;
 use transaction::{CurrentTransaction, Transaction};
 
 pub(crate) use delivery::produce_request;
+pub use groups::{Filled, RecordSlot};
 pub use transactional::{BatchOutcome, EncodedBatch, TransactionError, TransactionalProducer};
 
-/// The overhead of a record in queues and in a batch.
-const RECORD_OVERHEAD_BYTES: usize = 64;
 /// The unit of buffer accounting.
 const PERMIT_BYTES: usize = 1024;
 /// Records are queued in groups, of which at least this many fit into the buffer.
@@ -99,18 +100,6 @@ pub struct ProduceRecord {
     /// `None`: a tombstone.
     pub value: Option<Bytes>,
     pub headers: Vec<RecordHeader>,
-}
-
-impl ProduceRecord {
-    fn size_bytes(&self) -> usize {
-        let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
-        let headers: usize = self
-            .headers
-            .iter()
-            .map(|header| header.key.len() + length(&header.value))
-            .sum();
-        RECORD_OVERHEAD_BYTES + length(&self.key) + length(&self.value) + headers
-    }
 }
 
 /// A record that all in-sync replicas have acknowledged.
@@ -176,14 +165,8 @@ pub(crate) struct Inner {
     transaction: Option<Arc<CurrentTransaction>>,
 }
 
-/// A record that has its partition.
-struct Unqueued {
-    record: ProduceRecord,
-    timestamp: Timestamp,
-    size_bytes: usize,
-    /// The record's place in its call.
-    index: usize,
-}
+/// Fills in the record at an index of a call.
+type Fill<'a> = dyn FnMut(usize, RecordSlot<'_>) -> Filled + Send + 'a;
 
 impl Producer {
     #[must_use]
@@ -270,10 +253,44 @@ impl Producer {
         topic: &'a TopicName,
         records: Vec<ProduceRecord>,
     ) -> Boxed<'a, Result<Vec<Outcome>, Error>> {
+        let (count, mut records) = (records.len(), records);
+        self.send_each(topic, count, move |index, slot| {
+            // The caller's bytes are freed as they are copied.
+            let it = std::mem::take(&mut records[index]);
+            let headers = it.headers.iter().map(|it| (&it.key[..], it.value.as_deref()));
+            slot.fill(
+                it.partition,
+                it.timestamp,
+                it.key.as_deref(),
+                it.value.as_deref(),
+                headers,
+            )
+        })
+    }
+
+    /// Like [`Producer::send`], for records that the caller has in another form. It calls `fill` once for each index, in order.
+    ///
+    /// # Errors
+    /// See [`Producer::send`].
+    pub fn send_each<'a>(
+        &'a self,
+        topic: &'a TopicName,
+        count: usize,
+        fill: impl FnMut(usize, RecordSlot<'_>) -> Filled + Send + 'a,
+    ) -> Boxed<'a, Result<Vec<Outcome>, Error>> {
+        self.send_boxed(topic, count, Box::new(fill))
+    }
+
+    fn send_boxed<'a>(
+        &'a self,
+        topic: &'a TopicName,
+        count: usize,
+        fill: Box<Fill<'a>>,
+    ) -> Boxed<'a, Result<Vec<Outcome>, Error>> {
         Box::pin(async move {
             let participation = self.inner.transaction.as_ref().map(|it| it.get().join()).transpose()?;
             let transaction = participation.as_ref().map(|it| it.transaction.clone());
-            let sent = self.send_in(transaction, topic, records).await;
+            let sent = self.send_in(transaction, topic, count, fill).await;
             if let Some(participation) = participation {
                 match &sent {
                     Ok(outcomes) => participation.finish(self.first_failure(topic, outcomes).as_ref()),
@@ -288,23 +305,25 @@ impl Producer {
         &self,
         transaction: Option<Arc<Transaction>>,
         topic: &TopicName,
-        records: Vec<ProduceRecord>,
+        count: usize,
+        mut fill: Box<Fill<'_>>,
     ) -> Result<Vec<Outcome>, Error> {
-        if records.len() > SEND_RECORDS_MAX {
+        if count > SEND_RECORDS_MAX {
             return Err(Error::Invalid(format!(
-                "cannot send {} records in one call: the limit is {SEND_RECORDS_MAX}",
-                records.len()
+                "cannot send {count} records in one call: the limit is {SEND_RECORDS_MAX}"
             )));
         }
         let deadline = Instant::now() + self.inner.options.delivery_wait_max;
         let found = self.inner.topic(&self.caller, topic).await?;
-        let collector = Arc::new(Collector::new(records.len(), deadline, transaction));
-        let mut records = records.into_iter().enumerate();
-        while records.len() > 0 {
-            for (partition, group) in self.inner.group(&found, &mut records, &collector) {
+        let collector = Arc::new(Collector::new(count, deadline, transaction));
+        let mut indexes = 0..count;
+        while !indexes.is_empty() {
+            let groups = self.inner.group(&found, &mut indexes, &mut fill, &collector);
+            for (partition, group) in groups.by_partition {
                 self.inner.enqueue(&found.name, partition, group, &collector).await;
             }
         }
+        drop(fill);
         Ok(collector.outcomes().await)
     }
 
@@ -335,55 +354,23 @@ impl Inner {
         }
     }
 
-    fn choose(&self, topic: &Topic, record: &ProduceRecord) -> Result<PartitionIndex, RecordError> {
-        let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        let noun = if count == 1 { "partition" } else { "partitions" };
-        let unknown = |partition| RecordError {
-            code: ErrorCode::UnknownTopicOrPartition,
-            message: Some(format!("topic {} has {count} {noun}", topic.name).into()),
-            partition,
-            outcome_open: false,
-        };
-        match (record.partition, &record.key) {
-            (Some(partition), _) if topic.partition(partition).is_some() => Ok(partition),
-            (Some(partition), _) => Err(unknown(Some(partition))),
-            (None, Some(key)) => partitioner::for_key(key, count).ok_or_else(|| unknown(None)),
-            (None, None) => {
-                let mut sticky = self.sticky.lock().unwrap_or_else(PoisonError::into_inner);
-                if sticky.len() >= LANES_IDLE_MAX {
-                    sticky.clear();
-                }
-                let sticky = sticky.entry(topic.name.clone()).or_default();
-                sticky.next(topic, record.size_bytes()).ok_or_else(|| unknown(None))
-            }
-        }
-    }
-
-    /// Takes about a batch of records and groups them by partition, so that locks and clocks are not used for each.
-    fn group(
-        &self,
-        topic: &Topic,
-        records: &mut impl Iterator<Item = (usize, ProduceRecord)>,
-        collector: &Collector,
-    ) -> BTreeMap<PartitionIndex, Vec<Unqueued>> {
+    /// Takes about a batch of records.
+    fn group(&self, topic: &Topic, indexes: &mut Range<usize>, fill: &mut Fill<'_>, collector: &Collector) -> Groups {
         let bytes_max = self
             .options
             .batch_bytes_max
             .min(self.options.buffer_bytes_max / GROUPS_IN_BUFFER_MIN);
-        let (mut groups, mut bytes, mut time) = (BTreeMap::<_, Vec<_>>::new(), 0, None);
-        for (index, record) in records {
-            let size_bytes = record.size_bytes();
-            match self.choose(topic, &record) {
-                Err(error) => collector.settle([(index, Err(error))]),
-                Ok(partition) => groups.entry(partition).or_default().push(Unqueued {
-                    timestamp: record.timestamp.unwrap_or_else(|| *time.get_or_insert_with(now)),
-                    record,
-                    size_bytes,
-                    index,
-                }),
-            }
-            bytes += size_bytes;
-            if bytes >= bytes_max {
+        let mut groups = Groups::default();
+        for index in indexes {
+            let slot = RecordSlot {
+                producer: self,
+                topic,
+                collector,
+                groups: &mut groups,
+                index,
+            };
+            fill(index, slot);
+            if groups.size_bytes >= bytes_max {
                 break;
             }
         }
@@ -406,10 +393,10 @@ impl Inner {
         self: &Arc<Self>,
         topic: &TopicName,
         partition: PartitionIndex,
-        group: Vec<Unqueued>,
+        Group { contents, records }: Group,
         collector: &Arc<Collector>,
     ) {
-        let size_bytes = group.iter().map(|it| it.size_bytes).sum();
+        let size_bytes = records.iter().map(Encoded::size_bytes).sum();
         let room = match collector.abort_reason(partition) {
             Some(error) => Err(error),
             None => timeout_at(collector.deadline, self.make_room(size_bytes))
@@ -417,15 +404,12 @@ impl Inner {
                 .map_err(|_| RecordError::not_sent_in_time(partition)),
         };
         let ticket = match room {
-            Ok(room) => Arc::new(Ticket::new(collector.clone(), room)),
-            Err(error) => return collector.settle(group.iter().map(|it| (it.index, Err(error.clone())))),
+            Ok(room) => Arc::new(Ticket::new(collector.clone(), contents, room)),
+            Err(error) => return collector.settle(records.iter().map(|it| (it.index, Err(error.clone())))),
         };
         let lane = self.lane(topic.partition(partition));
-        let pending = group.into_iter().map(|it| Pending {
-            record: it.record,
-            timestamp: it.timestamp,
-            size_bytes: it.size_bytes,
-            index: it.index,
+        let pending = records.into_iter().map(|record| Pending {
+            record,
             ticket: ticket.clone(),
         });
         if lane.push(pending) {

@@ -30,7 +30,7 @@ mod short_record;
 mod varint;
 mod walk;
 
-pub use builder::{BatchBuilder, BatchOptions, BatchProducer};
+pub use builder::{BatchBuilder, BatchOptions, BatchProducer, put_content};
 pub use compression::{Compression, DecompressionLimit, Decompressor, compress, decompress};
 pub use header::{
     Attributes, BASE_OFFSET_AT, Batch, BatchHeader, BatchMut, Batches, CHECKSUMMED_FROM, HEADER_BYTES,

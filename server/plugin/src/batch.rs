@@ -233,7 +233,7 @@ impl<'a> Row<'a> {
     }
 
     /// Names and values, in order. Names are not validated as UTF-8.
-    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone + use<'a> {
         let columns = self.columns;
         let range = match columns.header_index.get(self.index..self.index + 2) {
             Some(sums) => sums[0] as usize..sums[1] as usize,
@@ -313,7 +313,7 @@ impl BatchBuilder {
         timestamp: Timestamp,
         key: Option<&[u8]>,
         value: Option<&[u8]>,
-        headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)>,
+        headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone,
     ) -> Result<(), BatchFull> {
         let delta = offset.since(Offset::new(self.columns.base_offset));
         assert!(
@@ -327,9 +327,8 @@ impl BatchBuilder {
             last.is_none_or(|last| *last < delta),
             "row {offset} does not follow the last one"
         );
-        let headers: Vec<_> = headers.collect();
         let header_bytes: usize = headers
-            .iter()
+            .clone()
             .map(|(name, value)| name.len() + value.map_or(0, <[u8]>::len))
             .sum();
         let bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len) + header_bytes;
@@ -342,7 +341,7 @@ impl BatchBuilder {
             let span = self.copy(part);
             self.columns.spans.extend(span);
         }
-        self.push_headers(&headers);
+        self.push_headers(headers);
         Ok(())
     }
 
@@ -358,15 +357,15 @@ impl BatchBuilder {
     }
 
     /// The first row with a header creates the index, with zeroes for earlier rows.
-    fn push_headers(&mut self, headers: &[(&[u8], Option<&[u8]>)]) {
-        if headers.is_empty() && self.columns.header_index.is_empty() {
-            return;
-        }
+    fn push_headers<'h>(&mut self, headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone) {
         if self.columns.header_index.is_empty() {
+            if headers.clone().next().is_none() {
+                return;
+            }
             self.columns.header_index.resize(self.len(), 0);
         }
         for (name, value) in headers {
-            for part in [Some(*name), *value] {
+            for part in [Some(name), value] {
                 let span = self.copy(part);
                 self.columns.header_spans.extend(span);
             }
@@ -375,6 +374,7 @@ impl BatchBuilder {
         self.columns.header_index.push(count);
     }
 
+    #[inline]
     fn copy(&mut self, part: Option<&[u8]>) -> [u32; 2] {
         let Some(bytes) = part else { return [0, NULL] };
         let position = u32::try_from(self.arena.len()).expect("the arena is bounded");

@@ -177,6 +177,18 @@ impl Output {
         Ok(())
     }
 
+    /// Like [`Output::send`] for each row, without moving them.
+    ///
+    /// # Errors
+    /// See [`Output::send`]. No row is added then.
+    pub fn send_all(&mut self, rows: Vec<OutputRow>) -> Result<(), ColumnsError> {
+        for (at, row) in rows.iter().enumerate() {
+            self.check_output(row.output)?;
+            row.origin.map_or(Ok(()), |origin| self.check_origin(at, origin))?;
+        }
+        self.add(rows)
+    }
+
     #[must_use]
     pub fn rows(&self) -> &[OutputRow] {
         &self.rows

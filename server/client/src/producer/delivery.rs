@@ -31,6 +31,9 @@ pub(super) const UNKNOWN_TOPIC_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long storage errors are retried. A full disk stays full, so the caller should get the error soon.
 const STORAGE_ERROR_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// Room for the length, the attributes and the two deltas of an ordinary record.
+const RECORD_PREFIX_BYTES: usize = 12;
+
 /// A producer id and epoch from InitProducerId.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Identity {
@@ -304,9 +307,9 @@ fn acknowledge(lane: &Lane, appended: &Appended, batch: &[Pending]) {
             let acknowledged = Acknowledged {
                 partition: lane.partition.partition,
                 offset: appended.base_offset.plus(distance),
-                timestamp: appended.append_time.unwrap_or(pending.timestamp),
+                timestamp: appended.append_time.unwrap_or(pending.record.timestamp),
             };
-            (pending.index, Ok(acknowledged))
+            (pending.record.index, Ok(acknowledged))
         });
         call[0].collector().settle(outcomes);
     }
@@ -631,19 +634,14 @@ fn seal(parcel: Parcel<'_>, at: ProducerPosition, compression: Compression) -> R
         transactional: parcel.transaction.is_some(),
         ..BatchOptions::default()
     });
-    for (delta, pending) in (0i32..).zip(batch) {
-        let record = &pending.record;
-        let headers = record
-            .headers
+    builder.reserve(
+        batch
             .iter()
-            .map(|header| (&header.key[..], header.value.as_deref()));
-        builder.append_at(
-            delta,
-            pending.timestamp,
-            record.key.as_deref(),
-            record.value.as_deref(),
-            headers,
-        )?;
+            .map(|pending| pending.content().len() + RECORD_PREFIX_BYTES)
+            .sum(),
+    );
+    for pending in batch {
+        builder.append_content(pending.record.timestamp, pending.content())?;
     }
     builder.build()
 }

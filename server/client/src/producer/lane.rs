@@ -3,36 +3,38 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::{PartitionIndex, Sequence, Timestamp, TopicPartition};
+use model::{PartitionIndex, Sequence, TopicPartition};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
 use super::delivery::Identity;
+use super::groups::Encoded;
 use super::transaction::Transaction;
-use super::{Outcome, ProduceRecord, RecordError};
+use super::{Outcome, RecordError};
 
 /// How many records one batch may have.
 const BATCH_RECORDS_MAX: usize = 100_000;
 
 /// A queued record.
 pub(super) struct Pending {
-    pub(super) record: ProduceRecord,
-    pub(super) timestamp: Timestamp,
-    pub(super) size_bytes: usize,
-    /// The record's place in its call.
-    pub(super) index: usize,
+    pub(super) record: Encoded,
     pub(super) ticket: Arc<Ticket>,
 }
 
 /// What the records that were queued together share. Dropping it frees their buffer space.
 pub(super) struct Ticket {
     collector: Arc<Collector>,
+    contents: Vec<u8>,
     _room: OwnedSemaphorePermit,
 }
 
 impl Ticket {
-    pub(super) fn new(collector: Arc<Collector>, room: OwnedSemaphorePermit) -> Self {
-        Ticket { collector, _room: room }
+    pub(super) fn new(collector: Arc<Collector>, contents: Vec<u8>, room: OwnedSemaphorePermit) -> Self {
+        Ticket {
+            collector,
+            contents,
+            _room: room,
+        }
     }
 }
 
@@ -41,12 +43,17 @@ impl Pending {
         &self.ticket.collector
     }
 
+    /// The encoded key, value and headers.
+    pub(super) fn content(&self) -> &[u8] {
+        &self.ticket.contents[self.record.content.clone()]
+    }
+
     pub(super) fn is_of_same_call(&self, other: &Pending) -> bool {
         Arc::ptr_eq(&self.ticket.collector, &other.ticket.collector)
     }
 
     pub(super) fn settle(self, outcome: Outcome) {
-        self.collector().settle([(self.index, outcome)]);
+        self.collector().settle([(self.record.index, outcome)]);
     }
 }
 
@@ -97,7 +104,7 @@ impl Lane {
         let mut bytes = 0;
         let mut count = 0;
         for pending in queue.waiting.iter().take(BATCH_RECORDS_MAX) {
-            bytes += pending.size_bytes;
+            bytes += pending.record.size_bytes();
             if count > 0 && bytes > bytes_max {
                 break;
             }

@@ -78,10 +78,8 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: &[(&str, Option<&[u8]>)],
     ) -> Result<(), BatchError> {
-        let offset_delta = self.last_offset_delta.map_or(Some(0), |last| last.checked_add(1));
-        let offset_delta = offset_delta.ok_or(BatchError::Unbuildable("too many records"))?;
         self.append_at(
-            offset_delta,
+            self.next_offset_delta()?,
             timestamp,
             key,
             value,
@@ -101,23 +99,46 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: impl ExactSizeIterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone,
     ) -> Result<(), BatchError> {
+        let (content_bytes, header_count) = measure(key, value, headers.clone())?;
+        self.begin_record(offset_delta, timestamp, content_bytes)?;
+        put_fields(&mut self.bytes, key, value, header_count, headers);
+        Ok(())
+    }
+
+    /// Adds a record at the next offset. [`put_content`] has encoded its key, value and headers.
+    ///
+    /// # Errors
+    /// As [`BatchBuilder::append`].
+    pub fn append_content(&mut self, timestamp: Timestamp, content: &[u8]) -> Result<(), BatchError> {
+        self.begin_record(self.next_offset_delta()?, timestamp, content.len())?;
+        self.bytes.extend_from_slice(content);
+        Ok(())
+    }
+
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
+    }
+
+    fn next_offset_delta(&self) -> Result<i32, BatchError> {
+        let next = self.last_offset_delta.map_or(Some(0), |last| last.checked_add(1));
+        next.ok_or(BatchError::Unbuildable("too many records"))
+    }
+
+    /// Writes the part of a record that depends on its place in the batch.
+    #[inline]
+    fn begin_record(
+        &mut self,
+        offset_delta: i32,
+        timestamp: Timestamp,
+        content_bytes: usize,
+    ) -> Result<(), BatchError> {
         if offset_delta < 0 || self.last_offset_delta.is_some_and(|last| offset_delta <= last) {
             return Err(BatchError::Unbuildable("offset deltas must increase"));
         }
         let timestamp = timestamp.millis();
         let base = *self.base_timestamp.get_or_insert(timestamp);
         let timestamp_delta = timestamp.wrapping_sub(base);
-        let header_count = i32::try_from(headers.len()).map_err(|_| BatchError::Unbuildable("too many headers"))?;
-        let body_bytes = 1
-            + varlong_bytes(timestamp_delta)
-            + varlong_bytes(i64::from(offset_delta))
-            + field_bytes(key)?
-            + field_bytes(value)?
-            + varlong_bytes(i64::from(header_count))
-            + headers
-                .clone()
-                .map(|(key, value)| Ok(field_bytes(Some(key))? + field_bytes(value)?))
-                .sum::<Result<usize, BatchError>>()?;
+        let body_bytes = 1 + varlong_bytes(timestamp_delta) + varlong_bytes(i64::from(offset_delta)) + content_bytes;
         let length = i32::try_from(body_bytes).map_err(|_| TOO_LARGE)?;
         if self.bytes.len() + body_bytes > BATCH_BYTES_MAX {
             return Err(TOO_LARGE);
@@ -126,13 +147,6 @@ impl BatchBuilder {
         self.bytes.push(0);
         put_varlong(&mut self.bytes, timestamp_delta);
         put_varint(&mut self.bytes, offset_delta);
-        put_field(&mut self.bytes, key);
-        put_field(&mut self.bytes, value);
-        put_varint(&mut self.bytes, header_count);
-        for (key, value) in headers {
-            put_field(&mut self.bytes, Some(key));
-            put_field(&mut self.bytes, value);
-        }
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.record_count += 1;
         self.last_offset_delta = Some(offset_delta);
@@ -214,6 +228,57 @@ impl BatchBuilder {
 const TOO_LARGE: BatchError = BatchError::Unbuildable("the batch would exceed 2 GiB");
 const BATCH_BYTES_MAX: usize = i32::MAX as usize - 16;
 
+/// Encodes the key, value and headers of a record for [`BatchBuilder::append_content`].
+///
+/// # Errors
+/// If one of them exceeds 2 GiB. Nothing is written then.
+#[inline]
+pub fn put_content<'h>(
+    output: &mut Vec<u8>,
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone,
+) -> Result<(), BatchError> {
+    let (content_bytes, header_count) = measure(key, value, headers.clone())?;
+    output.reserve(content_bytes);
+    put_fields(output, key, value, header_count, headers);
+    Ok(())
+}
+
+/// Returns the size of the encoded content, and the number of headers.
+#[inline]
+fn measure<'h>(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)>,
+) -> Result<(usize, i32), BatchError> {
+    let (mut bytes, mut count) = (field_bytes(key)? + field_bytes(value)?, 0_usize);
+    for (key, value) in headers {
+        bytes += field_bytes(Some(key))? + field_bytes(value)?;
+        count += 1;
+    }
+    let count = i32::try_from(count).map_err(|_| BatchError::Unbuildable("too many headers"))?;
+    Ok((bytes + varlong_bytes(i64::from(count)), count))
+}
+
+#[inline]
+fn put_fields<'h>(
+    output: &mut Vec<u8>,
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    header_count: i32,
+    headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)>,
+) {
+    put_field(output, key);
+    put_field(output, value);
+    put_varint(output, header_count);
+    for (key, value) in headers {
+        put_field(output, Some(key));
+        put_field(output, value);
+    }
+}
+
+#[inline]
 fn field_bytes(field: Option<&[u8]>) -> Result<usize, BatchError> {
     match field {
         None => Ok(1),
@@ -224,6 +289,7 @@ fn field_bytes(field: Option<&[u8]>) -> Result<usize, BatchError> {
     }
 }
 
+#[inline]
 fn put_field(output: &mut Vec<u8>, field: Option<&[u8]>) {
     match field {
         None => put_varint(output, -1),

@@ -53,6 +53,7 @@ pub(super) fn take_varint(input: &mut &[u8]) -> Option<i32> {
     None
 }
 
+#[inline]
 pub(super) fn put_varlong(output: &mut Vec<u8>, value: i64) {
     let mut bits = ((value << 1) ^ (value >> 63)).cast_unsigned();
     while bits >= 0x80 {
@@ -62,16 +63,19 @@ pub(super) fn put_varlong(output: &mut Vec<u8>, value: i64) {
     output.push(low_byte(bits));
 }
 
+#[inline]
 pub(super) fn put_varint(output: &mut Vec<u8>, value: i32) {
     put_varlong(output, i64::from(value));
 }
 
 /// How many bytes [`put_varlong`] writes for `value`.
+#[inline]
 pub(super) fn varlong_bytes(value: i64) -> usize {
     let bits = ((value << 1) ^ (value >> 63)).cast_unsigned();
     (64 - (bits | 1).leading_zeros() as usize).div_ceil(7)
 }
 
+#[inline]
 fn low_byte(bits: u64) -> u8 {
     bits.to_le_bytes()[0]
 }

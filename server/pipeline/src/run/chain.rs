@@ -327,9 +327,7 @@ impl<'a> Run<'a> {
             self.rows.sort_by_key(origin_of);
         }
         self.changes.sort_by_key(|change| change.row);
-        for row in self.rows {
-            output.send(row)?;
-        }
+        output.send_all(self.rows)?;
         Ok(Stepped {
             times: self.times,
             rejections,

@@ -8,9 +8,8 @@
 use std::time::Duration;
 
 use client::conditional::{Append, ConditionalBatch};
-use client::{Outcome, ProduceRecord, RecordError};
+use client::{Filled, Outcome, ProduceRecord, RecordError, RecordSlot};
 use model::causes::describe;
-use model::record_batch::RecordHeader;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
@@ -164,8 +163,9 @@ impl Job {
             let reason = format!("topic {output} has no partition {partition}");
             letters.push(self.refuse(&result, encoder.record(&result), output, &reason));
         }
-        let records = results.iter().map(|result| encoder.record(result)).collect();
-        let outcomes = self.send(output, records).await?;
+        let producer = self.output_producer();
+        let sent = producer.send_each(output, results.len(), |index, slot| encoder.fill(&results[index], slot));
+        let outcomes = sent.await.map_err(|error| cannot_send(output, &error))?;
         // Only the outcomes after the last accepted result count as consecutive rejections.
         let last_accepted = outcomes.iter().rposition(Result::is_ok);
         for (index, (outcome, result)) in outcomes.iter().zip(&results).enumerate() {
@@ -242,7 +242,7 @@ impl Job {
 
     async fn send(&self, topic: &TopicName, records: Vec<ProduceRecord>) -> Result<Vec<Outcome>, Halt> {
         let sent = self.output_producer().send(topic, records).await;
-        sent.map_err(|error| cannot_write(topic, error.code(), describe(&error)))
+        sent.map_err(|error| cannot_send(topic, &error))
     }
 
     /// Waits while the topic is missing. A restore would write the uncommitted results again at each retry. An open
@@ -309,33 +309,46 @@ impl Job {
 /// Converts results to records. Consecutive results of a window share its headers.
 struct ResultEncoder {
     emit: Option<Emit>,
-    last: Option<(Window, Vec<RecordHeader>)>,
+    last: Option<(Window, Vec<Header>)>,
 }
 
 impl ResultEncoder {
-    fn record(&mut self, result: &ResultRow) -> ProduceRecord {
-        let mut headers = Vec::new();
+    fn headers<'a>(&'a mut self, result: &'a ResultRow) -> impl Iterator<Item = &'a Header> + Clone {
+        let mut of_window: &[Header] = &[];
         if let Some((window, emit)) = result.window.zip(self.emit) {
             self.last.take_if(|(last, _)| *last != window);
-            let new = || (window, own_headers(&window_headers(window, emit)));
-            headers.clone_from(&self.last.get_or_insert_with(new).1);
+            let new = || (window, window_headers(window, emit).to_vec());
+            of_window = &self.last.get_or_insert_with(new).1;
         }
         // The marks of a redriven record mean nothing in another topic.
-        let is_mark = |header: &RecordHeader| header.key == REDRIVE_TARGET || header.key == REDRIVE_OFFSET;
-        headers.extend(
-            own_headers(&result.headers)
-                .into_iter()
-                .filter(|header| !is_mark(header)),
-        );
+        let is_kept = |header: &&Header| header.name != REDRIVE_TARGET && header.name != REDRIVE_OFFSET;
+        of_window.iter().chain(result.headers.iter().filter(is_kept))
+    }
+
+    fn fill(&mut self, result: &ResultRow, slot: RecordSlot<'_>) -> Filled {
+        let headers = self.headers(result).map(|it| (it.name.as_bytes(), it.value.as_deref()));
+        let (key, value) = (result.key.as_deref(), result.value.as_deref());
+        slot.fill(result.partition, timestamp_of(result), key, value, headers)
+    }
+
+    fn record(&mut self, result: &ResultRow) -> ProduceRecord {
         ProduceRecord {
             partition: result.partition,
-            // A transform passes on records that have no timestamp.
-            timestamp: Timestamp::from_wire(result.timestamp.millis()),
+            timestamp: timestamp_of(result),
             key: result.key.clone(),
             value: result.value.clone(),
-            headers,
+            headers: own_headers(&Vec::from_iter(self.headers(result).cloned())),
         }
     }
+}
+
+/// A transform passes on records that have no timestamp.
+fn timestamp_of(result: &ResultRow) -> Option<Timestamp> {
+    Timestamp::from_wire(result.timestamp.millis())
+}
+
+fn cannot_send(topic: &TopicName, error: &client::Error) -> Halt {
+    cannot_write(topic, error.code(), describe(error))
 }
 
 fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {

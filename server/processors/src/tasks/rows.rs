@@ -12,6 +12,9 @@ use tracing::warn;
 /// How far the tombstones at the end of a step may exceed its size.
 const TOMBSTONE_BYTES_MAX: usize = 16 << 20;
 
+/// Room for the row that exceeds the size of a step. Without it, all earlier rows would move.
+const LAST_ROW_BYTES: usize = 16 << 10;
+
 /// Rows of one step, and the positions before and after them.
 #[derive(Debug)]
 pub(super) struct Step {
@@ -89,7 +92,7 @@ impl Steps {
                 if self.builder.is_empty() {
                     self.builder = BatchBuilder::new(self.input, self.partition, record.offset);
                     if self.has_backlog {
-                        self.builder.reserve(rows_max, bytes_max);
+                        self.builder.reserve(rows_max, bytes_max + LAST_ROW_BYTES);
                     }
                 }
                 let is_full = match self.tombstones {

@@ -103,7 +103,7 @@ impl Releasing {
         input: usize,
         row: ReleasedRow,
         (key, value, timestamp): Parts<'_>,
-        headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)>,
+        headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone,
     ) {
         self.time = self.time.max(row.time.min(Some(self.time_max)));
         let (builder, time) = (&mut self.builders[input], self.time);
