@@ -31,6 +31,12 @@ impl Expression {
         Ok(Expression { source, root })
     }
 
+    /// Whether it needs the record's value, which a tombstone lacks.
+    #[must_use]
+    pub fn reads_value(&self) -> bool {
+        self.root.reads_value()
+    }
+
     pub fn evaluate<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Computed<'a>, Error> {
         self.with_result(record, budget, |value| Ok(Computed(value)))
     }

@@ -84,6 +84,13 @@ pub(crate) enum Loop {
 }
 
 impl Node {
+    pub(crate) fn reads_value(&self) -> bool {
+        matches!(
+            self.operation,
+            Operation::Variable(Variable::Value | Variable::ValueText)
+        ) || self.operands.iter().any(Node::reads_value)
+    }
+
     pub(crate) fn new(operation: Operation, operands: Vec<Node>, text: String) -> Self {
         Node {
             operation,

@@ -29,7 +29,7 @@ use dedupe::Dedupe;
 use join::Join;
 
 /// Reading the file has refused the variables that a step does not have.
-const SCOPE: Scope = Scope {
+pub(crate) const SCOPE: Scope = Scope {
     has_window: true,
     has_position: true,
 };

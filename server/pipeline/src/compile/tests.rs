@@ -76,7 +76,12 @@ fn drawing(steps: &[&str]) -> Vec<String> {
 }
 
 fn last_stage(step: &str) -> Deployment {
-    compiled("", &["- key: value.k", step]).unwrap().stages.pop().unwrap().1
+    compiled("", &["- key: key_json.k", step])
+        .unwrap()
+        .stages
+        .pop()
+        .unwrap()
+        .1
 }
 
 #[test]

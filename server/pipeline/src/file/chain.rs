@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use expression::{Aggregation, Scope};
+use expression::Aggregation;
 use model::TopicName;
 use plugin::operation::Operation;
 use plugin::stage::{Action, Template};
 
 use super::{FileError, Pipeline};
+use crate::run::SCOPE;
 use crate::yaml::Position;
 
 #[derive(Clone, Debug)]
@@ -138,9 +139,5 @@ impl Pipeline {
 
 /// Compiles a field of an aggregate again. Its variables were checked when it was read.
 pub(crate) fn aggregation(source: &str) -> Option<Aggregation> {
-    let scope = Scope {
-        has_window: true,
-        has_position: true,
-    };
-    Aggregation::compile(source, scope, true).ok()
+    Aggregation::compile(source, SCOPE, true).ok()
 }

@@ -2,17 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use expression::Expression;
 use model::TopicName;
 use plugin::deployment::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX};
 use plugin::operation::{EmitSpec, JoinKind, JoinSpec};
 use plugin::pipeline::REPARTITION_SUFFIX;
+use plugin::stage::{Action, Template};
 
 use super::chain::{Body, Join, Located, Step};
 use super::{FileError, Pipeline, ROUTES_MAX};
+use crate::run::SCOPE;
 
 pub(super) fn of_steps(steps: &[Step]) -> Vec<FileError> {
     let mut errors = repeated_names(steps, &Step::always_has_state);
     errors.extend(aggregates_of_updates(steps));
+    errors.extend(outdated_rows(steps));
     errors
 }
 
@@ -51,13 +55,61 @@ fn aggregates_of_updates(steps: &[Step]) -> Vec<FileError> {
                 let remedy = "give that step `emit: final` and a window that closes";
                 updating = (operation.emit != Some(EmitSpec::Final)).then_some((step.state_name(), remedy));
             }
-            Body::Join(join) if matches!(join.operation.join, Some(JoinSpec::TableTable { .. })) => {
+            Body::Join(join) if joins_tables(join) => {
                 updating = Some((step.state_name(), "use a stream-table join or a lookup"));
             }
             _ => {}
         }
     }
     errors
+}
+
+fn joins_tables(join: &Join) -> bool {
+    matches!(join.operation.join, Some(JoinSpec::TableTable { .. }))
+}
+
+/// Around a table-table join, each record replaces the row of its key. A step that leaves out a record, or moves it to another key,
+/// would leave the earlier row in the table.
+fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
+    const BY_VALUE: &str = "a deletion has no value to take the key from, and rows with the same field would replace each other; \
+                            use `key` or `key_json`, or join many rows to one with a lookup or a stream-table join";
+    let is_tables = |step: &Step| matches!(&step.body, Body::Join(join) if joins_tables(join));
+    let ends_table = |step: &Step| matches!(step.body, Body::Aggregate { .. } | Body::Join(_)) && !is_tables(step);
+    let mut errors = Vec::new();
+    for part in steps.split(ends_table) {
+        let Some(join) = part.iter().find(|step| is_tables(step)) else {
+            continue;
+        };
+        for step in part {
+            let cause = match &step.body {
+                Body::Stateless(Action::Filter(_)) => {
+                    "a row that no longer passes would keep its earlier value; delete it with `map: \"CONDITION ? value : null\"`"
+                }
+                Body::Stateless(Action::Route(_) | Action::Explode { .. }) => {
+                    "it would leave earlier values of a row in place; use it in another pipeline that reads this one's output"
+                }
+                Body::Stateless(Action::Key(key)) | Body::Join(Join { key: Some(key), .. }) if reads_value(key) => {
+                    BY_VALUE
+                }
+                _ => continue,
+            };
+            let message = format!(
+                "step {} joins two tables, so this {} would give wrong rows: {cause}",
+                join.state_name(),
+                step.kind
+            );
+            errors.push(FileError::new(step.at, message));
+        }
+    }
+    errors
+}
+
+fn reads_value(template: &Template) -> bool {
+    match template {
+        Template::Expression(source) => Expression::compile(source, SCOPE).is_ok_and(|it| it.reads_value()),
+        Template::List(items) => items.iter().any(reads_value),
+        Template::Object(fields) => fields.iter().any(|(_, it)| reads_value(it)),
+    }
 }
 
 pub(super) fn of_topics(pipeline: &Pipeline) -> Vec<FileError> {
@@ -203,6 +255,12 @@ fn join_warnings(pipeline: &Pipeline, name: &str, join: &Join) -> Vec<String> {
             "step {name} joins in the order of event time, so a record finds no row of {topic} that has a later time; for \
              a table that was loaded after the records, use `lookup`"
         ));
+        if join.key.as_ref().is_some_and(reads_value) {
+            warnings.push(format!(
+                "step {name} takes the keys of {topic} from its values, so a row stays in the table when it is deleted or that \
+                 field changes; a deletion becomes a dead letter"
+            ));
+        }
     }
     warnings
 }

@@ -340,6 +340,32 @@ fn steps_that_would_give_wrong_results_together_are_refused() {
 }
 
 #[test]
+fn steps_that_would_leave_outdated_rows_around_a_join_of_tables_are_refused() {
+    let join = "join: { topic: t, as: t, type: table-table }";
+    for (step, part) in [
+        ("filter: value.active", "? value : null"),
+        ("route: [{ when: value.active, to: other }]", "another pipeline"),
+        ("explode: value.items", "another pipeline"),
+        ("key: { id: value.id }", "a deletion has no value"),
+    ] {
+        check_steps(
+            &format!("- §{step}\n- dedupe: {{ by: value.id, within: 1h }}\n- {join}"),
+            part,
+        );
+        check_steps(&format!("- {join}\n- §{step}"), part);
+        check_steps(&format!("- {step}\n- aggregate: {{ {GLOBAL} }}\n- {join}"), "");
+    }
+    check_steps(
+        "- §join: { topic: t, as: t, type: table-table, key: value.id }",
+        "a deletion has no value",
+    );
+    check_steps(
+        "- key: key_json.id\n- join: { topic: t, as: t, type: table-table, key: key_json.id }",
+        "",
+    );
+}
+
+#[test]
 fn invalid_pipelines_are_refused() {
     for (marked, part) in [
         ("§", "empty"),

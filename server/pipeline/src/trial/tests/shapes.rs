@@ -191,6 +191,19 @@ impl Shape {
             self.states.truncate(1);
         }
         self.runs.truncate(self.states.len() + 1);
+        for state in &mut self.states {
+            if let State::Join(
+                join @ Join {
+                    form: Form::TableTable, ..
+                },
+            ) = state
+            {
+                join.has_key = false;
+                let keeps_rows =
+                    |it: &Plain| matches!(it, Plain::Map(_) | Plain::Set(_) | Plain::Remove | Plain::Lookup);
+                self.runs.iter_mut().for_each(|run| run.retain(keeps_rows));
+            }
+        }
         // Only the last update of a window is the same at any pace, and only if one task writes them all.
         if self.has_updates() {
             self.runs[self.states.len()].clear();
