@@ -2,13 +2,13 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 use model::checksum::crc32c;
-use plugin::deployment::encode_value;
 use plugin::stage::{CountChange, Fate, Stage, Step, StepCounts};
+
+/// The first number of the stored counts. Those in another format are not restored.
+const FORMAT: u32 = 1;
 
 #[derive(Clone)]
 pub(super) struct Counts {
-    /// Identifies the kinds of the steps. The counts of another list are not restored.
-    hash: u32,
     pub before: ListCounts,
     pub state: Option<StepCounts>,
     pub after: ListCounts,
@@ -25,6 +25,8 @@ pub(super) struct ListCounts {
 #[derive(Clone, Copy, Default)]
 struct Exceptions {
     index: u16,
+    /// A checksum of the step's kind, by which it finds its counts after an edit.
+    kind: u32,
     dropped: u64,
     routed: u64,
     rejected: u64,
@@ -37,9 +39,7 @@ impl Counts {
             index: state.index,
             ..StepCounts::default()
         });
-        let kinds = |steps: &[Step]| Vec::from_iter(steps.iter().map(|step| step.action.kind()));
         Counts {
-            hash: crc32c(&encode_value(&(kinds(&stage.before), kinds(&stage.after)))),
             before: ListCounts::new(&stage.before),
             state,
             after: ListCounts::new(&stage.after),
@@ -66,48 +66,45 @@ impl Counts {
     }
 
     pub(super) fn put(&self, bytes: &mut BytesMut) {
-        bytes.put_u32(self.hash);
-        for number in self.clone().numbers() {
-            bytes.put_u64(*number);
+        bytes.put_u32(FORMAT);
+        self.before.put(bytes);
+        self.after.put(bytes);
+        for number in self
+            .state
+            .iter()
+            .flat_map(|it| [it.received, it.passed, it.dropped, it.rejected, it.late])
+        {
+            bytes.put_u64(number);
         }
     }
 
     /// `None` if the bytes are malformed.
     pub(super) fn restore(&mut self, mut bytes: &[u8]) -> Option<()> {
-        if bytes.try_get_u32().ok()? == self.hash && bytes.len() == self.numbers().len() * size_of::<u64>() {
-            for number in self.numbers() {
-                *number = bytes.try_get_u64().ok()?;
-            }
+        if bytes.try_get_u32().ok()? != FORMAT {
+            return Some(());
+        }
+        self.before.restore(&mut bytes)?;
+        self.after.restore(&mut bytes)?;
+        if let Some(it) = &mut self.state {
+            [it.received, it.passed, it.dropped, it.rejected, it.late] = read_numbers(&mut bytes)?;
         }
         Some(())
     }
+}
 
-    /// The stored numbers, in their order.
-    fn numbers(&mut self) -> Vec<&mut u64> {
-        let mut numbers = Vec::new();
-        for list in [&mut self.before, &mut self.after] {
-            numbers.extend([&mut list.entered, &mut list.turned_away]);
-            for it in &mut list.steps {
-                numbers.extend([&mut it.dropped, &mut it.routed, &mut it.rejected, &mut it.added]);
-            }
-        }
-        if let Some(it) = &mut self.state {
-            numbers.extend([
-                &mut it.received,
-                &mut it.passed,
-                &mut it.dropped,
-                &mut it.rejected,
-                &mut it.late,
-            ]);
-        }
-        numbers
+fn read_numbers<const N: usize>(bytes: &mut &[u8]) -> Option<[u64; N]> {
+    let mut numbers = [0; N];
+    for number in &mut numbers {
+        *number = bytes.try_get_u64().ok()?;
     }
+    Some(numbers)
 }
 
 impl ListCounts {
     fn new(steps: &[Step]) -> Self {
         let exceptions = |step: &Step| Exceptions {
             index: step.index,
+            kind: crc32c(step.action.kind().as_bytes()),
             ..Exceptions::default()
         };
         ListCounts {
@@ -115,6 +112,37 @@ impl ListCounts {
             turned_away: 0,
             steps: steps.iter().map(exceptions).collect(),
         }
+    }
+
+    fn put(&self, bytes: &mut BytesMut) {
+        let steps = self.steps.iter();
+        let steps = steps.flat_map(|it| [it.kind.into(), it.dropped, it.routed, it.rejected, it.added]);
+        for number in [self.entered, self.turned_away, self.steps.len() as u64]
+            .into_iter()
+            .chain(steps)
+        {
+            bytes.put_u64(number);
+        }
+    }
+
+    /// The counts go on after an edit, so that they still fit those of other stages and the output. A new step has passed all earlier
+    /// records. Those that a removed step took out no longer count as having entered.
+    fn restore(&mut self, bytes: &mut &[u8]) -> Option<()> {
+        let [entered, turned_away, count] = read_numbers(bytes)?;
+        (self.entered, self.turned_away) = (entered, turned_away);
+        let mut rest = &mut self.steps[..];
+        for _ in 0..count {
+            let [kind, dropped, routed, rejected, added] = read_numbers(bytes)?;
+            let Some(at) = rest.iter().position(|it| u64::from(it.kind) == kind) else {
+                let taken_out = dropped.saturating_add(routed).saturating_add(rejected);
+                self.entered = self.entered.saturating_add(added).saturating_sub(taken_out);
+                continue;
+            };
+            let it = &mut rest[at];
+            [it.dropped, it.routed, it.rejected, it.added] = [dropped, routed, rejected, added];
+            rest = &mut rest[at + 1..];
+        }
+        Some(())
     }
 
     #[inline]
@@ -147,5 +175,38 @@ impl ListCounts {
             }
         };
         self.steps.iter().map(show).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use plugin::stage::Action;
+
+    fn list(kinds: &str) -> ListCounts {
+        let action = |kind| match kind {
+            'f' => Action::Filter(String::new()),
+            _ => Action::Remove(Vec::new()),
+        };
+        let steps = (0..).zip(kinds.chars().map(action));
+        ListCounts::new(&Vec::from_iter(steps.map(|(index, action)| Step { index, action })))
+    }
+
+    #[test]
+    fn the_counts_after_an_edit_still_end_with_the_records_that_were_passed_on() {
+        let (mut stored, mut bytes) = (list("rf"), BytesMut::new());
+        (stored.entered, stored.steps[1].dropped) = (10, 3);
+        stored.put(&mut bytes);
+        for (edited, expected) in [
+            ("rf", &[[10, 10], [10, 7]][..]),
+            ("rrfr", &[[10, 10], [10, 10], [10, 7], [7, 7]]),
+            ("f", &[[10, 7]]),
+            ("r", &[[7, 7]]),
+        ] {
+            let mut counts = list(edited);
+            counts.restore(&mut &bytes[..]).unwrap();
+            let shown = Vec::from_iter(counts.show().iter().map(|it| [it.received, it.passed]));
+            assert_eq!(shown, expected, "{edited}");
+        }
     }
 }
