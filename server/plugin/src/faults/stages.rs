@@ -8,6 +8,8 @@ use crate::stage::{Order, Source, Stage};
 
 /// With a larger lag, a partition is behind because of its backlog.
 const SMALL_LAG_MAX: i64 = 1_000;
+/// A task that has any lag and has read nothing for this long is not at work, as when its node has died.
+const STALLED_MS_MIN: i64 = 3_000;
 const BEHIND_MS_MIN: i64 = 60_000;
 
 impl ProcessorStatus {
@@ -35,8 +37,10 @@ impl ProcessorStatus {
         let writer = writers.get(usize::from(laggard.writer))?;
         let source = self.upstream.iter().find(|it| it.deployed.name == writer.processor)?;
         let task = source.tasks.iter().find(|it| it.partition.get() == laggard.partition)?;
-        let is_read = task.phase == TaskPhase::Running && task.end_offset?.since(task.position?) <= SMALL_LAG_MAX;
-        let is_active = now.millis().saturating_sub(task.tally.read_at_ms?) < QUIET_MS_MIN;
+        let quiet_ms = now.millis().saturating_sub(task.tally.read_at_ms?);
+        let lag_max = if quiet_ms < STALLED_MS_MIN { SMALL_LAG_MAX } else { 0 };
+        let is_read = task.phase == TaskPhase::Running && task.end_offset?.since(task.position?) <= lag_max;
+        let is_active = quiet_ms < QUIET_MS_MIN;
         let is_settled = now.millis().saturating_sub(self.deployed.since.millis()) >= QUIET_MS_MIN;
         let state = match laggard.time_ms.map(|time_ms| latest_ms.saturating_sub(time_ms)) {
             Some(behind_ms @ BEHIND_MS_MIN..) => {

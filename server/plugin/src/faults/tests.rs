@@ -427,11 +427,13 @@ fn a_stage_names_the_partition_whose_slow_clock_holds_the_others_back() {
     let (mut status, mut writer) = (stage(r#""config":{}"#), processor(2, r#""config":{}"#));
     writer.tasks[0].stream_time = Some(Timestamp::from_millis(1_000_000));
     (writer.tasks[1].position, writer.tasks[1].tally.read_at_ms) = (Some(model::Offset::ZERO), Some(19_000));
-    for (time_ms, lag, is_named) in [
-        (Some(0), 0, true),
-        (None, 0, true),
-        (Some(990_000), 0, false),
-        (Some(0), 5_000, false),
+    for (time_ms, lag, now_ms, is_named) in [
+        (Some(0), 0, 24_000, true),
+        (Some(0), 50, 20_000, true),
+        (Some(0), 50, 24_000, false),
+        (None, 0, 20_000, true),
+        (Some(990_000), 0, 20_000, false),
+        (Some(0), 5_000, 20_000, false),
     ] {
         let progress = status.tasks[0].stage.as_mut().unwrap();
         let laggard = Laggard {
@@ -443,7 +445,7 @@ fn a_stage_names_the_partition_whose_slow_clock_holds_the_others_back() {
         writer.tasks[1].end_offset = Some(model::Offset::new(lag));
         status.upstream = vec![writer.clone()];
         assert_eq!(
-            warning_codes(&status, 20_000).contains(&"clock_skew"),
+            warning_codes(&status, now_ms).contains(&"clock_skew"),
             is_named,
             "{time_ms:?} {lag}"
         );
