@@ -223,7 +223,7 @@ pub struct Deployment {
     /// much later.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub first_offsets: Vec<Vec<Option<i64>>>,
-    /// The topic id of a stage's changelog. A topic that was created in its place lacks the state.
+    /// The topic id of the changelog. A topic that was created in its place lacks the state. `None` in records that predate the field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub changelog_id: Option<String>,
     /// What is intended, and therefore neither refused nor a fault.

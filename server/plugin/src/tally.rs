@@ -78,7 +78,7 @@ pub struct Tally {
     pub deleted_at_ms: Option<i64>,
     /// When the task last read a record.
     pub read_at_ms: Option<i64>,
-    /// The event time of the task's first record, if the input had earlier ones.
+    /// The event time of the task's first record, if the input had earlier ones. Behind a repartition topic, the latest of its writers'.
     pub joined_at_ms: Option<i64>,
     /// See [`Tally::set_settings`]. 0 if they are unknown.
     settings: [u64; 2],

@@ -567,6 +567,16 @@ def one_record_from_a_producer_with_another_partitioner_is_a_fault():
 
 
 @case
+def a_key_in_two_partitions_is_a_fault_only_for_a_transform_with_state():
+    events = source(2)
+    write(events, [{"key": "a", "value": "word", "partition": it} for it in (0, 1)])
+    with Processor(events, module=upload_example("deduplicate"), config={"within_ms": "60000"}) as unique:
+        assert list(faults(unique)) == ["split_keys"]
+    with Processor(events, module=upload_example("split-words")) as words:
+        assert faults(words) == {}
+
+
+@case
 def totals_that_start_again_in_added_partitions_are_a_fault():
     events, rows = source(3), [(f"key-{number}", 1, 1) for number in range(60)]
     send(events, *rows)
@@ -663,6 +673,21 @@ def a_replay_or_a_deployment_that_would_falsify_results_is_refused():
         assert call("GET", f"{first.path}/rejections", ok=200).json["pending"] == 1
         assert replay(**{"from": "earliest", "output": first.output}).status == 200
         assert len(first.results()) == 2 and redeploy(first)["name"] == first.name
+
+
+@case
+def a_processor_does_not_start_over_on_a_changelog_that_was_created_again():
+    events = source()
+    send(events, ("a", {"shop": 1}, 1))
+    with Processor(events, rekey={"field": "shop"}) as copy:
+        changelog = f"{copy.wait().name}-changelog"
+        call("DELETE", f"/api/v1/topics/{changelog}", ok=204)
+        call("POST", "/api/v1/topics", {"name": changelog, "partitions": 1, "configs": {"cleanup.policy": "compact"}}, ok=201)
+        server.wait_for(lambda: "created again" in str(call("GET", f"{copy.path}/status", ok=200).json), "the loss shows")
+        assert redeploy(copy, 409)["code"] == "changelog_missing"
+        assert len(everything(copy.output)) == 1
+        call("POST", f"{copy.path}/replay", {"from": "earliest"}, ok=200)
+        assert len(copy.results()) == 2
 
 
 @case

@@ -101,7 +101,7 @@ def the_pipelines_of_the_readme_give_the_results_that_it_shows():
 def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/pipelines.md", shell) as page:
         names = [it for it in pipeline_examples(page) if ".test." not in it]
-        equal(6, len(names))
+        equal(7, len(names))
         equal("1 passed, 0 failed", page.run("pipeline test").splitlines()[-1])
         for name in names:
             shell.run(page.inline("millstream plan").replace("FILE", name))

@@ -14,6 +14,7 @@ import server
 from api import JSON, TOPICS, base, call, case, connection, own_node, read, records, topic, wait_ready, write
 from cluster import until
 from plugin_files import send_module
+from processors import headers
 from raw_transactions import raw_producer
 
 YAML = {"content-type": "application/yaml"}
@@ -177,6 +178,23 @@ def a_changelog_that_was_created_again_needs_a_replay_which_names_what_it_lacks(
         assert any(f"the first records of {totals.source} are deleted" in it for it in warnings), warnings
         assert totals.results() == {"ada": 10}
         assert "deleted_unread" in [it["code"] for it in totals.status()["warnings"]]
+
+
+@case
+def windows_that_lack_deleted_records_are_marked_with_and_without_a_repartition():
+    for rekeys in (True, False):
+        with Totals() as totals:
+            totals.edit("type: global", "type: tumbling, size: 1m")
+            if not rekeys:
+                totals.edit("  - key: value.user\n", "")
+            call("PATCH", f"/api/v1/topics/{totals.source}/configs", {"configs": {"retention.ms": "-1"}}, ok=204)
+            payment = {"partition": 0, "key": "ada", "value": {"user": "ada", "amount": 1}}
+            write(totals.source, [payment | {"timestamp": it} for it in (61_000, 62_000, 121_000)])
+            call("DELETE", records(totals.source), {"partitions": [{"partition": 0, "before": 1}]}, ok=200)
+            totals.put(ok=201)
+            settled(totals.name)
+            marks = [headers(it).get("window.partial") for it in read(f"{totals.name}-out", "?from=earliest")["records"]]
+            assert marks == ["true", None], marks
 
 
 @case

@@ -72,7 +72,7 @@ impl Plugins {
         let current = self.processor(name);
         if let Some(current) = &current {
             check_not_shadow(current)?;
-            check_changelog_exists(&writer, name).await?;
+            check_changelog_exists(&writer, name, &current.deployment).await?;
             omitted.keep(&mut wanted, &current.deployment);
         }
         let (stored, mut deployment) = match &current {
@@ -91,9 +91,9 @@ impl Plugins {
             dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }
         let is_fresh = is_first && !writer.has_kept_state(name).await;
-        let partitions = prepare_topics(&writer, name, &deployment, is_first).await?;
+        let prepared = prepare_topics(&writer, name, &deployment, is_first).await?;
         if is_first {
-            deployment.first_partitions = partitions;
+            prepared.note_in(&mut deployment);
             deployment.first_offsets = first_offsets(&writer, &deployment).await?;
         }
         if is_new {
@@ -189,6 +189,7 @@ pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
         paused: current.paused,
         first_partitions: current.first_partitions,
         first_offsets: current.first_offsets.clone(),
+        changelog_id: current.changelog_id.clone(),
         ..wanted
     };
     if next != *current {

@@ -66,7 +66,7 @@ impl Plugins {
         if from != From::Latest {
             dismiss_inherited(self, &self.context, &mut writer, name).await?;
         }
-        next.first_partitions = prepare_topics(&writer, name, &next, false).await?;
+        prepare_topics(&writer, name, &next, false).await?.note_in(&mut next);
         next.first_offsets = first_offsets(&writer, &next).await?;
         writer.change_processor(name, Some(&next), true).await?;
         await_start(&writer, name).await;

@@ -61,6 +61,7 @@ impl Shadow {
             late_topic: deployment.late_topic.as_ref().map(|_| topic("late")),
             previous: None,
             first_offsets: Vec::new(),
+            changelog_id: None,
             is_shadow: true,
             paused: false,
             ..deployment
@@ -73,6 +74,7 @@ impl Shadow {
         let mut other = Deployment::clone(&other.deployment);
         other.first_partitions = self.deployment.first_partitions;
         other.first_offsets.clone_from(&self.deployment.first_offsets);
+        other.changelog_id.clone_from(&self.deployment.changelog_id);
         *self.deployment == other
     }
 
@@ -99,11 +101,11 @@ impl Shadow {
         for (model, topic) in primary.outputs().zip(self.deployment.outputs()) {
             create_like(writer, model, topic).await?;
         }
-        let deployment = Deployment {
-            first_partitions: prepare_topics(writer, &self.name, &self.deployment, true).await?,
-            first_offsets: first_offsets(writer, &self.deployment).await?,
-            ..Deployment::clone(&self.deployment)
-        };
+        let mut deployment = Deployment::clone(&self.deployment);
+        prepare_topics(writer, &self.name, &deployment, true)
+            .await?
+            .note_in(&mut deployment);
+        deployment.first_offsets = first_offsets(writer, &deployment).await?;
         writer.change_processor(&self.name, Some(&deployment), true).await?;
         await_start(writer, &self.name).await;
         Ok(())

@@ -88,7 +88,21 @@ async fn internal_replication(writer: &Writer<'_>) -> Result<u16, Error> {
     Ok(factor.min(u16::try_from(brokers.len()).unwrap_or(u16::MAX)))
 }
 
-/// Ensures that a processor's topics exist. Returns the number of partitions of its input.
+/// The topics on which a processor starts.
+pub(crate) struct Prepared {
+    input_partitions: Option<u32>,
+    changelog: Option<TopicId>,
+}
+
+impl Prepared {
+    /// Notes them in a deployment that begins now, so that its tasks notice a later change.
+    pub(super) fn note_in(self, deployment: &mut Deployment) {
+        deployment.first_partitions = self.input_partitions;
+        deployment.changelog_id = self.changelog.map(|id| id.to_string());
+    }
+}
+
+/// Ensures that a processor's topics exist.
 ///
 /// `is_first` means that no processor has this name yet, so an existing topic with the changelog's name may hold
 /// unrelated data.
@@ -100,7 +114,7 @@ pub(crate) async fn prepare_topics(
     name: &ProcessorName,
     deployment: &Deployment,
     is_first: bool,
-) -> Result<Option<u32>, Error> {
+) -> Result<Prepared, Error> {
     for topic in [name.changelog_topic(), name.dead_letter_topic()] {
         let plugins = writer.plugins.topic_plugins(&topic);
         if plugins.is_some_and(|plugins| plugins.validator.is_some()) {
@@ -167,7 +181,10 @@ pub(crate) async fn prepare_topics(
             create(writer, &new(output.clone(), configs.clone())).await?;
         }
     }
-    Ok(partitions)
+    Ok(Prepared {
+        input_partitions: partitions,
+        changelog: find(writer, &changelog.name).await?.map(|topic| topic.id),
+    })
 }
 
 /// The size of the largest batch that an input accepts.
@@ -288,9 +305,16 @@ async fn check_changelog(
 }
 
 /// With a new changelog, a processor would lose its state and its position without a sign.
-pub(crate) async fn check_changelog_exists(writer: &Writer<'_>, name: &ProcessorName) -> Result<(), Error> {
+pub(crate) async fn check_changelog_exists(
+    writer: &Writer<'_>,
+    name: &ProcessorName,
+    deployment: &Deployment,
+) -> Result<(), Error> {
     let changelog = name.changelog_topic();
-    if find(writer, &changelog).await?.is_some() {
+    if find(writer, &changelog)
+        .await?
+        .is_some_and(|topic| deployment.has_changelog(topic.id))
+    {
         return Ok(());
     }
     let detail =

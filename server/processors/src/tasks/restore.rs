@@ -314,7 +314,11 @@ impl Job {
         let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
         if fetched.next == position {
             return Err(Halt::Again(match fetched.is_held_back() {
-                true => format!("{partition} has an open transaction at offset {position}"),
+                true => format!(
+                    "{partition} has an open transaction at offset {position}; if `kafka-transactions find-hanging` lists it, \
+                     replay the {}",
+                    self.subject()
+                ),
                 false => format!("{partition} ends at offset {position}, expected {end}"),
             }));
         }

@@ -224,9 +224,10 @@ impl Core {
         }
         // After a crash, no reader sees the output that followed the last commit of a transactional task.
         let is_flush = is_flush || self.options.is_transactional;
+        let joined_at = self.joined_at();
         if let Some(stage) = &mut self.stage {
             stage.update_position();
-            stage.announce(step);
+            stage.announce(joined_at, step);
         }
         self.count_gaps();
         self.set_flushed(is_flush);

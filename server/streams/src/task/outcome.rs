@@ -266,7 +266,7 @@ impl Core {
 
     /// A rekey keeps no state by key, so its input may have a key in any partition.
     #[inline]
-    fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
+    pub(super) fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
         if !matches!(self.options.definition, Definition::Rekey { .. })
             && let Some(key) =
                 key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.task_partition))
@@ -399,10 +399,7 @@ impl Core {
         if self.stage.is_some() {
             self.pass_released(last, &mut outcome, step);
         } else {
-            if outcome.first_time.is_some()
-                && !self.tally.has_seen_all_offsets
-                && rows.row(0).offset().get().unsigned_abs() > self.counters.processed
-            {
+            if outcome.first_time.is_some() && self.has_skipped_to(rows.row(0).offset()) {
                 self.tally.joined_at_ms = outcome.first_time.map(Timestamp::millis);
             }
             self.positions[rows.input() as usize] = if count < rows.len() {
@@ -454,6 +451,15 @@ impl Core {
         step.delivery.dead_letters.extend(outcome.dead_letters);
         step.delivery.late.extend(outcome.late);
         step.delivery.refusals.extend(outcome.refusals);
+    }
+
+    /// Whether the input had records before `offset` that this task has not read.
+    pub(super) fn has_skipped_to(&self, offset: Offset) -> bool {
+        !self.tally.has_seen_all_offsets && offset.get().unsigned_abs() > self.counters.processed
+    }
+
+    pub(super) fn joined_at(&self) -> Option<Timestamp> {
+        self.tally.joined_at_ms.map(Timestamp::from_millis)
     }
 
     /// Marks the results of windows that may lack records from before the task's start.

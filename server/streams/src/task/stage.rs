@@ -176,8 +176,8 @@ impl Staging {
     }
 
     /// Adds a progress record to the output before a commit, if there is news.
-    pub(super) fn announce(&mut self, step: &mut Step<'_>) {
-        if let Some(header) = self.outlet.as_mut().and_then(Outlet::announce) {
+    pub(super) fn announce(&mut self, joined_at: Option<Timestamp>, step: &mut Step<'_>) {
+        if let Some(header) = self.outlet.as_mut().and_then(|outlet| outlet.announce(joined_at)) {
             step.delivery.progress = Some(header);
         }
     }
@@ -287,7 +287,12 @@ impl Core {
     }
 
     fn sealer(&self) -> Option<Sealer> {
-        Some(self.staging().outlet.as_ref()?.sealer(self.wall_clock))
+        Some(
+            self.staging()
+                .outlet
+                .as_ref()?
+                .sealer(self.wall_clock, self.joined_at()),
+        )
     }
 
     fn sequencer_mut(&mut self) -> Option<&mut Sequencer> {

@@ -106,6 +106,12 @@ impl Transforming {
             }
             self.core.entries.roll_back();
         }
+        // Without state, it does not matter which task gets a key.
+        if self.core.entries.written_bytes() > 0 {
+            timed
+                .rows()
+                .for_each(|row| self.core.sample(&row, row.key(), &mut outcome));
+        }
         let latest = timed
             .rows()
             .map(|row| row.timestamp())

@@ -6,6 +6,8 @@
 //! claim      | 0 |   or   | 1 | end i64 | hold i64 | count u8 | for each topic: length u8, name, sum i64 |
 //! ```
 //! A time of -1 stands for none. The timestamp is here because the topic could refuse or replace that of the record.
+//!
+//! A writer that did not start at the beginning of its input adds 128 to the first byte, and the time at which it started to the end.
 
 use std::cmp::Reverse;
 
@@ -22,6 +24,7 @@ const PARTITIONS_MAX: i32 = 100_000;
 const RECORD: u8 = 1;
 const RECORD_WITHOUT_TIME: u8 = 2;
 const PROGRESS: u8 = 3;
+const HAS_JOINED: u8 = 128;
 pub(super) const RECORD_BYTES: usize = 22;
 
 /// One task that writes to a repartition topic. In a tie of times, the lower one comes first.
@@ -49,6 +52,8 @@ pub(super) struct Envelope {
     /// The source's stream time, less what its results can lag behind that.
     pub time: Option<Timestamp>,
     pub content: Content,
+    /// Windows that begin by then may lack records, because the source or one further upstream has skipped earlier ones.
+    pub joined_at: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,16 +71,20 @@ impl Envelope {
 
     /// The value is cut from `buffer`, so that many headers share an allocation.
     pub(super) fn header(&self, buffer: &mut BytesMut) -> Header {
-        buffer.put_u8(match self.content {
+        let kind = match self.content {
             Content::Record { has_time: true, .. } => RECORD,
             Content::Record { has_time: false, .. } => RECORD_WITHOUT_TIME,
             Content::Progress(_) => PROGRESS,
-        });
+        };
+        buffer.put_u8(kind | self.joined_at.map_or(0, |_| HAS_JOINED));
         self.source.put(buffer);
         put_time(buffer, self.time);
         match &self.content {
             Content::Record { timestamp, .. } => buffer.put_i64(timestamp.millis()),
             Content::Progress(claim) => put_claim(buffer, claim.as_ref()),
+        }
+        if self.joined_at.is_some() {
+            put_time(buffer, self.joined_at);
         }
         let value: Bytes = buffer.split().freeze();
         Header {
@@ -87,15 +96,24 @@ impl Envelope {
     fn decode(mut bytes: &[u8]) -> Option<Self> {
         let kind = bytes.try_get_u8().ok()?;
         let (source, time) = (SourceId::read(&mut bytes)?, read_time(&mut bytes)?);
-        let content = match kind {
+        let content = match kind & !HAS_JOINED {
             RECORD | RECORD_WITHOUT_TIME => Content::Record {
                 timestamp: Timestamp::from_millis(bytes.try_get_i64().ok()?),
-                has_time: kind == RECORD,
+                has_time: kind & !HAS_JOINED == RECORD,
             },
             PROGRESS => Content::Progress(read_claim(&mut bytes)?),
             _ => return None,
         };
-        bytes.is_empty().then_some(Envelope { source, time, content })
+        let joined_at = match kind & HAS_JOINED {
+            0 => None,
+            _ => read_time(&mut bytes)?,
+        };
+        bytes.is_empty().then_some(Envelope {
+            source,
+            time,
+            content,
+            joined_at,
+        })
     }
 }
 
@@ -173,7 +191,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn examples() -> [(Envelope, Vec<u8>); 2] {
+    fn examples() -> [(Envelope, Vec<u8>); 3] {
         let number = |value: i64| value.to_be_bytes().to_vec();
         let record = Envelope {
             source: SourceId::new(1, 2),
@@ -182,6 +200,7 @@ mod tests {
                 timestamp: Timestamp::from_millis(4),
                 has_time: false,
             },
+            joined_at: None,
         };
         let progress = Envelope {
             source: SourceId::new(0, 2),
@@ -191,11 +210,20 @@ mod tests {
                 hold: Some(Timestamp::from_millis(6)),
                 sums: vec![(TopicName::new("t").unwrap(), 7)],
             })),
+            joined_at: None,
+        };
+        let joined = Envelope {
+            joined_at: Some(Timestamp::from_millis(8)),
+            ..record.clone()
         };
         let claim = [vec![1], number(5), number(6), vec![1, 1, b't'], number(7)].concat();
         [
             (record, [vec![2, 1, 0, 0, 0, 2], number(-1), number(4)].concat()),
             (progress, [vec![3, 0, 0, 0, 0, 2], number(3), claim].concat()),
+            (
+                joined,
+                [vec![130, 1, 0, 0, 0, 2], number(-1), number(4), number(8)].concat(),
+            ),
         ]
     }
 
@@ -210,7 +238,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn damaged_bytes_are_read_or_refused(which in 0..2usize, at in 0..50usize, byte: u8) {
+        fn damaged_bytes_are_read_or_refused(which in 0..3usize, at in 0..50usize, byte: u8) {
             let mut bytes = examples()[which].1.clone();
             let at = at % bytes.len();
             prop_assert_eq!(Envelope::decode(&bytes[..at]), None);

@@ -40,6 +40,7 @@ pub(super) struct Passed {
 pub(super) struct Sealer {
     source: SourceId,
     now: Option<Timestamp>,
+    pub joined_at: Option<Timestamp>,
     buffer: BytesMut,
 }
 
@@ -72,7 +73,7 @@ impl Outlet {
     }
 
     /// The header of the progress record for the next commit.
-    pub(super) fn announce(&mut self) -> Option<Header> {
+    pub(super) fn announce(&mut self, joined_at: Option<Timestamp>) -> Option<Header> {
         if !self.has_news() {
             return None;
         }
@@ -81,14 +82,16 @@ impl Outlet {
             source: self.source,
             time: self.time,
             content: Content::Progress(self.claim.clone()),
+            joined_at,
         };
         Some(envelope.header(&mut BytesMut::new()))
     }
 
-    pub(super) fn sealer(&self, now: Option<Timestamp>) -> Sealer {
+    pub(super) fn sealer(&self, now: Option<Timestamp>, joined_at: Option<Timestamp>) -> Sealer {
         Sealer {
             source: self.source,
             now,
+            joined_at,
             buffer: BytesMut::new(),
         }
     }
@@ -108,6 +111,7 @@ impl Sealer {
             source: self.source,
             time,
             content: Content::Record { timestamp, has_time },
+            joined_at: self.joined_at,
         };
         result.headers.push(envelope.header(&mut self.buffer));
         // A topic refuses a timestamp that is far ahead of its clock.

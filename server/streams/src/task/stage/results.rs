@@ -52,7 +52,11 @@ impl Core {
             true => results.into_iter().enumerate().collect(),
             false => run_after(&mut stage.after, results, options, &mut self.calls, outcome)?,
         };
-        let mut sealer = stage.outlet.as_ref().map(|outlet| outlet.sealer(self.wall_clock));
+        let joined_at = self.tally.joined_at_ms.map(Timestamp::from_millis);
+        let mut sealer = stage
+            .outlet
+            .as_ref()
+            .map(|outlet| outlet.sealer(self.wall_clock, joined_at));
         for (origin, mut result) in results {
             let (size, limit) = (result_size_bytes(&result, options), options.limits.result_bytes);
             if size > limit {

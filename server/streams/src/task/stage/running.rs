@@ -113,6 +113,7 @@ impl Core {
             return false;
         };
         let news = sequencer.read(batch, offsets, &self.options.limits);
+        self.tally.joined_at_ms = self.tally.joined_at_ms.max(news.joined_at.map(Timestamp::millis));
         for index in &news.foreign {
             let reason = "the record does not come from this pipeline; only its steps may write to a repartition topic";
             self.rejections.reject(reason);

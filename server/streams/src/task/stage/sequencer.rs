@@ -62,6 +62,8 @@ pub(super) struct News {
     pub foreign: Vec<usize>,
     /// Whether a source has sent a record or a later time.
     pub is_active: bool,
+    /// The latest time at which a source has started in the middle of its input.
+    pub joined_at: Option<Timestamp>,
 }
 
 /// The lowest carried time that a source can still send, in milliseconds. -1 is before all times.
@@ -103,6 +105,7 @@ impl Sequencer {
                 news.foreign.extend((offset >= frontier).then_some(row.index()));
                 continue;
             };
+            news.joined_at = news.joined_at.max(envelope.joined_at);
             let source = self.sources.entry(envelope.source);
             let source = source.or_insert_with(|| Source::at(frontier));
             if source.is_full || !(offsets.start..=offset).contains(&source.unread_from) {

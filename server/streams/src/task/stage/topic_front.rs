@@ -236,6 +236,8 @@ impl Core {
             releasing: Releasing::new(self),
             time: self.stream_time,
             withheld_time: self.staging().withheld_time(),
+            has_skipped: self.has_skipped_to(rows.row(0).offset()),
+            joined_at: self.joined_at(),
             origins: Vec::new(),
             results: VecDeque::new(),
         };
@@ -251,6 +253,7 @@ impl Core {
             changes,
         };
         let (released, withheld_time) = (sorting.releasing.finish(), sorting.withheld_time);
+        self.tally.joined_at_ms = sorting.joined_at.map(Timestamp::millis);
         self.topic_front().withheld_time = withheld_time;
         self.topic_front().prepared = Some(Box::new(prepared));
         self.staging_mut().released = released;
@@ -290,6 +293,9 @@ struct Sorting<'a> {
     /// The carried time so far.
     time: Option<Timestamp>,
     withheld_time: Option<Timestamp>,
+    /// Whether the task has left out records before these rows.
+    has_skipped: bool,
+    joined_at: Option<Timestamp>,
     origins: Vec<Origin>,
     results: VecDeque<ResultRow>,
 }
@@ -348,6 +354,12 @@ impl Sorting<'_> {
             if let Some(reason) = arrival.and_then(|arrival| self.core.rejection_by_arrival(time, arrival)) {
                 let (reason, is_future) = (format!("{TIME_BLAME}{reason}"), true);
                 return Some(Flaw { reason, is_future });
+            }
+            if self.has_skipped && self.time.or(self.withheld_time).or(self.joined_at).is_none() {
+                self.joined_at = Some(time);
+                if let Some(sealer) = &mut self.sealer {
+                    sealer.joined_at = Some(time);
+                }
             }
             match self.core.permits.holds_time {
                 true => self.withheld_time = self.withheld_time.max(Some(time)),
