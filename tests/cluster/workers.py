@@ -79,11 +79,12 @@ def committed(kafka, topic):
 
 
 class Shop:
-    """Orders arrive without a break. A rekey copies them by user, and a processor counts them per user and window."""
+    """Orders keep arriving. A rekey copies them by user, and a processor counts them per user and window."""
 
     def __init__(self, cluster, kafka):
         self.cluster, self.kafka = cluster, kafka
         self.sent, self.errors, self.is_closed = 0, [], threading.Event()
+        self.sending = threading.Lock()
         self.thread = threading.Thread(target=self._send, daemon=True)
         first = cluster.workers[0]
         first.api("POST", "topics", {"name": "orders", "partitions": PARTITIONS, "configs": KEEP})
@@ -112,9 +113,10 @@ class Shop:
         while not self.is_closed.wait(ORDER_PAUSE_SECONDS):
             user, time = self.user_and_time(self.sent)
             value = json.dumps({"user": user, "number": self.sent})
-            producer.produce("orders", value, f"order-{self.sent}", timestamp=time, on_delivery=note)
-            producer.poll(0)
-            self.sent += 1
+            with self.sending:
+                producer.produce("orders", value, f"order-{self.sent}", timestamp=time, on_delivery=note)
+                producer.poll(0)
+                self.sent += 1
         self.errors += ["undelivered"] * producer.flush(60)
 
     def expect_shared(self):
@@ -230,7 +232,10 @@ def random_faults_and_compaction_change_no_result(cluster, _admin):
             assert wipes or worker.worker_id() == before, "the worker has lost its id"
 
         def restart_kafka(worker):
-            kafka.stop()
+            # Kafka loses the markers of a transaction that ends while a partition has no leader (KAFKA-20734).
+            with shop.sending:
+                until_equal(shop.sent, lambda: len(committed(kafka, "counts")), "the number of counted orders")
+                kafka.stop()
             until_equal(503, lambda: worker.request("GET", "/health/ready")[0], "the readiness without Kafka")
             equal(["worker_disconnected"], [it["code"] for it in worker.api("GET", "cluster/health")["faults"]], "faults")
             equal({"backing_off"}, {it["state"] for it in tasks(worker, "count")}, "the states without Kafka")
