@@ -72,7 +72,8 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("suites", 1800, &["tests/run", "--skip", "browser"]),
     Stage::black_box("chaos", 900, &["tests/chaos/run", "--seconds", "180"]),
     Stage::black_box("cluster", 1200, &["tests/cluster/run"]),
-    Stage::black_box("install", 900, &["tests/install/run"]),
+    // `cargo xtask soak acceptance` also tests the packages.
+    Stage::black_box("tutorials", 300, &["tests/install/run", "readme", "cluster"]),
     // The other variants take minutes more. `cargo xtask soak demo` runs them all.
     Stage::black_box("demo", 900, &["tests/acceptance/demo.py", "--only", "model,command"]),
     Stage::black_box("released", 600, &["tests/released/run"]),
@@ -99,8 +100,9 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("plugin-tests", 300, &["tests/acceptance/plugin-tests.py"]),
 ];
 
-/// The stages that do not fit into the 30 minutes of CI. `cargo xtask soak acceptance` runs them, in about 160 s.
+/// The stages that do not fit into the 30 minutes of CI. `cargo xtask soak acceptance` runs them, in about 290 s.
 pub(super) const SOAK: &[Stage] = &[
+    Stage::new("install", 900, &["tests/install/run"]),
     Stage::new("restart", 300, &["tests/acceptance/restart.py"]),
     Stage::new("processors", 600, &["tests/acceptance/processors.py"]),
     // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
