@@ -61,6 +61,4 @@ def verdicts(results):
     for cell in (cell for cell in measured(results) if cell.guarantee == EXACTLY_ONCE):
         name, (to_at_least_once, to_streams) = ", ".join(cell.labels()), ratios(results, cell)
         yield ratio_verdict(f"{name}: CPU to {AT_LEAST_ONCE}", to_at_least_once, most=TO_AT_LEAST_ONCE_MAX)
-        # `update` writes a result for every record, which Kafka Streams with its cache does not.
-        if cell.emit != "update":
-            yield ratio_verdict(f"{name}: CPU to {STREAMS.title}", to_streams, most=TO_STREAMS_MAX)
+        yield ratio_verdict(f"{name}: CPU to {STREAMS.title}", to_streams, most=TO_STREAMS_MAX)
