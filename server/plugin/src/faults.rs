@@ -217,7 +217,11 @@ impl ProcessorStatus {
         let siblings = self.upstream.iter();
         let siblings = siblings.filter(|it| pipeline.is_some() && it.deployed.deployment.pipeline() == pipeline);
         let mut tasks = siblings.chain([self]).filter(is_source).flat_map(|it| &it.tasks);
-        let task = tasks.find(|task| task.tally.joined_at_ms.is_some());
+        let task = tasks.find(|task| match pipeline {
+            // A partition that has lost all its records has no first event time, but the totals lack it too.
+            Some(_) => task.position.is_some() && !task.tally.has_seen_all_offsets,
+            None => task.tally.joined_at_ms.is_some(),
+        });
         let task = task.filter(|_| is_new && self.operation().window == Some(WindowSpec::Global {}))?;
         let detail = format!(
             "The first records of partition {} were deleted before it started.",

@@ -181,6 +181,16 @@ def a_changelog_that_was_created_again_needs_a_replay_which_names_what_it_lacks(
 
 
 @case
+def totals_that_lack_all_records_of_a_partition_are_a_warning():
+    with Totals() as totals:
+        write(totals.source, [{"partition": it, "value": {"user": "ada", "amount": 1}} for it in (0, 1)])
+        call("DELETE", records(totals.source), {"partitions": [{"partition": 0, "before": 1}]}, ok=200)
+        totals.put(ok=201)
+        assert totals.results() == {"ada": 1}
+        assert "deleted_unread" in [it["code"] for it in totals.status()["warnings"]]
+
+
+@case
 def windows_that_lack_deleted_records_are_marked_with_and_without_a_repartition():
     for rekeys in (True, False):
         with Totals() as totals:
