@@ -171,6 +171,14 @@ impl Pipeline {
         (0_u16..).zip(&self.steps).map(info).collect()
     }
 
+    /// The name and the topic of each stream-table join that takes its keys from values, without `stable_key`. If that topic is
+    /// compacted, a changed value would leave the row under its earlier key too.
+    #[must_use]
+    pub fn rekeyed_tables(&self) -> Vec<(String, TopicName)> {
+        let joins = rules::rekeyed_tables(&self.steps);
+        joins.map(|(name, topic)| (name.to_owned(), topic.clone())).collect()
+    }
+
     /// What is valid, but often not what its author expects.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {

@@ -238,11 +238,18 @@ def a_pipeline_that_cannot_run_is_refused_and_changes_nothing():
         def refusal(old, new, status, code):
             return call("PUT", totals.path, totals.text.replace(old, new), YAML).problem(status, code)
 
+        def join(table, key):
+            return f"steps:\n  - join: {{ topic: {table}, key: {key}, as: row }}"
+
         [error] = refusal("- filter", "- fitler", 422, "invalid_pipeline")["errors"]
         assert (error["line"], error["column"]) == (4, 5) and "filter" in error["message"], error
         assert "topics" in refusal(totals.source, f"{name}-none", 422, "unknown_topic")["detail"]
         lookup = f"steps:\n  - lookup: {{ topic: {table}, key: key, as: row }}"
         assert f"topic alter {table} --set cleanup.policy=compact" in refusal("steps:", lookup, 422, "invalid_field")["detail"]
+        rows = topic(**{"cleanup.policy": "compact"})
+        assert "`stable_key: true`" in refusal("steps:", join(rows, "value.email"), 422, "invalid_field")["detail"]
+        for accepted in (join(rows, "value.email, stable_key: true"), join(rows, "key_json.id"), join(table, "value.email")):
+            call("PUT", f"{totals.path}?dry_run=true", totals.text.replace("steps:", accepted), YAML, ok=200)
         for kind in ("text/plain", "application/xml"):
             answer = call("PUT", totals.path, totals.text, {"content-type": kind})
             assert "application/yaml" in answer.problem(415, "unsupported_media_type")["detail"]

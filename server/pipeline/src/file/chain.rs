@@ -63,6 +63,8 @@ pub(crate) struct Join {
     pub(crate) operation: Operation,
     pub(crate) topic: TopicName,
     pub(crate) key: Option<Template>,
+    /// The author says that `key` is the same in all records with one key of their own.
+    pub(crate) has_stable_key: bool,
     pub(crate) time: Option<String>,
     pub(crate) field: String,
 }

@@ -21,7 +21,7 @@ pub(super) const WINDOW_TYPES: &[Variant] = &[
     ("global", &[]),
 ];
 pub(super) const JOIN_TYPES: &[Variant] = &[STREAM_TABLE, STREAM_STREAM, ("table-table", &[])];
-const STREAM_TABLE: Variant = ("stream-table", &["history", "grace"]);
+const STREAM_TABLE: Variant = ("stream-table", &["history", "grace", "stable_key"]);
 const STREAM_STREAM: Variant = ("stream-stream", &["before", "after", "grace"]);
 
 pub(super) const UNITS: &[(&str, CalendarUnit)] = &[

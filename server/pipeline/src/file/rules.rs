@@ -104,6 +104,17 @@ fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
     errors
 }
 
+/// The topics of the stream-table joins whose key may change from one value of a row to the next.
+pub(super) fn rekeyed_tables(steps: &[Step]) -> impl Iterator<Item = (&str, &TopicName)> {
+    steps.iter().filter_map(|step| match &step.body {
+        Body::Join(join) if matches!(join.operation.join, Some(JoinSpec::StreamTable { .. })) => {
+            let may_change = !join.has_stable_key && join.key.as_ref().is_some_and(reads_value);
+            may_change.then(|| (step.state_name(), &join.topic))
+        }
+        _ => None,
+    })
+}
+
 fn reads_value(template: &Template) -> bool {
     match template {
         Template::Expression(source) => Expression::compile(source, SCOPE).is_ok_and(|it| it.reads_value()),
@@ -255,12 +266,6 @@ fn join_warnings(pipeline: &Pipeline, name: &str, join: &Join) -> Vec<String> {
             "step {name} joins in the order of event time, so a record finds no row of {topic} that has a later time; for \
              a table that was loaded after the records, use `lookup`"
         ));
-        if join.key.as_ref().is_some_and(reads_value) {
-            warnings.push(format!(
-                "step {name} takes the keys of {topic} from its values, so a row stays in the table when it is deleted or that \
-                 field changes; a deletion becomes a dead letter"
-            ));
-        }
     }
     warnings
 }

@@ -34,7 +34,18 @@ pub(super) const DEDUPE_FIELDS: &[&str] = &["name", "by", "within"];
 pub(super) const AGGREGATE_FIELDS: &[&str] = &["name", "window", "emit", "emit_interval", "fields", "module", "config"];
 pub(super) const LOOKUP_FIELDS: &[&str] = &["topic", "key", "as"];
 pub(super) const JOIN_FIELDS: &[&str] = &[
-    "name", "topic", "key", "time", "type", "kind", "before", "after", "grace", "history", "as",
+    "name",
+    "topic",
+    "key",
+    "stable_key",
+    "time",
+    "type",
+    "kind",
+    "before",
+    "after",
+    "grace",
+    "history",
+    "as",
 ];
 pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "config"];
 
@@ -274,7 +285,11 @@ impl Reader<'_> {
         self.scope = Scope::default();
         let topic = self.other_topic(&fields, parts);
         let field = self.target_field(&fields);
+        let has_stable_key = fields
+            .get("stable_key")
+            .and_then(|it| self.choice(it, &[("true", true), ("false", false)]));
         Some(Body::Join(Join {
+            has_stable_key: has_stable_key.unwrap_or(false),
             operation: self.join_operation(&fields, topic.clone())?,
             topic: topic?,
             key,

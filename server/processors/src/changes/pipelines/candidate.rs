@@ -19,6 +19,8 @@ pub(super) struct Candidate {
     pub(super) record: StoredPipeline,
     pub(super) compiled: Compiled,
     pub(super) warnings: Vec<String>,
+    /// See [`Pipeline::rekeyed_tables`].
+    pub(super) rekeyed_tables: Vec<(String, TopicName)>,
 }
 
 impl Candidate {
@@ -93,6 +95,7 @@ impl Candidate {
             record,
             compiled,
             warnings: parsed.warnings(),
+            rekeyed_tables: parsed.rekeyed_tables(),
         })
     }
 

@@ -128,6 +128,14 @@ impl Shapes {
             self.setting(topic, CLEANUP_KEY)
                 .is_some_and(|it| it.contains(COMPACTED))
         };
+        if let Some((step, topic)) = candidate.rekeyed_tables.iter().find(|(_, topic)| is_compacted(topic)) {
+            let reason = format!(
+                "step {step} of pipeline {name} takes its `key` from the values of the compacted topic {topic}, so a row whose \
+                 field changes would still match its earlier key; leave `key` out or take it from `key` or `key_json`, or add \
+                 `stable_key: true` if that field never changes"
+            );
+            return Err(Error::field("join", reason));
+        }
         let mut tables = compiled.stages.iter().flat_map(|(_, stage)| stage.lookup_topics());
         match tables.find(|topic| !is_compacted(topic)) {
             None => Ok(()),
