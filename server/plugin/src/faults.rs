@@ -217,10 +217,14 @@ impl ProcessorStatus {
         let siblings = self.upstream.iter();
         let siblings = siblings.filter(|it| pipeline.is_some() && it.deployed.deployment.pipeline() == pipeline);
         let mut tasks = siblings.chain([self]).filter(is_source).flat_map(|it| &it.tasks);
-        let task = tasks.find(|task| match pipeline {
-            // A partition that has lost all its records has no first event time, but the totals lack it too.
-            Some(_) => task.position.is_some() && !task.tally.has_seen_all_offsets,
-            None => task.tally.joined_at_ms.is_some(),
+        let task = tasks.find(|task| {
+            let has_skipped = task.position.is_some_and(|it| it.get() > 0) && !task.tally.has_seen_all_offsets;
+            match pipeline {
+                Some(_) => has_skipped,
+                // Tasks that began in an earlier release never have `has_seen_all_offsets`. A partition that has lost all its
+                // records has no first event time.
+                None => task.tally.joined_at_ms.is_some() || (has_skipped && task.processed == 0),
+            }
         });
         let task = task.filter(|_| is_new && self.operation().window == Some(WindowSpec::Global {}))?;
         let detail = format!(

@@ -307,6 +307,8 @@ def a_total_that_is_replayed_without_its_first_records_is_a_warning():
         assert warnings(totals) == {}
         call("DELETE", f"/api/v1/topics/{events}/records", {"partitions": [{"partition": 0, "before": 1}]}, ok=200)
         assert list(warnings(replay(totals, output=source()))) == ["deleted_unread"]
+        call("DELETE", f"/api/v1/topics/{events}/records", {"partitions": [{"partition": 0, "before": 2}]}, ok=200)
+        assert list(warnings(replay(totals, output=source()))) == ["deleted_unread"], "also if no record is left"
 
 
 @case
