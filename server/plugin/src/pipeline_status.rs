@@ -8,7 +8,7 @@ use crate::deployment::ProcessorName;
 use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
 use crate::running::{ProcessorStatus, TaskStatus};
-use crate::stage::{Source, Stage, StepCounts, TIME_BLAME, blamed_step};
+use crate::stage::{Source, Stage, StateAction, StepCounts, TIME_BLAME, blamed_step};
 
 /// Behind a repartition topic, these repeat what an earlier stage reports.
 const PASSED_ON_CODES: [&str; 2] = ["upstream_fault", "repeated_input"];
@@ -202,6 +202,10 @@ impl StageStatus {
 
     fn waiting(&self, index: u16) -> Option<Waiting<'_>> {
         let stage = self.stage().filter(|_| self.has_state_at(index))?;
+        // The timers of `dedupe` only forget ids, and hold back no record.
+        if matches!(stage.state.as_ref()?.action, StateAction::Dedupe { .. }) {
+            return None;
+        }
         let open = self.processor.tasks.iter().filter_map(|task| {
             let progress = task.stage.as_ref()?;
             Some((progress.closes_at_ms?, task, progress.waits_for))

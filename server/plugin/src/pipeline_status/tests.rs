@@ -221,6 +221,9 @@ fn the_earliest_window_says_which_partition_it_waits_for() {
     });
     let found = Vec::from_iter(status.steps().into_iter().map(|it| it.waiting));
     assert_eq!(found, [None, None, Some(waiting(Some(7), Some(40)))]);
+    let deployment = Arc::make_mut(&mut status.stages[1].processor.deployed.deployment);
+    deployment.stage.as_mut().unwrap().state.as_mut().unwrap().action = StateAction::Dedupe { within_ms: 1 };
+    assert_eq!(status.steps()[2].waiting, None);
 }
 
 #[test]
