@@ -6,6 +6,7 @@ import json
 import random
 import shutil
 import threading
+from time import sleep
 import types
 
 import server as harness
@@ -15,6 +16,7 @@ from beside_kafka import UNSERVED_FEATURES, add_kafka
 from cluster import BROKER, CONTROLLER, until, until_equal
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from processors import KEEP, WINDOW_MS, at_once, specification
+from steps import transaction
 from steps.load import client_config
 from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.topic import all_topics
@@ -84,7 +86,6 @@ class Shop:
     def __init__(self, cluster, kafka):
         self.cluster, self.kafka = cluster, kafka
         self.sent, self.errors, self.is_closed = 0, [], threading.Event()
-        self.sending = threading.Lock()
         self.thread = threading.Thread(target=self._send, daemon=True)
         first = cluster.workers[0]
         first.api("POST", "topics", {"name": "orders", "partitions": PARTITIONS, "configs": KEEP})
@@ -113,10 +114,9 @@ class Shop:
         while not self.is_closed.wait(ORDER_PAUSE_SECONDS):
             user, time = self.user_and_time(self.sent)
             value = json.dumps({"user": user, "number": self.sent})
-            with self.sending:
-                producer.produce("orders", value, f"order-{self.sent}", timestamp=time, on_delivery=note)
-                producer.poll(0)
-                self.sent += 1
+            producer.produce("orders", value, f"order-{self.sent}", timestamp=time, on_delivery=note)
+            producer.poll(0)
+            self.sent += 1
         self.errors += ["undelivered"] * producer.flush(60)
 
     def expect_shared(self):
@@ -232,10 +232,7 @@ def random_faults_and_compaction_change_no_result(cluster, _admin):
             assert wipes or worker.worker_id() == before, "the worker has lost its id"
 
         def restart_kafka(worker):
-            # Kafka loses the markers of a transaction that ends while a partition has no leader (KAFKA-20734).
-            with shop.sending:
-                until_equal(shop.sent, lambda: len(committed(kafka, "counts")), "the number of counted orders")
-                kafka.stop()
+            kafka.stop()
             until_equal(503, lambda: worker.request("GET", "/health/ready")[0], "the readiness without Kafka")
             equal(["worker_disconnected"], [it["code"] for it in worker.api("GET", "cluster/health")["faults"]], "faults")
             equal({"backing_off"}, {it["state"] for it in tasks(worker, "count")}, "the states without Kafka")
@@ -299,6 +296,64 @@ def changes_take_effect_once_whichever_worker_makes_them(cluster, _admin):
         redrives = at_once([(it.api, "POST", "processors/lists/redrive", {}) for it in workers])
         equal(2, sum(it["sent"] for it in redrives), "the number of copies")
         until_equal(["before", "after"] * 2, lambda: values("input"), "the input")
+
+
+@extended_scenario
+def markers_that_kafka_loses_change_no_result(cluster, admin):
+    """Kafka's coordinator skips a partition without a leader (KAFKA-20734). Here the output's only replica is away."""
+    cluster.settings |= MIXED_SETTINGS | {"offsets.topic.replication.factor": 1, "transaction.state.log.replication.factor": 1}
+    add_kafka(cluster, 101, CONTROLLER, "--standalone")
+    kafka = add_kafka(cluster, 1, BROKER)
+    cluster.start()
+    worker = cluster.add_worker(kafka.bootstrap).start()
+    source, output = (admin.create(name, [kafka.id]) for name in ("input", "output"))
+    worker.api("PUT", "processors/copy", {"input": "input", "output": "output", "rekey": {"field": ""}} | EXACT)
+    other = add_kafka(cluster, 2, BROKER).start()
+    admin.reassign(output, [other.id])
+    admin.finish_reassignment(output, [other.id])
+    sent = []
+
+    def state():
+        return transaction.describe(cluster, "copy.task-0")["TransactionState"]
+
+    def freeze_in_transaction():
+        """A task commits every 100 ms, so this takes a few attempts."""
+        sent.append(f"value-{len(sent)}")
+        source.write(sent[-1], key="a")
+        sleep(0.02)
+        worker.freeze()
+        # The second look lets a commit arrive that was under way.
+        if all(output.has_open_transaction() and state() == "Ongoing" for _ in range(2)):
+            return True
+        worker.thaw()
+        return False
+
+    def lose_marker(end, outcome):
+        assert any(freeze_in_transaction() for _ in range(500)), "the worker never froze in a transaction"
+        other.stop()
+        output.expect(leader=-1)
+        end()
+        until_equal(outcome, state, "the coordinator's state")
+
+    def expect_exact(markers):
+        other.start()
+        worker.wait_ready()
+        until(lambda: tasks(worker, "copy")[0], "the task catches up", lambda it: it["processed"] == len(sent))
+        until_equal(sent, lambda: [it.value().decode() for it in committed(kafka, "output")], "the results")
+        equal(markers, worker.log().count("marker that Kafka had lost"), "the markers written since the worker's start")
+
+    def crash():
+        worker.kill()
+        worker.launch()
+
+    lose_marker(crash, "CompleteAbort")
+    expect_exact(markers=1)
+    lose_marker(worker.thaw, "CompleteCommit")
+    expect_exact(markers=2)
+    lose_marker(worker.thaw, "CompleteCommit")
+    crash()
+    expect_exact(markers=1)
+    until(lambda: worker.api("GET", "cluster/health"), "all is healthy", lambda it: it["healthy"])
 
 
 @scenario

@@ -83,6 +83,11 @@ impl Dispatch for BrokerDispatch {
         self.workers.broker.view().name(id)
     }
 
+    fn has_kafka_brokers(&self) -> bool {
+        let view = self.workers.broker.view();
+        view.image.cluster.brokers.values().any(|it| it.is_kafka())
+    }
+
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
         if let Some(refusal) = self.refusal(&context.caller, &request, context.api_version) {
             return Box::pin(std::future::ready(refusal));

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use metadata::Image;
-use metadata::image::FeaturesImage;
 use model::{BrokerId, PartitionIndex};
 use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 
@@ -38,15 +37,10 @@ impl Placement for LeaderPlacement {
 
 impl Layout for Snapshot {
     fn nodes(&self) -> Vec<NodeLayout> {
-        let nodes = self.image.cluster.brokers.iter().map(|(&id, broker)| {
-            // Only Kafka's brokers support a level of this feature above 0.
-            let mut features = broker.features.iter();
-            let is_kafka = features.any(|it| &*it.feature == FeaturesImage::STREAMS && it.greatest > 0);
-            NodeLayout {
-                id,
-                is_live: !broker.fenced,
-                runs_plugins: !is_kafka,
-            }
+        let nodes = self.image.cluster.brokers.iter().map(|(&id, broker)| NodeLayout {
+            id,
+            is_live: !broker.fenced,
+            runs_plugins: !broker.is_kafka(),
         });
         nodes.collect()
     }

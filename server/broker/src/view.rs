@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use coordinator::routing::partition_for;
 use metadata::image::{BrokerRegistration, Image, PartitionImage};
-use model::BrokerId;
+use model::{BrokerId, coordinator_partition};
 
 /// A snapshot of the cluster metadata.
 #[derive(Clone, Default)]
@@ -51,7 +50,7 @@ impl View {
 
     /// The leader of the partition of an internal topic that a group or transactional id belongs to.
     pub(crate) fn coordinator_of(&self, topic: &str, key: &str) -> Option<BrokerId> {
-        let index = partition_for(key, self.partition_count(topic)?);
+        let index = coordinator_partition(key, self.partition_count(topic)?);
         self.image.topics.partition(topic, index)?.leader
     }
 

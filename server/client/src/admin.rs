@@ -32,6 +32,7 @@ mod transactions;
 mod voters;
 
 pub(crate) use groups::commit_request;
+pub(crate) use sample::OFFSETS_TOPIC;
 
 pub use cluster::Cluster;
 pub use config_hints::ConfigHints;

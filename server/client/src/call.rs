@@ -202,6 +202,12 @@ impl Client {
         self.inner.local.as_ref()?.node.topic_name(id)
     }
 
+    /// Whether a broker may run Apache Kafka. Only a node knows that none does.
+    pub(crate) fn may_meet_kafka(&self) -> bool {
+        let local = self.inner.local.as_ref();
+        local.is_none_or(|local| local.node.has_kafka_brokers())
+    }
+
     pub(crate) fn routing(&self) -> &Routing {
         &self.inner.routing
     }

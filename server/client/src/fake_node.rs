@@ -70,6 +70,8 @@ pub(crate) struct State {
     pub(crate) failed_directory: Option<String>,
     /// A value that no record may have.
     pub(crate) forbidden_value: Option<Bytes>,
+    /// Plays Apache Kafka, whose coordinator skips the markers of partitions without a leader.
+    pub(crate) is_kafka: bool,
     producer_ids: i64,
 }
 
@@ -367,6 +369,10 @@ impl State {
 impl Dispatch for FakeNode {
     fn api_versions(&self) -> &[ApiVersionRange] {
         &self.versions
+    }
+
+    fn has_kafka_brokers(&self) -> bool {
+        self.state().is_kafka
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {

@@ -19,6 +19,7 @@
 mod delivery;
 mod groups;
 mod lane;
+mod markers;
 pub mod partitioner;
 mod session;
 #[cfg(test)]
@@ -75,6 +76,9 @@ pub struct ProducerOptions {
     pub buffer_bytes_max: usize,
     /// Whether to create unknown topics, if the cluster allows it.
     pub auto_create_topics: bool,
+    /// The topics that earlier producers of the same transactional id may have written to. Before a [`TransactionalProducer`]
+    /// starts, it writes any marker that Apache Kafka has lost there.
+    pub inherited_topics: Vec<TopicName>,
 }
 
 impl Default for ProducerOptions {
@@ -85,6 +89,7 @@ impl Default for ProducerOptions {
             delivery_wait_max: Duration::from_secs(30),
             buffer_bytes_max: 32 * 1024 * 1024,
             auto_create_topics: false,
+            inherited_topics: Vec::new(),
         }
     }
 }

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use model::{ErrorCode, PartitionIndex};
+use model::{ErrorCode, PartitionIndex, coordinator_partition};
 use protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnRequest;
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use protocol::{Request, Response, Text};
-
-use crate::routing::partition_for;
 
 /// The first OffsetFetch version that supports several groups.
 const OFFSET_FETCH_GROUPS_VERSION: i16 = 8;
@@ -40,12 +38,15 @@ pub fn split(request: Request, version: i16, partitions: i32) -> Targets {
                 transactions: vec![transaction.clone()],
                 ..Default::default()
             };
-            (partition_for(&transaction.transactional_id, partitions), part.into())
+            (
+                coordinator_partition(&transaction.transactional_id, partitions),
+                part.into(),
+            )
         });
         return Targets::Some(parts.collect());
     }
     if let Some(key) = key_of(&request, version) {
-        return Targets::Some(vec![(partition_for(key, partitions), request)]);
+        return Targets::Some(vec![(coordinator_partition(key, partitions), request)]);
     }
     match request {
         Request::OffsetFetch(mut request) => {
@@ -113,7 +114,7 @@ fn by_partition<Group, Part: Into<Request>>(
     let mut parts: BTreeMap<PartitionIndex, Vec<Group>> = BTreeMap::new();
     for group in groups {
         parts
-            .entry(partition_for(&id(&group), partitions))
+            .entry(coordinator_partition(&id(&group), partitions))
             .or_default()
             .push(group);
     }
@@ -188,7 +189,7 @@ mod tests {
                 request
                     .groups
                     .iter()
-                    .all(|group_id| partition_for(group_id, 5) == partition)
+                    .all(|group_id| coordinator_partition(group_id, 5) == partition)
             );
             let groups = request.groups.into_iter().map(|group_id| DescribedGroup {
                 group_id,

@@ -9,7 +9,6 @@
 pub mod fan_out;
 pub mod group;
 mod loader;
-pub mod routing;
 mod runner;
 pub mod shard;
 mod timers;

@@ -6,6 +6,7 @@
 mod arrivals;
 pub mod causes;
 pub mod checksum;
+mod coordinator_partition;
 pub mod epoch;
 pub mod error_code;
 mod gather;
@@ -18,6 +19,7 @@ pub mod spelling;
 pub mod time;
 
 pub use arrivals::{Arrival, Arrivals};
+pub use coordinator_partition::coordinator_partition;
 pub use epoch::{ControllerEpoch, LeaderEpoch, ProducerEpoch};
 pub use error_code::ErrorCode;
 pub use gather::Gather;

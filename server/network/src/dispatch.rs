@@ -79,6 +79,11 @@ pub trait Dispatch: Send + Sync + 'static {
         None
     }
 
+    /// Whether a broker of this node's cluster runs Apache Kafka.
+    fn has_kafka_brokers(&self) -> bool {
+        false
+    }
+
     /// The answer to a request that the caller may not make. [`Dispatch::dispatch`] asks this first.
     fn refusal(&self, caller: &CallContext, request: &Request, version: i16) -> Option<Answer> {
         let denial = self

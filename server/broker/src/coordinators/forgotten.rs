@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinator::routing::partition_for;
-use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, Offset, PartitionIndex, ProducerId};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, Offset, PartitionIndex, ProducerId, coordinator_partition};
 use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions_response::TransactionState;
 use protocol::messages::list_transactions_request::ListTransactionsRequest;
@@ -178,7 +177,7 @@ impl Coordinators {
 fn probe_ids(partitions: usize) -> Option<BTreeMap<PartitionIndex, Text>> {
     let count = i32::try_from(partitions).ok()?;
     let ids = (' '..='\u{d7ff}').take(partitions).map(|last| format!("p{last}"));
-    let ids = BTreeMap::from_iter(ids.map(|id| (partition_for(&id, count), Text::from(id))));
+    let ids = BTreeMap::from_iter(ids.map(|id| (coordinator_partition(&id, count), Text::from(id))));
     (ids.len() == partitions).then_some(ids)
 }
 

@@ -4,10 +4,9 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use coordinator::routing::partition_for;
 use coordinator::transaction::{NEEDS_PRODUCER_ID, STALE_CONNECTION, with_partition_codes};
 use coordinator::{TopicLookup, refusal};
-use model::ErrorCode;
+use model::{ErrorCode, coordinator_partition};
 use network::{Answer, RequestContext};
 use protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
@@ -86,7 +85,7 @@ async fn add_offsets(workers: &Workers, context: &RequestContext, request: &AddO
             v3_and_below_producer_epoch: request.producer_epoch,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
                 name: OFFSETS_TOPIC.into(),
-                partitions: vec![partition_for(&request.group_id, partitions).get()],
+                partitions: vec![coordinator_partition(&request.group_id, partitions).get()],
                 ..Default::default()
             }],
             ..Default::default()

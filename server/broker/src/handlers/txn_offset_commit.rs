@@ -6,11 +6,10 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use coordinator::routing::partition_for;
 use coordinator::transaction::STALE_CONNECTION;
 use coordinator::{Producer, TopicLookup, refusal};
-use model::ErrorCode;
 use model::record_batch::BatchHeader;
+use model::{ErrorCode, coordinator_partition};
 use network::{Answer, RequestContext};
 use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequest;
 use protocol::{Request, Response};
@@ -73,7 +72,7 @@ async fn verify(
         return Ok(None);
     }
     let partitions = view.partition_count(OFFSETS_TOPIC);
-    let index = partition_for(&request.group_id, partitions.ok_or(ErrorCode::NotCoordinator)?).get();
+    let index = coordinator_partition(&request.group_id, partitions.ok_or(ErrorCode::NotCoordinator)?).get();
     let partition = broker.leader(TopicKey::Name(OFFSETS_TOPIC), index, None);
     let partition = partition.or(Err(ErrorCode::NotCoordinator))?;
     let guard = partition.begin_verification(&BatchHeader {

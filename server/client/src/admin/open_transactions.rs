@@ -275,13 +275,28 @@ impl Client {
         if self.producer_open_since(context, partition, first_offset).await? != Some(producer) {
             return Err(not_found());
         }
-        // There is one attempt, because a repeated marker could hit a later transaction.
-        let (target, request) = (Target::LeaderOf(partition.clone()), abort_request(partition, &producer));
+        self.write_marker(context, partition, &producer, false).await
+    }
+
+    /// Ends a producer's open transaction in one partition. There is one attempt, because a repeated marker could hit a later
+    /// transaction.
+    pub(crate) async fn write_marker(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+        producer: &ActiveProducer,
+        commits: bool,
+    ) -> Result<(), Error> {
+        let (target, request) = (
+            Target::LeaderOf(partition.clone()),
+            marker_request(partition, producer, commits),
+        );
         let response = self.call(context, target.clone(), request.into()).await?;
         let response = answer_of!(response, WriteTxnMarkers);
         let topics = response.markers.iter().flat_map(|marker| &marker.topics);
         let row = topics.flat_map(|topic| &topic.partitions).next();
         let row = row.ok_or_else(|| Error::lacking(ApiKey::WriteTxnMarkers, format!("partition {partition}")))?;
+        let what = || format!("writing a transaction marker to {partition}");
         Error::check(row.error_code, None, what).inspect_err(|error| self.invalidate_route(&target, error))
     }
 
@@ -412,7 +427,7 @@ fn without_coordinator(transactions: &[OpenTransaction]) -> Vec<TopicPartition> 
     partitions.into_iter().collect()
 }
 
-fn abort_request(partition: &TopicPartition, producer: &ActiveProducer) -> WriteTxnMarkersRequest {
+fn marker_request(partition: &TopicPartition, producer: &ActiveProducer, commits: bool) -> WriteTxnMarkersRequest {
     let topic = WritableTxnMarkerTopic {
         name: Text::from(partition.topic.as_str()),
         partition_indexes: vec![partition.partition.get()],
@@ -421,7 +436,7 @@ fn abort_request(partition: &TopicPartition, producer: &ActiveProducer) -> Write
     let marker = WritableTxnMarker {
         producer_id: producer.id.get(),
         producer_epoch: producer.epoch.get(),
-        transaction_result: false,
+        transaction_result: commits,
         topics: vec![topic],
         // The leader refuses a lower epoch than that of the last marker. A higher one could fence the real coordinator.
         coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),

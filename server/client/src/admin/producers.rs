@@ -1,12 +1,14 @@
 //! The producers of a partition, as its leader sees them (KIP-664).
 
-use model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{BrokerId, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
 use protocol::ApiKey;
 use protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 use protocol::messages::describe_producers_response::ProducerState;
 
 use super::answer_of;
-use crate::topic_rows::by_topic;
+use crate::topic_rows::{by_topic, with_partitions};
 use crate::{CallContext, Client, Error, Target};
 
 /// An idempotent or transactional producer that has written to a partition.
@@ -46,6 +48,55 @@ impl Client {
             Ok(producers)
         })
         .await
+    }
+
+    /// Like [`Client::describe_producers`], with one attempt for each leader. Leaves out the partitions that do not exist.
+    pub(crate) async fn producers_of(
+        &self,
+        context: &CallContext,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<BTreeMap<TopicPartition, Vec<ActiveProducer>>, Error> {
+        let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
+        for partition in partitions {
+            match self.leader(context, partition).await {
+                Ok(leader) => by_leader.entry(leader).or_default().push(partition.clone()),
+                Err(error) if error.is_unknown_topic() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let mut found = BTreeMap::new();
+        for (leader, led) in by_leader {
+            let described = self.producers_at(context, leader, &led).await;
+            // The leaders may have changed.
+            let forget = |_: &Error| led.iter().for_each(|it| self.routing().forget_topic(&it.topic));
+            found.extend(described.inspect_err(forget)?);
+        }
+        Ok(found)
+    }
+
+    async fn producers_at(
+        &self,
+        context: &CallContext,
+        leader: BrokerId,
+        led: &[TopicPartition],
+    ) -> Result<Vec<(TopicPartition, Vec<ActiveProducer>)>, Error> {
+        let response = self.call(context, Target::Broker(leader), producers_request(led).into());
+        let (response, mut found) = (answer_of!(response.await?, DescribeProducers), Vec::new());
+        for topic in &response.topics {
+            for (partition, row) in with_partitions(&topic.name, &topic.partitions, |it| it.partition_index) {
+                Error::check(row.error_code, row.error_message.as_deref(), || {
+                    format!("describing the producers of {partition}")
+                })?;
+                found.push((
+                    partition,
+                    row.active_producers.iter().filter_map(producer_from).collect(),
+                ));
+            }
+        }
+        match found.len() < led.len() {
+            true => Err(Error::lacking(ApiKey::DescribeProducers, "a partition")),
+            false => Ok(found),
+        }
     }
 }
 

@@ -37,7 +37,7 @@ const EPOCHS_PER_PARTITION_MAX: usize = 32;
 /// A group that is further behind and still commits has records to read, or stops committing by the next sample.
 const MOVING_LAG_CHECKED_MAX: i64 = 16;
 const RETENTION_KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// What [`Client::sample_cluster`] found.
 #[derive(Clone, Debug, Default)]

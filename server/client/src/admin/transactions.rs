@@ -23,6 +23,7 @@ const STATE_TOPIC: &str = "__transaction_state";
 const ONGOING: &str = "Ongoing";
 const PREPARE_COMMIT: &str = "PrepareCommit";
 const COMPLETE_COMMIT: &str = "CompleteCommit";
+const COMPLETE_ABORT: &str = "CompleteAbort";
 /// The start of the names of the states in which the coordinator writes markers.
 const PREPARE: &str = "Prepare";
 
@@ -74,6 +75,15 @@ impl TransactionDescription {
     #[must_use]
     pub fn is_ending(&self) -> bool {
         self.state.starts_with(PREPARE)
+    }
+
+    /// Whether it has committed. `None` unless the coordinator counts it as complete.
+    pub(crate) fn has_committed(&self) -> Option<bool> {
+        match self.state.as_str() {
+            COMPLETE_COMMIT => Some(true),
+            COMPLETE_ABORT => Some(false),
+            _ => None,
+        }
     }
 
     #[must_use]

@@ -314,7 +314,9 @@ impl State {
             }
         }
         for (topic, index) in partitions {
-            self.log(&topic, index).append_marker(identity, commits);
+            if !self.is_kafka || self.topics[topic.as_str()].leader >= 0 {
+                self.log(&topic, index).append_marker(identity, commits);
+            }
         }
     }
 
@@ -361,6 +363,7 @@ impl State {
         let mut response = DescribeProducersResponse::default();
         for topic in &request.topics {
             let mut partitions = Vec::new();
+            let refusal = (self.topics[topic.name.as_str()].leader < 0).then_some(ErrorCode::NotLeaderOrFollower);
             for index in &topic.partition_indexes {
                 let log = &*self.log(&topic.name, *index);
                 let rows = log.epochs.iter().map(|(id, epoch)| ProducerState {
@@ -375,6 +378,7 @@ impl State {
                 partitions.push(PartitionResponse {
                     partition_index: *index,
                     active_producers: rows.collect(),
+                    error_code: code(refusal),
                     ..Default::default()
                 });
             }

@@ -7,14 +7,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::ErrorCode;
+use model::{ErrorCode, TopicName};
 use protocol::messages::api_versions_request::ApiVersionsRequest;
 use protocol::messages::end_txn_request::EndTxnRequest;
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::{ApiKey, Request, Text};
+use tokio::runtime::Handle;
 use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
 
 use super::delivery::Identity;
+use super::markers::{Ending, Markers};
 use crate::admin::answer_of;
 use crate::clock::wire_millis;
 use crate::retry::{Retry, retrying};
@@ -24,6 +27,11 @@ const TRANSACTION_FEATURE: &str = "transaction.version";
 const FEATURE_LEVEL_V2: i16 = 2;
 /// The version of AddPartitionsToTxn with which leaders verify a batch.
 const FIRST_VERIFYING_VERSION: i16 = 4;
+/// The pauses between two questions about the markers.
+const MARKERS_PAUSE_FIRST: Duration = Duration::from_millis(1);
+const MARKERS_PAUSE_MAX: Duration = Duration::from_millis(16);
+/// How long a lost marker waits for its partition to get a leader.
+const LOST_MARKER_WAIT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How the cluster runs transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,6 +62,7 @@ pub(super) struct Session {
     pub(super) context: CallContext,
     pub(super) transactional_id: Arc<str>,
     pub(super) protocol: Protocol,
+    pub(super) markers: Markers,
     timeout: Duration,
     epoch: Mutex<Epoch>,
 }
@@ -72,10 +81,18 @@ impl Session {
         context: CallContext,
         transactional_id: Arc<str>,
         timeout: Duration,
+        inherited_topics: &[TopicName],
     ) -> Result<Self, Error> {
         let wait = client.options().call_wait_max;
         let protocol = retrying(wait, || find_protocol(&client, &context, &transactional_id)).await?;
-        let identity = retrying(wait, || init(&client, &context, &transactional_id, timeout, None)).await?;
+        let markers = Markers::new(client.clone(), context.clone());
+        let take_over = || async {
+            if protocol == Protocol::V2 {
+                markers.inherit(&transactional_id, inherited_topics).await?;
+            }
+            init(&client, &context, &transactional_id, timeout, None).await
+        };
+        let identity = retrying(wait, take_over).await?;
         let epoch = Epoch {
             identity,
             must_abort: false,
@@ -86,6 +103,7 @@ impl Session {
             context,
             transactional_id,
             protocol,
+            markers,
             timeout,
             epoch: Mutex::new(epoch),
         })
@@ -113,7 +131,7 @@ impl Session {
         loop {
             let error = match self.end(epoch.identity, true).await {
                 Ok(next) => {
-                    epoch.identity = next;
+                    self.note_end(&mut epoch, next, true);
                     epoch.must_raise = self.protocol != Protocol::V2 && (raises || *may_have_arrived);
                     return Ok(());
                 }
@@ -140,19 +158,76 @@ impl Session {
         self.settle(&mut epoch).await.map(drop)
     }
 
+    /// Returns when the last transaction has its marker in every partition.
+    pub(super) async fn await_markers(&self) -> Result<(), Error> {
+        match self.markers.has_unconfirmed() {
+            true => self.identity().await.map(drop),
+            false => self.await_coordinator().await,
+        }
+    }
+
+    /// Writes any marker that the last transaction lacks, even if its producer is never used again.
+    pub(super) fn confirm_in_background(self: &Arc<Self>) {
+        // A producer can be dropped after its runtime.
+        let (true, Ok(runtime)) = (self.markers.has_unconfirmed(), Handle::try_current()) else {
+            return;
+        };
+        let (session, mut retry) = (self.clone(), Retry::within(LOST_MARKER_WAIT_MAX));
+        runtime.spawn(async move {
+            loop {
+                let confirmed = session.confirm_markers(&*session.epoch.lock().await).await;
+                if confirmed.is_ok() || !retry.pause().await {
+                    return;
+                }
+            }
+        });
+    }
+
+    /// The lock on the epoch keeps the next transaction from beginning meanwhile.
+    async fn confirm_markers(&self, _locked: &Epoch) -> Result<(), Error> {
+        if self.markers.has_unconfirmed() {
+            self.await_coordinator().await?;
+        }
+        self.markers.confirm().await
+    }
+
+    /// Returns when the coordinator has no markers left to write.
+    async fn await_coordinator(&self) -> Result<(), Error> {
+        let (client, id, mut pause) = (&self.client, &*self.transactional_id, MARKERS_PAUSE_FIRST);
+        let (start, waited) = (Instant::now(), client.options().call_wait_max);
+        while start.elapsed() < waited {
+            sleep(pause).await;
+            if !client.describe_transaction(&self.context, id).await?.is_ending() {
+                return Ok(());
+            }
+            pause = (pause * 2).min(MARKERS_PAUSE_MAX);
+        }
+        let what = format!("waiting for the partitions of {id} to accept its markers");
+        Err(Error::Timeout { what, waited })
+    }
+
+    fn note_end(&self, epoch: &mut Epoch, next: Identity, has_committed: bool) {
+        let writer = std::mem::replace(&mut epoch.identity, next);
+        self.markers.note_end(Ending { writer, has_committed });
+    }
+
     async fn settle(&self, epoch: &mut Epoch) -> Result<Identity, Error> {
         let wait = self.client.options().call_wait_max;
         if epoch.must_abort {
             let identity = epoch.identity;
             match retrying(wait, || self.end(identity, false)).await {
-                Ok(next) => epoch.identity = next,
+                Ok(next) => self.note_end(epoch, next, false),
                 // None of the transaction's requests has reached the coordinator.
                 Err(error) if error.code() == ErrorCode::InvalidTxnState => epoch.must_raise = true,
                 Err(error) => return Err(error),
             }
             epoch.must_abort = false;
         }
+        if self.markers.has_unconfirmed() {
+            retrying(wait, || self.confirm_markers(epoch)).await?;
+        }
         if epoch.must_raise {
+            self.markers.forget_written();
             let current = Some(epoch.identity);
             let raise = || {
                 init(

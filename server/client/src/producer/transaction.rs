@@ -207,6 +207,7 @@ impl Transaction {
     pub(super) fn include<'a>(&'a self, partition: &'a TopicPartition) -> Boxed<'a, Result<Identity, Error>> {
         Box::pin(async move {
             let identity = self.session.identity().await?;
+            self.session.markers.admit(partition, identity).await?;
             if self.session.protocol == Protocol::V2 {
                 return Ok(identity);
             }
@@ -300,6 +301,7 @@ impl Transaction {
         commit: &Commit,
     ) -> Result<(), Error> {
         let (client, identity) = (&self.session.client, self.session.identity().await?);
+        self.session.markers.admit_offsets(group, identity).await?;
         let wait = client.options().call_wait_max;
         let check = |target: &Target, code: i16| {
             Error::check(code, None, || {

@@ -114,7 +114,8 @@ impl TransactionalProducer {
                     "a transactional id must have 1 to {ID_BYTES_MAX} bytes"
                 )));
             }
-            let session = Session::start(client.clone(), context.clone(), id, timeout).await?;
+            let session =
+                Session::start(client.clone(), context.clone(), id, timeout, &options.inherited_topics).await?;
             let current = Arc::new(CurrentTransaction::new(Arc::new(session)));
             Ok(TransactionalProducer {
                 producer: Producer::build(client, context, options, Some(current.clone())),
@@ -216,6 +217,14 @@ impl TransactionalProducer {
         })
     }
 
+    /// Returns when readers can see how the last transaction has ended, in all its partitions.
+    ///
+    /// # Errors
+    /// If one of them accepts no writes, or the coordinator does not answer.
+    pub fn await_markers(&self) -> Boxed<'_, Result<(), Error>> {
+        Box::pin(async move { self.current.get().session.await_markers().await })
+    }
+
     /// Aborts the transaction. Writes that are still under way fail, or are aborted with it.
     ///
     /// # Errors
@@ -255,6 +264,7 @@ impl TransactionalProducer {
         let evicts = self.has_too_many_lanes();
         let raises = evicts || transaction.traces().has_unanswered_requests;
         let Err(error) = transaction.session.commit(raises, &mut may_have_arrived).await else {
+            transaction.session.confirm_in_background();
             self.begin_next(evicts);
             return Ok(());
         };
@@ -323,8 +333,11 @@ impl TransactionalProducer {
 
 impl Drop for TransactionalProducer {
     fn drop(&mut self) {
+        let transaction = self.current.get();
         // Clones of the producer must not write records that nobody can commit.
-        self.current.get().fail(&abandoned("its producer is closed"));
+        transaction.fail(&abandoned("its producer is closed"));
+        // An abort may have been cancelled or have failed before it found its markers.
+        transaction.session.confirm_in_background();
     }
 }
 

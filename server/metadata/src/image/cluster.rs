@@ -88,6 +88,13 @@ impl BrokerRegistration {
         self.takes_markers
     }
 
+    /// Whether the broker runs Apache Kafka. Only those support a level of this feature above 0.
+    #[must_use]
+    pub fn is_kafka(&self) -> bool {
+        let mut features = self.features.iter();
+        features.any(|it| &*it.feature == FeaturesImage::STREAMS && it.greatest > 0)
+    }
+
     /// Whether it may lead and be in sync.
     #[must_use]
     pub fn is_active(&self) -> bool {

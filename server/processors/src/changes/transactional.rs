@@ -94,6 +94,9 @@ pub(super) async fn append(
 async fn start(client: &Client, worker: BrokerId, timeout: Duration) -> Result<TransactionalProducer, client::Error> {
     let options = ProducerOptions {
         delivery_wait_max: DELIVERY_WAIT_MAX,
+        inherited_topics: [InternalTopic::Modules, InternalTopic::Deployments]
+            .map(|it| it.partition().topic)
+            .into(),
         ..ProducerOptions::default()
     };
     let id = format!("millstream-changes-{worker}");

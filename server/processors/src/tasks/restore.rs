@@ -314,6 +314,9 @@ impl Job {
         let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
         if fetched.next == position {
             return Err(Halt::Again(match fetched.is_held_back() {
+                true if *partition != self.changelog => {
+                    format!("{partition} has an open transaction at offset {position}")
+                }
                 true => format!(
                     "{partition} has an open transaction at offset {position}; if `kafka-transactions find-hanging` lists it, \
                      replay the {}",

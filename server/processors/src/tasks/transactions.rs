@@ -15,11 +15,11 @@
 use std::time::Duration;
 
 use client::conditional::{Append, ConditionalBatch};
-use client::{BatchOutcome, EncodedBatch, Producer, TransactionalProducer};
+use client::{BatchOutcome, EncodedBatch, Producer, ProducerOptions, TransactionalProducer};
 use model::causes::describe;
 use plugin::logs::Level;
 use plugin::running::TaskPhase;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::debug;
 
 use super::run::{Halt, Job};
@@ -31,10 +31,6 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 const ABORT_WAIT_MAX: Duration = Duration::from_secs(10);
 /// After this, the status says what the task waits for.
 const SILENT_WAIT_MAX: Duration = Duration::from_secs(5);
-const MARKERS_WAIT_MAX: Duration = Duration::from_secs(30);
-/// The pauses between two questions about the markers.
-const MARKERS_PAUSE_FIRST: Duration = Duration::from_millis(1);
-const MARKERS_PAUSE_MAX: Duration = Duration::from_millis(16);
 
 pub(super) struct Transactions {
     producer: TransactionalProducer,
@@ -64,7 +60,14 @@ impl Job {
         self.check_assigned()?;
         let (client, context) = (self.parts.client.clone(), self.parts.context.clone());
         let id = self.name.transactional_id(self.partition());
-        let mut starting = TransactionalProducer::init(client, context, producer_options(), &id, TRANSACTION_TIMEOUT);
+        let written = self.deployment.written_topics().map(|(_, topic)| topic.clone());
+        let options = ProducerOptions {
+            inherited_topics: written
+                .chain([self.name.dead_letter_topic(), self.changelog.topic.clone()])
+                .collect(),
+            ..producer_options()
+        };
+        let mut starting = TransactionalProducer::init(client, context, options, &id, TRANSACTION_TIMEOUT);
         let started = match timeout(SILENT_WAIT_MAX, &mut starting).await {
             Ok(started) => started,
             Err(_) => {
@@ -126,30 +129,15 @@ impl Job {
         let committed = transactions.producer.commit().await;
         committed.map_err(|error| Halt::Again(format!("cannot commit: {}", describe(&error))))?;
         transactions.is_open = false;
-        let id = self.name.transactional_id(self.partition());
-        let reason = match timeout(MARKERS_WAIT_MAX, self.await_markers(&id)).await {
-            Ok(Ok(())) => {
-                // If a marker was written twice, the next commit is refused and the task restores.
-                self.changelog_end = self.changelog_end.plus(1);
-                return Ok(());
-            }
-            Ok(Err(error)) => describe(&error),
-            Err(_) => "one of its partitions accepts no writes".to_owned(),
-        };
-        Err(Halt::Again(format!(
-            "the transaction of {id} does not complete: {reason}"
-        )))
-    }
-
-    async fn await_markers(&self, id: &str) -> Result<(), client::Error> {
-        let (client, context, mut pause) = (&self.parts.client, &self.parts.context, MARKERS_PAUSE_FIRST);
-        loop {
-            sleep(pause).await;
-            if !client.describe_transaction(context, id).await?.is_ending() {
-                return Ok(());
-            }
-            pause = (pause * 2).min(MARKERS_PAUSE_MAX);
+        if let Err(error) = transactions.producer.await_markers().await {
+            return Err(Halt::Again(format!(
+                "the last transaction does not complete: {}",
+                describe(&error)
+            )));
         }
+        // If a marker was written twice, the next commit is refused and the task restores.
+        self.changelog_end = self.changelog_end.plus(1);
+        Ok(())
     }
 
     /// Gives up the transactional id, and aborts the open transaction. One whose commit was requested may still commit. The

@@ -455,3 +455,5 @@ async fn an_encoded_batch_stays_out_of_a_recreated_topic() {
     );
     assert_eq!(node.asked(ApiKey::Produce), 0);
 }
+
+mod lost_markers;

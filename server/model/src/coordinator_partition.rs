@@ -1,6 +1,6 @@
 //! Maps a key to the internal topic partition that coordinates it.
 
-use model::PartitionIndex;
+use crate::PartitionIndex;
 
 /// Returns the partition of a group in `__consumer_offsets`, or of a transactional id in `__transaction_state`: the absolute
 /// value of Java's `String.hashCode` (0 for `i32::MIN`), modulo the partition count.
@@ -8,7 +8,7 @@ use model::PartitionIndex;
 /// # Panics
 /// If `partitions` is not positive.
 #[must_use]
-pub fn partition_for(key: &str, partitions: i32) -> PartitionIndex {
+pub fn coordinator_partition(key: &str, partitions: i32) -> PartitionIndex {
     assert!(partitions > 0, "an internal topic has partitions");
     let hash = key
         .encode_utf16()
@@ -24,7 +24,7 @@ mod tests {
     #[test]
     fn groups_go_to_the_partition_that_kafka_chooses() {
         for (group, partition) in GOLDEN {
-            assert_eq!(partition_for(group, 50).get(), *partition, "{group}");
+            assert_eq!(coordinator_partition(group, 50).get(), *partition, "{group}");
         }
     }
 
