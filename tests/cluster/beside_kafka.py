@@ -154,8 +154,8 @@ FORWARDED_APIS = {
     57: "UpdateFeatures", 64: "UnregisterBroker", 80: "AddRaftVoter", 81: "RemoveRaftVoter", 94: "UnregisterController",
 }  # fmt: skip
 MISSING_APIS = {
-    "CreateAcls", "DeleteAcls", "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken",
-    "AlterConfigs", "AlterClientQuotas", "AlterUserScramCredentials", "UnregisterController",
+    "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken",
+    "AlterConfigs", "AlterClientQuotas", "UnregisterController",
 }  # fmt: skip
 
 

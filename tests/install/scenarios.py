@@ -14,7 +14,7 @@ from container_file import Image
 from debian_root import Root
 from isolation import SCRATCH, run
 from manual import Page
-from tutorials import cluster, readme
+from tutorials import cluster, readme, security
 from usage import listening, passed, running, succeeds
 
 UNIT = "/usr/lib/systemd/system/millstream.service"
@@ -189,5 +189,6 @@ def check_files(root, prefix):
 if __name__ == "__main__":
     isolation.enter()
     run("ip", "link", "set", "lo", "up")
-    scenarios = {scenario.__name__: scenario for scenario in (archive, deb, container, systemd, cargo, readme, cluster)}
+    functions = (archive, deb, container, systemd, cargo, readme, cluster, security)
+    scenarios = {scenario.__name__: scenario for scenario in functions}
     scenarios[sys.argv[1]](pathlib.Path(sys.argv[2]))

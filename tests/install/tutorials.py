@@ -12,6 +12,16 @@ from manual import Page, Shell
 from usage import http, passed, wait_for
 
 NODES = (1, 2, 3)
+SHOP_PIPELINE = """
+topics:
+  shop-in: { partitions: 1 }
+pipelines:
+  shop-double:
+    from: shop-in
+    steps:
+      - map: value * 2
+    to: shop-out
+"""
 
 
 def new_shell(name):
@@ -71,6 +81,40 @@ def readme(_):
         passed("`millstream demo`, `make run` and `make cluster` produce results and stop on Ctrl-C")
         assert shell.run(f"MAKEFLAGS=ns CARGO=cargo {page.take('make test')}") == "cargo xtask ci\n"
         passed("`make test` would run CI")
+
+
+def security(_):
+    with new_shell("security") as shell, Page("docs/security.md", shell) as page:
+        page.run("security init")
+        page.run("export")
+        with foreground(shell, page.take("millstream serve")):
+            page.run("topic create")
+            page.run("topic produce")
+            assert shell.run("millstream topic consume orders --exit") == "hello\n"
+            passed("`security init` configures a node at which its super user writes and reads")
+
+            for text in ("user set", "allow billing"):
+                page.run(text)
+            assert "orders" in page.run("acl list")
+            settings = page.block("sasl.username")
+            password = (shell.directory / "billing.password").read_text().strip()
+            (shell.directory / "billing.properties").write_text(settings.replace("PASSWORD", password))
+            as_billing = "millstream --command-config billing.properties"
+            assert shell.run(f"{as_billing} topic consume orders --group billing -n 1") == "hello\n"
+            shell.run(f"echo denied | {as_billing} topic produce orders", code=1)
+            assert "hello" in page.run("curl")
+            assert "unauthenticated" in shell.run("curl --cacert secure/ca.pem https://localhost:8080/metrics", code=22)
+            passed("a consumer reads over Kafka and HTTPS, and cannot write")
+
+            page.run("allow shop")
+            password = shell.run("millstream user set shop").strip()
+            settings = settings.replace("billing", "shop").replace("PASSWORD", password)
+            (shell.directory / "shop.properties").write_text(settings)
+            (shell.directory / "shop.yaml").write_text(SHOP_PIPELINE)
+            shell.run("export MILLSTREAM_COMMAND_CONFIG=shop.properties MILLSTREAM_URL=https://localhost:8080")
+            shell.run("millstream apply shop.yaml && echo 21 | millstream topic produce shop-in")
+            assert shell.run("millstream topic consume shop-out -n 1") == "42\n"
+            passed("an ACL for a prefix is enough to run a pipeline")
 
 
 def cluster(_):

@@ -4,10 +4,11 @@
 
 use std::sync::{Arc, Mutex};
 
+use ::metadata::security_description;
 use client::admin::NodeReport;
 use coordinator::TopicLookup;
 use model::Uuid;
-use network::dispatch::produce_each;
+use network::dispatch::{LOGIN_APIS, authorized, produce_each};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
@@ -55,7 +56,8 @@ impl BrokerDispatch {
             plain(ApiKey::WriteTxnMarkers, write_txn_markers::VERSIONS),
         ];
         let of_coordinators = groups::VERSIONS.into_iter().chain(transactions::VERSIONS);
-        versions.extend(of_coordinators.map(|(api_key, range)| plain(api_key, range)));
+        let others = of_coordinators.chain(security_description::VERSIONS).chain(LOGIN_APIS);
+        versions.extend(others.map(|(api_key, range)| plain(api_key, range)));
         versions.extend(
             ::metadata::FORWARDED_APIS
                 .iter()
@@ -89,25 +91,19 @@ impl Dispatch for BrokerDispatch {
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
-        if let Some(refusal) = self.refusal(&context.caller, &request, context.api_version) {
-            return Box::pin(std::future::ready(refusal));
-        }
-        match request {
+        authorized(self, context, request, |node, context, request| match request {
             Request::Produce(request) => Box::pin(async move {
-                let answer = produce::handle(&self.workers, vec![(context, request)]).await.pop();
+                let answer = produce::handle(&node.workers, vec![(context, request)]).await.pop();
                 answer.expect("each request has a response")
             }),
-            request => Box::pin(async move { self.answer(&context, request).await }),
-        }
+            request => Box::pin(async move { node.answer(&context, request).await }),
+        })
     }
 
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
+        let (authorizer, names) = (self.authorizer(), |id| self.topic_name(id));
         let is_refused = |(context, request): &(RequestContext, ProduceRequest)| {
-            let caller = &context.caller;
-            !self.authorizer().allows_all(caller)
-                && self
-                    .refusal(caller, &request.clone().into(), context.api_version)
-                    .is_some()
+            !authorizer.allows_produce(&context.caller, request, &names)
         };
         if requests.iter().any(is_refused) {
             return produce_each(self, requests);
@@ -148,6 +144,14 @@ impl BrokerDispatch {
                 Box::pin(describe_log_dirs::handle(broker, &self.report, request)).await
             }
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
+            Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) | Request::DescribeClientQuotas(_) => {
+                let has_authorizer = self.authorizer().has_policy();
+                let response =
+                    security_description::answer(&request, context.api_version, &broker.view().image, has_authorizer);
+                response.map_or(Answer::Close, Answer::now)
+            }
+            // A connection answers these itself.
+            Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => Answer::Close,
             request if forwarded::is_forwarded(&request) => Box::pin(forwarded::handle(broker, context, request)).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.
             request => Box::pin(groups::handle(workers, context, request)).await,

@@ -10,7 +10,6 @@ use std::time::Duration;
 use metadata::image::TopicImage;
 use metadata::{Image, mark_millstream_broker};
 use model::{ErrorCode, Uuid};
-use network::Connector;
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
@@ -144,7 +143,7 @@ async fn check_duplicate(broker: &Broker, waited: Duration) -> Result<(), Regist
     let address = peers::address(endpoint);
     let connected = timeout(
         DUPLICATE_WAIT_MAX,
-        Connector::new(&broker.id().to_string()).peer(&address),
+        broker.connector.named(&broker.id().to_string()).peer(&address),
     )
     .await;
     // A new controller starts all sessions again, so one session timeout is not proof enough.

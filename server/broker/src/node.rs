@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
 use metadata::image::{ConfigResource, Image, texts};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
+use network::Connector;
 use security::Authorizer;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -36,6 +37,8 @@ pub struct BrokerParts {
     pub settings: BrokerSettings,
     pub controller: ControllerClient,
     pub authorizer: Authorizer,
+    /// TLS and the login for connections to other brokers.
+    pub connector: Connector,
     pub directories: Arc<LogDirectories>,
 }
 
@@ -48,6 +51,9 @@ pub struct Broker {
     settings: ArcSwap<BrokerSettings>,
     controller: ControllerClient,
     authorizer: Authorizer,
+    pub(crate) connector: Connector,
+    /// See [`security::ForwardingKeys`].
+    pub(crate) forwarding_secret: [u8; 32],
     directories: Arc<LogDirectories>,
     partitions: Partitions,
     faults: Faults,
@@ -67,6 +73,8 @@ impl Broker {
             settings: ArcSwap::from_pointee(parts.settings),
             controller: parts.controller,
             authorizer: parts.authorizer,
+            connector: parts.connector,
+            forwarding_secret: tls::random(),
             directories: parts.directories,
             partitions: Partitions::default(),
             faults: Faults::default(),

@@ -64,7 +64,7 @@ pub(crate) async fn connect(broker: &Broker, to: BrokerId, purpose: &str) -> Res
 }
 
 fn connector(broker: &Broker, purpose: &str) -> Connector {
-    Connector::new(&format!("broker-{}-{purpose}", broker.id()))
+    broker.connector.named(&format!("broker-{}-{purpose}", broker.id()))
 }
 
 fn address_of(broker: &Broker, to: BrokerId) -> Result<String, PeerError> {

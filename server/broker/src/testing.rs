@@ -262,6 +262,7 @@ pub(crate) fn broker(log: &Path) -> Arc<Broker> {
         settings,
         controller: ControllerClient::new(Arc::new(Controller)),
         authorizer: security::Authorizer::OPEN,
+        connector: network::Connector::default(),
         directories: Arc::new(LogDirectories::new(vec![opened], Duration::ZERO).unwrap()),
     })
 }

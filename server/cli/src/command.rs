@@ -3,11 +3,12 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{cluster, config, group, health, pipeline, topic, transaction, wasm};
+use crate::{acl, cluster, config, group, health, pipeline, topic, transaction, user, wasm};
 
 /// A parsed command.
 #[derive(Debug)]
 pub enum Command {
+    Acl(acl::Verb),
     Apply(pipeline::ApplyArgs),
     Cluster(cluster::Verb),
     Config(config::Verb),
@@ -17,6 +18,7 @@ pub enum Command {
     Plan(pipeline::PlanArgs),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
+    User(user::Verb),
     Wasm(wasm::WasmArgs),
 }
 
@@ -24,6 +26,7 @@ impl Command {
     /// The future is boxed so that this crate compiles it. The caller would compile the body of an `async fn`.
     pub fn run(self, options: &ClusterArgs) -> Pin<Box<dyn Future<Output = anyhow::Result<()>> + '_>> {
         match self {
+            Command::Acl(verb) => Box::pin(acl::run(options, verb)),
             Command::Apply(args) => Box::pin(pipeline::apply(options, args)),
             Command::Cluster(verb) => Box::pin(cluster::run(options, verb)),
             Command::Config(verb) => Box::pin(config::run(options, verb)),
@@ -33,6 +36,7 @@ impl Command {
             Command::Plan(args) => Box::pin(pipeline::plan(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),
+            Command::User(verb) => Box::pin(user::run(options, verb)),
             Command::Wasm(args) => Box::pin(wasm::run(options, args)),
         }
     }

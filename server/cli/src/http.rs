@@ -7,21 +7,21 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use clap::Args;
-use client::Connector;
 use client::http::Connection;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT, CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
+use model::ErrorCode;
 use serde_json::Value;
 
-use crate::options::{CLIENT_ID, ClusterArgs, Session};
+use crate::credentials::Credentials;
+use crate::options::{ClusterArgs, Session};
 
 /// Maximum size of a response body.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of errors shown from one problem document.
 const ERRORS_SHOWN_MAX: usize = 5;
-const PORT_DEFAULT: u16 = 80;
 const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
 /// HTTP connection options.
@@ -43,9 +43,21 @@ async fn url_of(Session { client, context }: &Session, bootstrap: &[String]) -> 
     let mut brokers = client.describe_cluster(context).await?.brokers;
     brokers.sort_by_key(|node| !bootstrap.contains(&node.address()));
     for node in brokers {
-        // Another broker may answer if this one does not.
-        if let Some(address) = client.http_addresses(context, &node).await.unwrap_or_default().first() {
-            return base_url(&format!("http://{address}")).map_err(anyhow::Error::msg);
+        let addresses = match client.http_addresses(context, &node).await {
+            Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => anyhow::bail!(
+                "finding the HTTP API needs DescribeConfigs on the cluster; give its URL with --http or MILLSTREAM_URL"
+            ),
+            // Another broker may answer if this one does not.
+            found => found.unwrap_or_default(),
+        };
+        if let Some(address) = addresses.first() {
+            // A certificate names the broker's host.
+            let url = match (address.has_tls, node.host.contains(':')) {
+                (false, _) => format!("http://{}", address.socket),
+                (true, true) => format!("https://{}", address.socket),
+                (true, false) => format!("https://{}:{}", node.host, address.socket.port()),
+            };
+            return base_url(&url).map_err(anyhow::Error::msg);
         }
     }
     anyhow::bail!(
@@ -97,11 +109,16 @@ fn compile_time(payload: &Payload) -> Duration {
 pub(crate) struct HttpClient {
     url: Uri,
     timeout: Duration,
+    credentials: Credentials,
 }
 
 impl HttpClient {
     pub(crate) fn new(url: Uri, timeout: Duration) -> Self {
-        HttpClient { url, timeout }
+        HttpClient {
+            url,
+            timeout,
+            credentials: Credentials::default(),
+        }
     }
 
     /// Uses `url`, or else a broker of `--bootstrap` if that option is given.
@@ -113,7 +130,11 @@ impl HttpClient {
             None if cluster.is_chosen() => url_of(&cluster.connect().await?, &cluster.bootstrap).await?,
             None => Uri::from_static(URL_DEFAULT),
         };
-        let api = HttpClient::new(url, Duration::from_secs(cluster.timeout));
+        let api = HttpClient {
+            url,
+            timeout: Duration::from_secs(cluster.timeout),
+            credentials: cluster.credentials.clone(),
+        };
         if is_inherited && cluster.is_bootstrap_given {
             api.check_cluster(cluster).await?;
         }
@@ -135,7 +156,10 @@ impl HttpClient {
     }
 
     pub(crate) fn waiting_longer(self, more: Duration) -> Self {
-        HttpClient::new(self.url, self.timeout.saturating_add(more))
+        HttpClient {
+            timeout: self.timeout.saturating_add(more),
+            ..self
+        }
     }
 
     pub(crate) fn url(&self) -> &Uri {
@@ -213,8 +237,13 @@ impl HttpClient {
     ) -> anyhow::Result<Response<Incoming>> {
         let authority = self.url.authority().context("the URL has no host")?;
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');
-        let address = (host, authority.port_u16().unwrap_or(PORT_DEFAULT));
-        let opened = Connection::open(&Connector::new(CLIENT_ID), address).await;
+        let default_port = if self.url.scheme_str() == Some("https") {
+            443
+        } else {
+            80
+        };
+        let (connector, authorization) = self.credentials.to_http(&self.url)?;
+        let opened = Connection::open(&connector, (host, authority.port_u16().unwrap_or(default_port)), host).await;
         let mut connection = opened.map_err(|cause| HttpError::Connect {
             url: self.url.to_string(),
             cause,
@@ -234,6 +263,9 @@ impl HttpClient {
             .header(USER_AGENT, concat!("millstream/", env!("CARGO_PKG_VERSION")))
             .header(ACCEPT, accept)
             .header(CONTENT_TYPE, content_type);
+        let request = authorization
+            .into_iter()
+            .fold(request, |request, value| request.header(AUTHORIZATION, value));
         let request = request.body(body).context("building the request")?;
         let response = connection.send(request).await.context("waiting for the response")?;
         let status = response.status();
@@ -242,6 +274,9 @@ impl HttpClient {
         }
         let body = collect(response).await.unwrap_or_default();
         let summary = refusal(status, &body);
+        if status == StatusCode::UNAUTHORIZED {
+            return Err(HttpError::Refused(format!("{summary}; this command logs in with --command-config")).into());
+        }
         if status == StatusCode::NOT_FOUND {
             return Err(HttpError::NotFound(summary).into());
         }
@@ -276,12 +311,12 @@ pub(crate) fn percent_encoded(text: &str) -> String {
     encoded.collect()
 }
 
-/// Parses a base URL: plain HTTP, a host, and optionally the path prefix of a reverse proxy.
+/// Parses a base URL: a scheme, a host, and optionally the path prefix of a reverse proxy.
 pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
     let url: Uri = text.parse().map_err(|error| format!("invalid URL: {error}"))?;
     match url.scheme_str() {
-        Some("http") => {}
-        Some(other) => return Err(format!("{other}:// is not supported, only http://")),
+        Some("http" | "https") => {}
+        Some(other) => return Err(format!("{other}:// is not supported, only http:// and https://")),
         None => return Err("expected http://HOST:PORT".to_owned()),
     }
     if url.query().is_some() {
@@ -348,10 +383,10 @@ mod tests {
     }
 
     #[test]
-    fn only_plain_http_urls_are_accepted() {
-        assert_eq!(base_url("http://a/b").unwrap().path(), "/b");
+    fn only_http_and_https_urls_are_accepted() {
+        assert_eq!(base_url("https://a/b").unwrap().path(), "/b");
         assert_eq!(base_url("http://[::1]:80/").unwrap().host(), Some("[::1]"));
-        for bad in ["", "localhost:8080", "https://a", "http://a/?b", "http://"] {
+        for bad in ["", "localhost:8080", "ftp://a", "http://a/?b", "http://"] {
             assert!(base_url(bad).is_err(), "{bad}");
         }
     }

@@ -2,10 +2,12 @@
 //!
 //! A release build does not optimise this crate. Code that runs for every record belongs in `millstream::commands`.
 
+pub mod acl;
 pub mod cluster;
 mod command;
 pub mod completions;
 pub mod config;
+mod credentials;
 pub mod demo;
 mod digest;
 mod duration;
@@ -18,11 +20,13 @@ pub mod offset_argument;
 pub mod options;
 pub mod output;
 pub mod pipeline;
+pub mod security;
 mod size;
 pub mod stop;
 pub mod time;
 pub mod topic;
 pub mod transaction;
+pub mod user;
 pub mod wasm;
 
 pub use command::Command;

@@ -1,14 +1,16 @@
 //! The options that commands share.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use client::{CallContext, Client, Isolation, Options};
 
+use crate::credentials::Credentials;
 use crate::duration::duration_ms;
 
-pub(crate) const CLIENT_ID: &str = "millstream-cli";
+const CLIENT_ID: &str = "millstream-cli";
 const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 const TIMEOUT_SECONDS_MAX: u64 = 3600;
 
@@ -30,6 +32,11 @@ pub struct ClusterArgs {
     /// Timeout for each operation, in seconds or with a unit, such as 2m.
     #[arg(long, global = true, value_name = "SECONDS", default_value = "30", value_parser = timeout_seconds)]
     pub timeout: u64,
+    /// Properties file with the TLS and SASL settings of a Java or librdkafka client.
+    #[arg(long, global = true, value_name = "FILE", env = "MILLSTREAM_COMMAND_CONFIG")]
+    command_config: Option<PathBuf>,
+    #[arg(skip)]
+    pub credentials: Credentials,
     /// Whether `--bootstrap` is on the command line.
     #[arg(skip)]
     pub is_bootstrap_given: bool,
@@ -44,14 +51,29 @@ fn timeout_seconds(text: &str) -> Result<u64, String> {
 }
 
 impl ClusterArgs {
-    /// Whether the option or its variable has chosen a cluster.
+    /// Reads `--command-config`. Its `bootstrap.servers` replaces the default.
+    pub fn read_command_config(&mut self) -> anyhow::Result<()> {
+        let Some(path) = &self.command_config else {
+            return Ok(());
+        };
+        let (credentials, servers) =
+            Credentials::read(path).with_context(|| format!("cannot use {}", path.display()))?;
+        if !servers.is_empty() && !self.is_bootstrap_given && self.bootstrap == [BOOTSTRAP_DEFAULT] {
+            self.bootstrap = servers;
+        }
+        self.credentials = credentials;
+        Ok(())
+    }
+
+    /// Whether an option or its variable has chosen a cluster.
     pub(crate) fn is_chosen(&self) -> bool {
-        self.is_bootstrap_given || self.bootstrap != [BOOTSTRAP_DEFAULT]
+        self.is_bootstrap_given || self.bootstrap != [BOOTSTRAP_DEFAULT] || self.command_config.is_some()
     }
 
     pub async fn connect(&self) -> anyhow::Result<Session> {
         let options = Options {
             client_id: CLIENT_ID.to_owned(),
+            connector: self.credentials.to_brokers(),
             call_wait_max: Duration::from_secs(self.timeout),
             ..Options::default()
         };

@@ -3,6 +3,7 @@
 //! Each call performs one operation and returns a typed result. Operations that are safe to repeat are retried on
 //! transient errors. An unknown topic or group fails immediately.
 
+mod access;
 mod brokers;
 mod cluster;
 mod config_hints;
@@ -34,6 +35,7 @@ mod voters;
 pub(crate) use groups::commit_request;
 pub(crate) use sample::OFFSETS_TOPIC;
 
+pub use access::User;
 pub use cluster::Cluster;
 pub use config_hints::ConfigHints;
 pub use configs::{
@@ -42,6 +44,7 @@ pub use configs::{
 pub use elections::{Elected, Election};
 pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMemberDescription};
 pub use health::{ClusterFault, FaultKind};
+pub use http_listeners::{FORWARDING_KEY_TAG, HttpAddress};
 pub use moves::MoveOptions;
 pub use node_report::{NodeReport, Warning};
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};

@@ -48,6 +48,8 @@ const LIMIT_SLACK: Duration = Duration::from_millis(100);
 pub struct Options {
     /// The client id shown in node logs and metrics.
     pub client_id: String,
+    /// TLS and the login for connections to brokers.
+    pub connector: Connector,
     /// The listener whose settings and addresses apply to in-process calls.
     pub listener: Arc<str>,
     /// The timeout of one call, excluding any wait that the request specifies. Also limits how long an operation is
@@ -61,6 +63,7 @@ impl Default for Options {
     fn default() -> Self {
         Options {
             client_id: crate::NODE_CLIENT_ID.to_owned(),
+            connector: Connector::default(),
             listener: "PLAINTEXT".into(),
             call_wait_max: Duration::from_secs(30),
             metadata_age_max: Duration::from_secs(60),
@@ -143,7 +146,7 @@ impl Client {
     }
 
     fn build(bootstrap: Vec<String>, local: Option<Local>, options: Options) -> Self {
-        let connector = Connector::new(&options.client_id);
+        let connector = options.connector.named(&options.client_id);
         let routing = Routing::new(options.metadata_age_max);
         Client {
             inner: Arc::new(Inner {

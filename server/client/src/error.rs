@@ -171,6 +171,7 @@ impl Error {
             Error::Call { source, .. } => match source {
                 CallError::Timeout { .. } => ErrorCode::RequestTimedOut,
                 CallError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
+                CallError::Login { .. } => ErrorCode::SaslAuthenticationFailed,
                 _ => ErrorCode::NetworkException,
             },
             Error::Fenced { .. } => ErrorCode::NetworkException,
@@ -209,6 +210,7 @@ impl Error {
                 CallError::Unsupported { .. }
                 | CallError::Encode { .. }
                 | CallError::Decode { .. }
+                | CallError::Login { .. }
                 | CallError::Refused { .. } => false,
             },
             Error::NoBroker { .. } | Error::Fenced { .. } | Error::Timeout { .. } | Error::UnknownBroker(_) => true,

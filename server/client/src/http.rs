@@ -1,4 +1,4 @@
-//! A connection to a node's HTTP API, for the command line and for other nodes.
+//! An HTTP connection, for the command line, for other nodes and for identity providers.
 
 use std::io;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ pub struct Connection {
 impl Connection {
     /// # Errors
     /// See [`Connector::stream`].
-    pub async fn open(connector: &Connector, address: impl ToSocketAddrs) -> io::Result<Self> {
-        let stream = TokioIo::new(connector.stream(address).await?);
+    pub async fn open(connector: &Connector, address: impl ToSocketAddrs, host: &str) -> io::Result<Self> {
+        let stream = TokioIo::new(connector.stream(address, host).await?);
         let (sender, driver) = handshake(stream).await.map_err(io::Error::other)?;
         let ends_with_reset = Arc::<AtomicBool>::default();
         let is_reset = ends_with_reset.clone();
@@ -32,7 +32,8 @@ impl Connection {
             if let Ok(parts) = driver.without_shutdown().await
                 && is_reset.load(Ordering::Relaxed)
             {
-                parts.io.inner().reset_on_drop();
+                // A socket that refuses the option is closed already.
+                let _ = parts.io.inner().tcp().set_zero_linger();
             }
         });
         Ok(Connection {

@@ -129,9 +129,9 @@ pub fn alter(
     check(target, &next, broker)?;
     // Deleting stays possible, so that a stored setting can be removed.
     if target.scope() == Scope::Broker && changes.iter().any(|change| change.operation != Operation::Delete) {
-        let mut values = broker.static_values.clone();
-        values.extend(next.clone());
-        protection::check(&values).map_err(|error| AlterError::Request(error.to_string()))?;
+        let set = changes.iter().filter(|change| change.operation != Operation::Delete);
+        protection::check_dynamic(&broker.static_values, &next, set.map(|change| change.name))
+            .map_err(|error| AlterError::Request(error.to_string()))?;
     }
     let mut changed: Vec<Changed> = changes
         .iter()

@@ -79,6 +79,13 @@ pub struct ConnectionSettings {
     pub request_timeout: Duration,
 }
 
+/// An entry of `millstream.http.listeners`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct HttpListener {
+    pub address: SocketAddr,
+    pub has_tls: bool,
+}
+
 /// Limits of Fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FetchSettings {
@@ -193,7 +200,7 @@ pub struct BrokerSettings {
     pub delete_topics: bool,
     pub controlled_shutdown: bool,
     /// `millstream.http.listeners`; empty for no gateway.
-    pub http_listeners: Vec<SocketAddr>,
+    pub http_listeners: Vec<HttpListener>,
     /// `millstream.http.allowed.hosts`.
     pub http_allowed_hosts: Vec<String>,
     /// `millstream.http.cors.allowed.origins`.
@@ -452,7 +459,7 @@ fn transactions(values: &BrokerValues) -> Result<TransactionSettings, ConfigErro
     })
 }
 
-fn http_listeners(values: &BrokerValues) -> Result<Vec<SocketAddr>, ConfigError> {
+fn http_listeners(values: &BrokerValues) -> Result<Vec<HttpListener>, ConfigError> {
     let name = "millstream.http.listeners";
     let entries = values.list(name)?;
     entries
@@ -460,6 +467,7 @@ fn http_listeners(values: &BrokerValues) -> Result<Vec<SocketAddr>, ConfigError>
         .map(|entry| {
             let socket = entry
                 .strip_prefix("http://")
+                .or(entry.strip_prefix("https://"))
                 .and_then(|address| Address::parse(address.trim_end_matches('/')))
                 .and_then(|address| {
                     let ip = if address.host == "localhost" {
@@ -467,9 +475,18 @@ fn http_listeners(values: &BrokerValues) -> Result<Vec<SocketAddr>, ConfigError>
                     } else {
                         &address.host
                     };
-                    Some(SocketAddr::new(ip.parse::<IpAddr>().ok()?, address.port))
+                    Some(HttpListener {
+                        address: SocketAddr::new(ip.parse::<IpAddr>().ok()?, address.port),
+                        has_tls: entry.starts_with("https"),
+                    })
                 });
-            socket.ok_or_else(|| ConfigError::invalid(name, entry, "expected http:// and an IP address with a port"))
+            socket.ok_or_else(|| {
+                ConfigError::invalid(
+                    name,
+                    entry,
+                    "expected http:// or https:// and an IP address with a port",
+                )
+            })
         })
         .collect()
 }
@@ -545,7 +562,7 @@ mod tests {
         );
         assert_eq!(settings.connections.idle_max, Some(Duration::from_mins(10)));
         assert_eq!(settings.heartbeat.session_timeout, Duration::from_secs(9));
-        assert_eq!(settings.http_listeners, ["127.0.0.1:8080".parse().expect("an address")]);
+        assert_eq!(settings.http_listeners[0].address.to_string(), "127.0.0.1:8080");
     }
 
     #[test]

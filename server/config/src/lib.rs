@@ -19,6 +19,7 @@ mod layers;
 mod listeners;
 mod names;
 mod protection;
+pub mod security;
 mod server_properties;
 mod topic_settings;
 mod value;
@@ -26,8 +27,8 @@ mod value;
 pub use address::Address;
 pub use alter::{Change, Changed, Operation, Target, alter, check_broker, check_topic, replace};
 pub use broker_settings::{
-    BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, FetchSettings, GroupSettings, InternalTopicSettings,
-    LogSettings, NodeRoles, QuorumSettings, ReplicationSettings, TransactionSettings, Voter,
+    BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, FetchSettings, GroupSettings, HttpListener,
+    InternalTopicSettings, LogSettings, NodeRoles, QuorumSettings, ReplicationSettings, TransactionSettings, Voter,
 };
 pub use check::Check;
 pub use compatibility::compatibility_table;
@@ -38,6 +39,7 @@ pub use keys::{Scope, all, lookup};
 pub use layers::{BrokerConfigs, Configs};
 pub use listeners::{Endpoint, Listener, ListenerSettings, SecurityProtocol};
 pub use names::{Notice, hint};
+pub use protection::{asks_for_security, is_security_key};
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
     AckDurability, CleanupPolicy, CompressionType, ProduceValidation, ThrottledReplicas, TimestampType, TopicSettings,

@@ -21,6 +21,16 @@ impl SecurityProtocol {
     }
 
     #[must_use]
+    pub fn has_tls(self) -> bool {
+        matches!(self, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
+    }
+
+    #[must_use]
+    pub fn has_sasl(self) -> bool {
+        matches!(self, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
+    }
+
+    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         let known = [
             ("PLAINTEXT", SecurityProtocol::Plaintext),

@@ -5,7 +5,7 @@ use model::spelling;
 use crate::definition::{KeyDefinition, KeySupport};
 use crate::error::{ConfigError, cut};
 use crate::keys::{Scope, all, lookup};
-use crate::protection::AUTHORIZER_KEYS;
+use crate::protection::{AUTHORIZER_KEYS, is_security_key};
 
 /// A warning about an accepted key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -183,8 +183,10 @@ pub(crate) fn unknown(scope: Scope, name: &str) -> ConfigError {
 pub(crate) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
     if let Some((key, listener)) = broker_key(name) {
         return Ok(match key.support {
-            // Per-listener values are not supported yet.
-            KeySupport::InEffect if listener.is_some() => Some(Notice::NotYet(name.to_owned())),
+            // Only security keys have values for each listener.
+            KeySupport::InEffect if listener.is_some() && !is_security_key(name) => {
+                Some(Notice::NotYet(name.to_owned()))
+            }
             KeySupport::InEffect => None,
             KeySupport::NotYet => Some(Notice::NotYet(name.to_owned())),
             KeySupport::NotApplicable => Some(Notice::NotApplicable(name.to_owned())),
@@ -200,11 +202,8 @@ pub(crate) fn notice(name: &str) -> Result<Option<Notice>, ConfigError> {
             "Millstream does not use ZooKeeper",
         )));
     }
-    if name.starts_with("config.providers.") {
+    if name.starts_with("config.providers.") || AUTHORIZER_KEYS.contains(&name) {
         return Ok(None);
-    }
-    if AUTHORIZER_KEYS.contains(&name) {
-        return Ok(Some(Notice::NotYet(name.to_owned())));
     }
     if FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
         return Ok(Some(Notice::NotApplicable(name.to_owned())));

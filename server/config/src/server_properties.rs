@@ -16,6 +16,7 @@ use crate::error::{ConfigError, cut};
 use crate::layers::{BrokerConfigs, Configs, without_secrets};
 use crate::names::{self, Notice};
 use crate::protection;
+use crate::security::KAFKA_CLASSES;
 use environment::Variable;
 use file::parse_properties;
 
@@ -166,7 +167,7 @@ impl ServerProperties {
         let names_controllers = single_node::names_controllers(&self.values);
         let is_zookeeper_mode = has_file && !self.values.contains_key("process.roles");
         let adapted = is_zookeeper_mode.then(|| zookeeper_mode::adapt(&mut self.values));
-        let mut notices = Vec::new();
+        let (mut notices, is_secured) = (Vec::new(), protection::asks_for_security(&self.values));
         for (name, value) in &self.values {
             match names::notice(name) {
                 // One replica is what a single node has anyway.
@@ -174,6 +175,11 @@ impl ServerProperties {
                 Ok(_) if name == "replica.selector.class" && !["", RACK_AWARE_SELECTOR].contains(&value.as_str()) => {
                     notices.push(Notice::NotApplicable(name.clone()));
                 }
+                Ok(None) if !is_secured && protection::is_security_key(name) => {
+                    notices.push(Notice::Ignored(name.clone(), "no listener uses TLS or SASL"));
+                }
+                // The node checks the classes that it needs, and has Kafka's own built in.
+                Ok(_) if is_secured && name.ends_with(".class") && value.starts_with(KAFKA_CLASSES) => {}
                 Ok(notice) => notices.extend(notice),
                 Err(ConfigError::Unknown { hint: None, .. }) if self.may_be_foreign(name) => {
                     notices.push(Notice::Unknown(cut(name)))

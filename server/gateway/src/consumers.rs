@@ -155,8 +155,15 @@ mod tests {
 
     #[test]
     fn consumers_are_limited_by_group_and_by_node() {
-        let id =
-            |group: usize, name: usize| ConsumerId::new(Api::Native, &group.to_string(), &name.to_string()).unwrap();
+        let id = |group: usize, name: usize| {
+            ConsumerId::new(
+                &CallContext::anonymous(),
+                Api::Native,
+                &group.to_string(),
+                &name.to_string(),
+            )
+            .unwrap()
+        };
         let mut running = BTreeMap::new();
         for group in 0..CONSUMERS_MAX / GROUP_CONSUMERS_MAX {
             running.extend((1..GROUP_CONSUMERS_MAX).map(|name| (id(group, name), ())));

@@ -11,6 +11,7 @@ use processors::Plugins;
 use processors::coders::Coders;
 use tokio::sync::{Mutex, Semaphore, watch};
 
+use crate::authentication::Authenticator;
 use crate::compaction::Compaction;
 use crate::consumers::{Consumers, Peers};
 use crate::hosts::AllowedHosts;
@@ -110,6 +111,7 @@ pub type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
 /// State shared by all handlers.
 pub(crate) struct Shared {
     pub(crate) client: Client,
+    pub(crate) authenticator: Arc<Authenticator>,
     /// The id of this broker or worker.
     pub(crate) node_id: Option<BrokerId>,
     /// Writes as the node. A request must use [`Producer::for_caller`].
@@ -151,11 +153,20 @@ pub(crate) type Gateway = Arc<Shared>;
 pub(crate) const BODY_PERMIT_BYTES: usize = 1024;
 
 impl Shared {
-    pub(crate) fn new(parts: GatewayParts, stop: watch::Receiver<bool>) -> Self {
+    pub(crate) fn new(parts: GatewayParts, authenticator: Arc<Authenticator>, stop: watch::Receiver<bool>) -> Self {
         let producer = Producer::new(parts.client.clone(), CallContext::node(), ProducerOptions::default());
         let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let plugins = parts.plugins.clone();
-        let processors = Box::new(move || plugins.is_caught_up().then(|| plugins.statuses()));
+        let has_acls = parts.client.authorizer().has_policy();
+        let processors = Box::new(move || {
+            let mut statuses = plugins.is_caught_up().then(|| plugins.statuses())?;
+            // The overview needs no right to read any topic.
+            statuses
+                .iter_mut()
+                .filter(|_| has_acls)
+                .for_each(|it| it.hide_reasons());
+            Some(statuses)
+        });
         let plugins = parts.plugins.clone();
         let monitor = Monitor::new(parts.client.clone(), processors, parts.history_file);
         let monitor = Arc::new(monitor.completing(move |state| plugins.add_worker_faults(state)));
@@ -165,9 +176,15 @@ impl Shared {
             monitor.note_full_cursor();
         }
         let node_id = parts.client.local_id().or(worker_id);
-        let peers = Peers::new(parts.client.clone(), parts.plugins.clone(), node_id);
+        let peers = Peers::new(
+            parts.client.clone(),
+            parts.plugins.clone(),
+            node_id,
+            &authenticator.logins,
+        );
         let coders = Arc::new(Coders::new(parts.plugins.clone()));
         Shared {
+            authenticator,
             idempotency_keys: IdempotencyKeys::new(parts.client.clone(), producer.clone()),
             producer,
             transactional_producers: ProducerPool::new(parts.client.clone(), node_id),

@@ -8,14 +8,21 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use axum::body::{Body, to_bytes};
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{
+    ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use client::CallContext;
+use security::Principal;
+use tokio::time::timeout;
 
+use crate::authentication::forwarded::{self, CALLER};
 use crate::bodies::unsupported;
 use crate::cors;
 use crate::gateway::{Gateway, Shared};
@@ -42,7 +49,10 @@ const HEADER_OVERHEAD_BYTES: usize = 4;
 /// The two ends of a request's connection.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionEnds {
+    /// [`finish`] replaces it with the one who has logged in.
     pub(crate) caller: CallContext,
+    /// The user that the client's certificate names.
+    pub(crate) certified: Option<Principal>,
     pub(crate) local: SocketAddr,
 }
 
@@ -66,7 +76,18 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
     let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
     let rest_proxy = Version::of(&method, request.uri().path());
     let has_records = has_records(route, &method, rest_proxy);
-    let checked = match check(&request, &gateway) {
+    let preflight = origin.as_ref().and_then(|_| cors::preflight(&request));
+    let mut checked = check(&request, &gateway);
+    if checked.is_ok()
+        && preflight.is_none()
+        && (!gateway.authenticator.is_off() || request.headers().contains_key(CALLER))
+    {
+        let (mut head, mut body) = request.into_parts();
+        checked = Box::pin(log_in(&gateway, &mut head, &mut body)).await;
+        request = Request::from_parts(head, body);
+    }
+    let checked = match checked {
+        Ok(()) if preflight.is_some() => Ok(()),
         Ok(()) if gateway.plugins.is_only_broker() && gateway.plugins.is_caught_up() => Ok(()),
         Ok(()) if has_records || needs_plugins(route) => Box::pin(gateway.plugins.catch_up(has_records))
             .await
@@ -80,13 +101,14 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
         request.headers_mut().insert(REQUEST_ID, id);
     }
     let response = match checked {
-        Ok(()) => match origin.as_ref().and_then(|_| cors::preflight(&request)) {
+        Ok(()) => match preflight {
             Some(response) => response,
             None => next.run(request).await,
         },
         Err(problem) => problem.into_response(),
     };
     let mut response = as_problem(response, &id, rest_proxy);
+    add_challenge(&mut response);
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CROSS_ORIGIN_RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
@@ -107,6 +129,46 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
         .metrics
         .answered(method.as_str(), route, status, start.elapsed());
     response
+}
+
+async fn log_in(gateway: &Shared, head: &mut Parts, body: &mut Body) -> Result<(), Problem> {
+    let ends = head
+        .extensions
+        .remove::<ConnectionEnds>()
+        .expect("the server adds it to each request");
+    let caller = if head.headers.contains_key(CALLER) {
+        let detail = "the signature of the forwarded request is not valid";
+        let caller = forwarded_caller(gateway, head, body).await;
+        caller.ok_or_else(|| Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail))?
+    } else {
+        let (caller, proof) = gateway.authenticator.identify(head, &ends).await?;
+        proof.map(|proof| head.extensions.insert(proof));
+        caller
+    };
+    head.extensions.insert(ConnectionEnds { caller, ..ends });
+    Ok(())
+}
+
+/// Reads the body only after its length has proved to be signed, and puts it back.
+async fn forwarded_caller(gateway: &Shared, head: &Parts, body: &mut Body) -> Option<CallContext> {
+    let keys = gateway
+        .client
+        .forwarding_keys(gateway.client.local_id()?)
+        .await
+        .ok()??;
+    let claim = keys.accepted().find_map(|key| forwarded::verify(key, head))?;
+    let reading = to_bytes(std::mem::take(body), claim.body_bytes);
+    let bytes = timeout(gateway.limits.body_wait_max, reading).await.ok()?.ok()?;
+    *body = bytes.clone().into();
+    claim.caller(&bytes)
+}
+
+/// Many clients send their password only after this challenge.
+pub(crate) fn add_challenge(response: &mut Response) {
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let challenge = HeaderValue::from_static("Basic realm=\"Millstream\", charset=\"UTF-8\"");
+        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+    }
 }
 
 /// Whether the request or the response has records, which pass through their topic's plugins.
@@ -179,9 +241,11 @@ fn check(request: &Request, gateway: &Shared) -> Result<(), Problem> {
         .extensions()
         .get::<ConnectionEnds>()
         .map(|ends| ends.local.port());
-    gateway
-        .allowed_hosts
-        .check(&the_host(request)?, request.headers(), local_port)?;
+    gateway.allowed_hosts.check(
+        &the_host(request.headers(), request.uri())?,
+        request.headers(),
+        local_port,
+    )?;
     crate::dry_run::check(request)
 }
 
@@ -200,8 +264,8 @@ fn check_header_size(request: &Request, limit: usize) -> Result<(), Problem> {
 }
 
 /// The host that the request names.
-pub(crate) fn the_host(request: &Request) -> Result<Authority, Problem> {
-    let mut named = request.headers().get_all(HOST).iter();
+pub(crate) fn the_host(headers: &HeaderMap, target: &Uri) -> Result<Authority, Problem> {
+    let mut named = headers.get_all(HOST).iter();
     let malformed = || Problem::invalid("the request must have exactly one `host` header, as `name` or `name:port`");
     let (Some(host), None) = (named.next(), named.next()) else {
         return Err(malformed());
@@ -215,7 +279,7 @@ pub(crate) fn the_host(request: &Request) -> Result<Authority, Problem> {
         return Err(malformed());
     }
     // A target in absolute form names the host, too (RFC 9112, 3.2.2).
-    match request.uri().authority() {
+    match target.authority() {
         Some(authority) if *authority != host => Err(malformed()),
         _ => Ok(host),
     }

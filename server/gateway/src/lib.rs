@@ -16,6 +16,7 @@
 #[cfg(not(test))]
 extern crate schema_attributes as utoipa;
 
+mod authentication;
 mod bodies;
 mod compaction;
 mod consumers;
@@ -54,9 +55,10 @@ mod fake_node;
 #[cfg(test)]
 mod native_host;
 
+pub use authentication::Logins;
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;
 pub use metrics::{Figure, OTHER};
 pub use routes::{ManagementRoutes, Route, Rule};
-pub use server::{ProbeParts, Server, serve};
+pub use server::{Listener, ProbeParts, Server, serve};

@@ -12,12 +12,14 @@ use std::time::Duration;
 
 use axum::http::{Request, StatusCode};
 use bytes::Bytes;
+use client::CallContext;
 use client::clock::now;
 use model::BrokerId;
 use plugin::ProcessorName;
 use plugin::logs::{KEPT_BYTES_MAX, KEPT_ENTRIES_MAX, Logs};
 
-use crate::consumers::{Forwarded, Peers};
+use crate::consumers::Forwarded;
+use crate::gateway::Shared;
 use crate::problem::Problem;
 pub(crate) use entries::{LogEntries, LogLevel, ProcessorLogEntry};
 
@@ -59,14 +61,14 @@ impl MergedLogs {
     /// Returns up to `limit` entries from `from` on, or without `from` the newest ones. `own` is this node's log.
     pub(crate) async fn read(
         &self,
-        peers: &Peers,
-        own_id: Option<BrokerId>,
+        gateway: &Shared,
+        caller: &CallContext,
         name: &ProcessorName,
         own: &Arc<Logs>,
         from: Option<u64>,
         limit: usize,
     ) -> Result<LogEntries, Problem> {
-        let log = self.of(own);
+        let (log, own_id) = (self.of(own), gateway.node_id);
         let positions: BTreeMap<_, _> = lock(&log).sources.iter().map(|(id, it)| (*id, it.next)).collect();
         let position = |broker| positions.get(&broker).copied().unwrap_or(0);
         let request = |broker| {
@@ -77,7 +79,11 @@ impl MergedLogs {
             .body(Bytes::new())
             .expect("a processor's name needs no escapes")
         };
-        let answers = peers.ask_all(request, BROKER_WAIT_MAX).await?;
+        let answers = gateway
+            .consumers
+            .peers
+            .ask_all(caller, request, BROKER_WAIT_MAX)
+            .await?;
         let mut fetched = vec![Fetched {
             broker: own_id,
             from: position(own_id),

@@ -76,6 +76,7 @@ impl Version {
         Some(match name {
             "consumer_config_constraint" => 40001,
             "internal_topic" | "security_disabled" | "invalid_topic_exception" => 40002,
+            "unauthenticated" => 40101,
             "unknown_partition" => 40402,
             "unknown_consumer" => 40403,
             "format_mismatch" => 40601,

@@ -13,18 +13,22 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::HeaderValue;
 use axum::response::Response;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use network::{Gate, Refusal};
+use tls::Socket;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::authentication::Logins;
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionEnds;
 use crate::receipt::Receipt;
@@ -45,6 +49,16 @@ const START_WAIT_MAX: Duration = Duration::from_secs(2);
 const LINGER_MAX: Duration = Duration::from_secs(5);
 const BACKGROUND_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 
+const NEEDS_TLS: &[u8] =
+    b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\ncontent-length: 41\r\nconnection: close\r\n\r\n\
+    This port uses TLS. Connect with https://";
+
+/// A bound socket, and the TLS handshake that its clients must pass.
+pub struct Listener {
+    pub socket: TcpListener,
+    pub gate: Arc<Gate>,
+}
+
 /// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
 ///
 /// # Errors
@@ -58,8 +72,14 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
         limits: parts.limits.clone(),
         allowed_hosts: parts.allowed_hosts.clone(),
         authorizer: parts.client.authorizer().clone(),
+        logins: Logins::default(),
     };
-    let mut server = Server::start(listeners, probes, stop)?;
+    let gate = Arc::<Gate>::default();
+    let listeners = listeners.into_iter().map(|socket| Listener {
+        socket,
+        gate: gate.clone(),
+    });
+    let mut server = Server::start(listeners.collect(), probes, stop)?;
     server.open(parts, ManagementRoutes::compile_here());
     server.stopped().await;
     Ok(())
@@ -84,7 +104,7 @@ impl Server {
     ///
     /// # Errors
     /// If a listener's address cannot be read.
-    pub fn start(listeners: Vec<TcpListener>, parts: ProbeParts, stop: watch::Receiver<bool>) -> io::Result<Self> {
+    pub fn start(listeners: Vec<Listener>, parts: ProbeParts, stop: watch::Receiver<bool>) -> io::Result<Self> {
         let front = Arc::new(Front {
             room: Arc::new(Semaphore::new(parts.limits.connections_max.max(1))),
             probes: Probes::new(parts),
@@ -92,7 +112,7 @@ impl Server {
         });
         let mut tasks = JoinSet::new();
         for listener in listeners {
-            tracing::info!(address = %listener.local_addr()?, "serving HTTP");
+            tracing::info!(address = %listener.socket.local_addr()?, "serving HTTP");
             tasks.spawn(accept(listener, front.clone(), stop.clone()));
         }
         Ok(Server { front, stop, tasks })
@@ -103,7 +123,11 @@ impl Server {
         if self.tasks.is_empty() {
             return;
         }
-        let gateway: Gateway = Arc::new(Shared::new(parts, self.stop.clone()));
+        let gateway: Gateway = Arc::new(Shared::new(
+            parts,
+            self.front.probes.authenticator.clone(),
+            self.stop.clone(),
+        ));
         let router = routes::router(gateway.clone(), management);
         self.front.api.send_replace(Some((gateway.clone(), router)));
         let (recovering, mut stop) = (gateway.clone(), self.stop.clone());
@@ -142,9 +166,11 @@ impl Front {
     async fn answer(&self, mut request: Request, ends: ConnectionEnds) -> Result<Response, Infallible> {
         let mut router = self.router();
         if router.is_none() {
-            if let Some(response) = self.probes.answer(&request, &ends) {
+            let (head, body) = request.into_parts();
+            if let Some(response) = Box::pin(self.probes.answer(&head, &ends)).await {
                 return Ok(response);
             }
+            request = Request::from_parts(head, body);
             drop(timeout(START_WAIT_MAX, self.api.subscribe().wait_for(Option::is_some)).await);
             router = self.router();
         }
@@ -157,17 +183,17 @@ impl Front {
 }
 
 /// Accepts connections on one listener. Returns once they have all closed after shutdown.
-async fn accept(listener: TcpListener, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
+async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
-            accepted = next(&listener, &front.room) => accepted,
+            accepted = next(&listener.socket, &front.room) => accepted,
         };
         match accepted {
             Ok((stream, permit)) => {
-                let served = connection(stream, front.clone(), stop.clone());
+                let served = connection(stream, listener.gate.clone(), front.clone(), stop.clone());
                 connections.spawn(async move {
                     served.await;
                     drop(permit);
@@ -199,23 +225,41 @@ async fn next(listener: &TcpListener, room: &Arc<Semaphore>) -> io::Result<(TcpS
     Ok((stream, permit))
 }
 
-async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
+async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
     // Responses are written whole, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
+    let opened = tokio::select! {
+        biased;
+        opened = timeout(front.limits().header_wait_max, gate.open(stream)) => opened,
+        () = stopped(&mut stop) => return,
+    };
+    let (stream, certified) = match opened {
+        Ok(Ok(opened)) => opened,
+        Ok(Err(Refusal::Plaintext(stream))) => return drop(timeout(LINGER_MAX, ask_for_tls(stream)).await),
+        Ok(Err(Refusal::Closed)) | Err(_) => return,
+        Ok(Err(refusal)) => return tracing::info!(%remote, "refused an HTTP connection: {refusal}"),
+    };
+    let has_tls = gate.tls.is_some();
     let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
     let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
     let (front, requests) = (&*front, &AtomicU64::new(0));
     let ends = &ConnectionEnds {
         caller: front.probes.parts.authorizer.identify(remote),
+        certified,
         local,
     };
     let receipt = &Mutex::new(None::<Receipt>);
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        if has_tls {
+            // Links in responses take their scheme from this header.
+            let scheme = request.headers_mut().entry("x-forwarded-proto");
+            scheme.or_insert(HeaderValue::from_static("https"));
+        }
         requests.fetch_add(1, Ordering::Relaxed);
         replace_receipt(None);
         Box::pin(async move {
@@ -267,12 +311,21 @@ async fn connection(stream: TcpStream, front: Arc<Front>, mut stop: watch::Recei
     }
 }
 
+async fn ask_for_tls(mut stream: TcpStream) -> io::Result<u64> {
+    stream.write_all(NEEDS_TLS).await?;
+    stream.shutdown().await?;
+    // Closing with an unread request would reset the connection before the client has the answer.
+    tokio::io::copy(&mut stream.take(BUFFER_BYTES_MAX as u64), &mut tokio::io::sink()).await
+}
+
 /// A client that closes its socket with unread data resets the connection. After `Connection: close`, that is yet to come.
-async fn close(mut stream: TcpStream, receipt: Option<Receipt>) {
-    let was_reset = receipt.is_some() && stream.peer_addr().is_err();
-    let _ = stream.shutdown().await;
+async fn close(mut stream: Socket, receipt: Option<Receipt>) {
+    let was_reset = receipt.is_some() && stream.tcp().peer_addr().is_err();
+    // With TLS this writes, and a client may have stopped reading.
+    let _ = timeout(LINGER_MAX, stream.shutdown()).await;
+    let is_reset = |error: &io::Error| error.kind() != io::ErrorKind::UnexpectedEof;
     if let Some(receipt) = receipt
-        && (was_reset || matches!(timeout(LINGER_MAX, stream.read(&mut [0])).await, Ok(Err(_))))
+        && (was_reset || matches!(timeout(LINGER_MAX, stream.read(&mut [0])).await, Ok(Err(error)) if is_reset(&error)))
     {
         receipt.mark_broken();
     }

@@ -10,11 +10,13 @@ use std::time::Duration;
 use config::Configs;
 use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic, Offset, Timestamp, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;
+use security::scram::Credential;
 
 use crate::delta::{Delta, Replay};
 use crate::image::{BrokerRegistration, Image, ReplayError};
 use crate::{MetadataVersion, RecordError, SealedRecord, seal};
 
+mod acls;
 mod activation;
 mod broker_fencing;
 mod broker_heartbeat;
@@ -35,6 +37,7 @@ mod partition_change;
 mod partition_creation;
 mod partition_reassignment;
 mod producer_ids;
+mod scram_credentials;
 mod topic_creation;
 mod topic_deletion;
 
@@ -146,6 +149,10 @@ pub struct ControllerOptions {
     /// The broker in the controller's own process. Until it sends a heartbeat, its registration may be that of an
     /// earlier process, so a new incarnation need not wait for the session to expire.
     pub local_broker: Option<BrokerId>,
+    /// Whether `authorizer.class.name` is set. ACLs cannot be changed otherwise.
+    pub has_authorizer: bool,
+    /// `millstream.bootstrap.scram`: the users that a new cluster begins with.
+    pub first_users: Vec<(String, Credential)>,
 }
 
 impl Default for ControllerOptions {
@@ -161,6 +168,8 @@ impl Default for ControllerOptions {
             static_configs: Configs::new(),
             kraft_version: 1,
             local_broker: None,
+            has_authorizer: false,
+            first_users: Vec::new(),
         }
     }
 }

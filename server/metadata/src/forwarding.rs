@@ -8,6 +8,9 @@ use protocol::ApiKey;
 pub const FORWARDED_APIS: &[(ApiKey, RangeInclusive<i16>)] = &[
     (ApiKey::CreateTopics, 2..=7),
     (ApiKey::DeleteTopics, 1..=6),
+    (ApiKey::CreateAcls, 1..=3),
+    (ApiKey::DeleteAcls, 1..=3),
+    (ApiKey::AlterUserScramCredentials, 0..=0),
     (ApiKey::CreatePartitions, 0..=3),
     (ApiKey::ElectLeaders, 0..=2),
     (ApiKey::IncrementalAlterConfigs, 0..=1),

@@ -17,12 +17,13 @@ mod snapshot;
 mod topics;
 mod transactions;
 
+pub use self::security::SecurityImage;
+pub(crate) use self::security::acl_of;
 pub use client_quotas::{ClientQuotasImage, QuotaEntity};
 pub(crate) use cluster::takes_markers;
 pub use cluster::{BrokerEpoch, BrokerRegistration, ClusterImage, ControllerRegistration, Endpoint, SupportedRange};
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage, texts};
 pub use features::FeaturesImage;
-pub use security::SecurityImage;
 pub use topics::{
     ElectionEpoch, LOST_DIRECTORY, LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage, TopicsImage,
 };

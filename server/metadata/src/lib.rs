@@ -21,6 +21,7 @@ pub mod image;
 mod log_report;
 pub mod placement;
 mod record;
+pub mod security_description;
 
 pub use config_description::describe_resource;
 pub use controller::{Controller, ControllerOptions, Entropy, OpContext, Outcome, Refusal, mark_millstream_broker};

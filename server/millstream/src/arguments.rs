@@ -71,6 +71,15 @@ pub(crate) enum Verb {
     /// Show and change the configuration of topics, brokers and groups.
     #[command(subcommand)]
     Config(cli::config::Verb),
+    /// Write the certificates and the configuration of a secure cluster.
+    #[command(subcommand)]
+    Security(cli::security::Verb),
+    /// Manage users and their passwords.
+    #[command(subcommand)]
+    User(cli::user::Verb),
+    /// Grant, deny and list rights.
+    #[command(subcommand)]
+    Acl(cli::acl::Verb),
     /// Inspect log files, rebuild indexes, and import or export Apache Kafka data. Needs no running node.
     #[command(subcommand)]
     Log(commands::log::Verb),

@@ -6,9 +6,11 @@ pub(crate) mod worker;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use config::security::SecuritySettings;
 use config::{
     BrokerSettings, ConfigError, Configs, DEFAULT_LOG_DIRECTORY, Scope, ServerProperties, Setting, decode_text, lookup,
 };
@@ -17,6 +19,8 @@ use metadata::image::ConfigResource;
 use quorum::exchange::LOG_FOLDER;
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
+
+use crate::protection::Protection;
 
 const CONFIG_FILE_BYTES_MAX: u64 = 16 << 20;
 
@@ -45,6 +49,7 @@ pub(crate) struct ServeArgs {
 pub(crate) struct NodeConfig {
     pub(crate) static_configs: Configs,
     pub(crate) settings: BrokerSettings,
+    pub(crate) protection: Arc<Protection>,
     /// The directory for data other than logs: modules, their compiled code and the state stores of tasks.
     pub(crate) data_directory: PathBuf,
     /// The controller port, if the node chose it.
@@ -85,7 +90,9 @@ impl NodeConfig {
             loaded = properties.with_controller_port(port).load()?;
             settings = BrokerSettings::resolve(&loaded.configs)?;
         }
+        let security = SecuritySettings::resolve(&loaded.configs, &settings)?;
         Ok(NodeConfig {
+            protection: Arc::new(Protection::load(security, &settings)?),
             static_configs: loaded.configs.static_values,
             settings,
             data_directory,
@@ -147,7 +154,7 @@ pub(crate) fn read_properties(path: &Path) -> anyhow::Result<ServerProperties> {
         .with_context(|| format!("cannot parse {}", path.display()))
 }
 
-fn read_bounded(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn read_bounded(path: &Path) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)
         .and_then(|file| file.take(CONFIG_FILE_BYTES_MAX + 1).read_to_end(&mut bytes))

@@ -23,10 +23,14 @@ pub fn main() -> ExitCode {
     let matches = Cli::command().get_matches();
     let Cli { mut cluster, verb } = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     cluster.is_bootstrap_given = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
+    let is_client = !matches!(verb, Verb::Serve(_) | Verb::Demo(_) | Verb::Log(_) | Verb::Security(_));
+    if is_client && let Err(error) = cluster.read_command_config() {
+        return fail(&error);
+    }
     let result = match verb {
         Verb::Serve(args) => serve::run(args, |_| {}).map(|()| ExitCode::SUCCESS),
         Verb::Demo(args) => serve::run(args, cli::demo::spawn).map(|()| ExitCode::SUCCESS),
-        Verb::Worker(args) => serve::worker::run(cluster.bootstrap, args).map(|()| ExitCode::SUCCESS),
+        Verb::Worker(args) => serve::worker::run(&cluster, args).map(|()| ExitCode::SUCCESS),
         Verb::Log(verb) => commands::log::run(verb),
         verb => command(&cluster, verb).map(|()| ExitCode::SUCCESS),
     };
@@ -54,6 +58,9 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Cluster(ClusterVerb::Manage(verb)) => Command::Cluster(verb),
             Verb::Group(verb) => Command::Group(verb),
             Verb::Transaction(verb) => Command::Transaction(verb),
+            Verb::User(verb) => Command::User(verb),
+            Verb::Acl(verb) => Command::Acl(verb),
+            Verb::Security(verb) => return cli::security::run(verb),
             Verb::Config(verb) => Command::Config(verb),
             Verb::Plan(args) => Command::Plan(args),
             Verb::Apply(args) => Command::Apply(args),

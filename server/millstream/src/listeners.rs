@@ -2,19 +2,22 @@
 //! accept connections later.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use broker::Advertised;
-use config::{Address, BrokerSettings, ConnectionSettings, Endpoint, Listener as Setting, SecurityProtocol};
+use config::security::{HTTP_LISTENER, HttpAuthentication, OpenListeners};
+use config::{Address, BrokerSettings, ConnectionSettings, Endpoint, HttpListener, Listener as Setting};
 use gateway::AllowedHosts;
-use network::{ConnectionLimits, Listener, ListenerLimits, ListenerMetrics, SocketOptions};
+use network::{ConnectionLimits, Gate, Listener, ListenerLimits, ListenerMetrics, SocketOptions};
 use rustix::system::uname;
 use tokio::net::TcpListener;
 use tracing::warn;
 
 use crate::config::NodeConfig;
 use crate::connection_quotas;
+use crate::protection::Protection;
 
 /// The maximum idle time of a new connection before its first request.
 const FIRST_REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -28,7 +31,7 @@ const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 pub(crate) struct Listeners {
     pub(crate) broker: Vec<Listener>,
     pub(crate) controller: Vec<Listener>,
-    pub(crate) http: Vec<TcpListener>,
+    pub(crate) http: Vec<gateway::Listener>,
 }
 
 /// The endpoints that this node advertises.
@@ -58,27 +61,47 @@ impl Listeners {
         } else {
             &[]
         };
+        let protection = &config.protection;
         let listeners = Listeners {
-            broker: bind(&settings.listeners.broker, &limits).await?,
-            controller: bind(&settings.listeners.controller, &limits).await?,
-            http: bind_http(http).await?,
+            broker: bind(&settings.listeners.broker, &limits, protection).await?,
+            controller: bind(&settings.listeners.controller, &limits, protection).await?,
+            http: bind_http(http, || protection.gate(HTTP_LISTENER)).await?,
         };
-        let protocol = settings.listeners.controller_protocol;
-        if protocol != SecurityProtocol::Plaintext {
-            bail!("the controller listener uses {protocol:?}: only PLAINTEXT is supported");
-        }
-        let addresses = listeners
-            .controller
-            .iter()
-            .filter_map(|listener| listener.local_address().ok());
-        for address in addresses.filter(|address| !address.ip().is_loopback()) {
-            warn!(
-                %address,
-                "the controller listener is reachable beyond loopback and has no authentication: anyone who can \
-                 connect to it controls the cluster"
-            );
-        }
+        listeners.check_open(protection)?;
         Ok(listeners)
+    }
+
+    /// Applies `millstream.open.listeners`.
+    fn check_open(&self, protection: &Protection) -> anyhow::Result<()> {
+        let settings = &protection.settings;
+        let needs_login = |name: &str| settings.listeners[name].needs_login();
+        let kafka = self
+            .broker
+            .iter()
+            .chain(&self.controller)
+            .filter(|it| !needs_login(it.name()));
+        let http = self.http.iter().filter(|it| {
+            settings.http.authentication != HttpAuthentication::Required
+                && !(it.gate.tls.is_some() && needs_login(HTTP_LISTENER))
+        });
+        let open = kafka.map(|it| (it.name(), it.local_address().ok()));
+        for (name, address) in open.chain(http.map(|it| (HTTP_LISTENER, it.socket.local_addr().ok()))) {
+            let Some(address) = address.filter(|it| !it.ip().is_loopback()) else {
+                continue;
+            };
+            let fact =
+                format!("the listener {name} at {address} is reachable beyond loopback and has no authentication");
+            let rights = match settings.acls {
+                Some(_) => "has the rights of User:ANONYMOUS",
+                None => "controls the cluster",
+            };
+            match settings.open_listeners {
+                OpenListeners::Allow => {}
+                OpenListeners::Warn => warn!("{fact}: anyone who can connect to it {rights}"),
+                OpenListeners::Refuse => bail!("{fact}, which millstream.open.listeners=refuse forbids"),
+            }
+        }
+        Ok(())
     }
 
     /// Returns the advertised addresses, with system-assigned ports and the host name filled in.
@@ -107,7 +130,9 @@ impl Listeners {
 
     /// The base URL at which a local client reaches the first HTTP listener.
     pub(crate) fn http_url(&self) -> Option<String> {
-        self.http.first()?.local_addr().ok().map(connectable_url)
+        let first = self.http.first()?;
+        let scheme = if first.gate.tls.is_some() { "https" } else { "http" };
+        Some(connectable_url(scheme, first.socket.local_addr().ok()?))
     }
 }
 
@@ -152,37 +177,37 @@ fn machine_names(name: &str, hosts_file: &str) -> Vec<String> {
 }
 
 /// Browsers refuse to connect to a wildcard address, so loopback replaces it.
-fn connectable_url(mut address: SocketAddr) -> String {
+fn connectable_url(scheme: &str, mut address: SocketAddr) -> String {
     if address.ip().is_unspecified() {
         address.set_ip(match address {
             SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
             SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
         });
     }
-    format!("http://{address}")
+    format!("{scheme}://{address}")
 }
 
-async fn bind(settings: &[Setting], limits: &ListenerLimits) -> anyhow::Result<Vec<Listener>> {
+async fn bind(settings: &[Setting], limits: &ListenerLimits, protection: &Protection) -> anyhow::Result<Vec<Listener>> {
     let mut bound = Vec::new();
     for setting in settings {
-        if setting.protocol != SecurityProtocol::Plaintext {
-            bail!(
-                "listener {} uses {:?}: only PLAINTEXT is supported",
-                setting.name,
-                setting.protocol
-            );
-        }
         let host = setting.host.as_deref().unwrap_or_default();
-        bound.push(Listener::bind(&setting.name, host, setting.port, limits.clone()).await?);
+        let listener = Listener::bind(&setting.name, host, setting.port, limits.clone()).await?;
+        bound.push(listener.behind(protection.gate(&setting.name)));
     }
     Ok(bound)
 }
 
-pub(crate) async fn bind_http(addresses: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
+pub(crate) async fn bind_http(
+    settings: &[HttpListener],
+    tls_gate: impl Fn() -> Arc<Gate>,
+) -> anyhow::Result<Vec<gateway::Listener>> {
     let mut bound = Vec::new();
-    for address in addresses {
-        let listener = TcpListener::bind(address).await;
-        bound.push(listener.with_context(|| format!("cannot bind the HTTP listener to {address}"))?);
+    for HttpListener { address, has_tls } in settings {
+        let socket = TcpListener::bind(address).await;
+        bound.push(gateway::Listener {
+            socket: socket.with_context(|| format!("cannot bind the HTTP listener to {address}"))?,
+            gate: if *has_tls { tls_gate() } else { Arc::default() },
+        });
     }
     Ok(bound)
 }
@@ -240,7 +265,7 @@ mod tests {
             ("[::]:80", "http://[::1]:80"),
             ("192.0.2.1:80", "http://192.0.2.1:80"),
         ] {
-            assert_eq!(connectable_url(bound.parse().unwrap()), url);
+            assert_eq!(connectable_url("http", bound.parse().unwrap()), url);
         }
         let endpoint = Advertised {
             name: "PLAINTEXT".into(),

@@ -84,7 +84,12 @@ impl Membership {
 
     /// Compares the configured cluster id, the one in the log directories and those of the other controllers. This comes
     /// before anything is written, so that a mistyped id does not end up in a directory.
-    pub(crate) async fn check(&mut self, settings: &BrokerSettings, stored: Option<&str>) -> anyhow::Result<()> {
+    pub(crate) async fn check(
+        &mut self,
+        settings: &BrokerSettings,
+        connector: &Connector,
+        stored: Option<&str>,
+    ) -> anyhow::Result<()> {
         let (directory, configured) = (&settings.log.metadata_directory, settings.cluster_id.as_deref());
         if let Some((stored, configured)) = stored.zip(configured) {
             ensure!(
@@ -96,7 +101,11 @@ impl Membership {
             return Ok(());
         }
         let own = stored.or(configured);
-        let mut probes: JoinSet<_> = self.others.iter().cloned().map(probe).collect();
+        let mut probes: JoinSet<_> = self
+            .others
+            .iter()
+            .map(|it| probe(connector.clone(), it.clone()))
+            .collect();
         while let Some(probed) = probes.join_next().await {
             match probed.ok().flatten() {
                 Some((_, id)) if Some(id.as_str()) == own => return Ok(()),
@@ -117,6 +126,7 @@ impl Membership {
 /// a cloned disk, and the quorum would count the votes and acknowledgements of both as those of one voter.
 pub(crate) async fn check_not_running(
     settings: &BrokerSettings,
+    connector: &Connector,
     bound: &[Listener],
     advertised: &[Advertised],
 ) -> anyhow::Result<()> {
@@ -133,7 +143,7 @@ pub(crate) async fn check_not_running(
         // This node does not answer yet, so a probe of its own listener would take the whole wait.
         let is_elsewhere = timeout(PROBE_WAIT_MAX, reaches(&address, &bound)).await == Ok(false);
         ensure!(
-            !(is_elsewhere && has_id(&address, id).await),
+            !(is_elsewhere && has_id(connector, &address, id).await),
             "duplicate node.id: controller {id} is already running at {address}; stop that one, or give this node its own id \
              and empty log directories"
         );
@@ -142,7 +152,7 @@ pub(crate) async fn check_not_running(
 }
 
 /// A controller describes the configuration of no node but itself.
-async fn has_id(address: &Address, id: BrokerId) -> bool {
+async fn has_id(connector: &Connector, address: &Address, id: BrokerId) -> bool {
     let resource = DescribeConfigsResource {
         resource_type: ConfigResourceType::Broker.wire(),
         resource_name: id.to_string().into(),
@@ -154,7 +164,7 @@ async fn has_id(address: &Address, id: BrokerId) -> bool {
         ..Default::default()
     };
     matches!(
-        ask(address, request.into()).await,
+        ask(connector, address, request.into()).await,
         Some(Response::DescribeConfigs(it)) if it.results.first().is_some_and(|it| it.error_code == 0)
     )
 }
@@ -179,43 +189,47 @@ async fn reaches(address: &Address, bound: &[SocketAddr]) -> bool {
 }
 
 /// Returns the address of the active controller of a cluster, if one of `controllers` knows it and it answers.
-pub(crate) async fn find_leader(controllers: impl Iterator<Item = Address>, cluster_id: &str) -> Option<Address> {
-    let confirm = |address: Address| async move {
-        let hint = describe(&address).await?;
+pub(crate) async fn find_leader(
+    connector: &Connector,
+    controllers: impl Iterator<Item = Address>,
+    cluster_id: &str,
+) -> Option<Address> {
+    let confirm = |connector: Connector, address: Address| async move {
+        let hint = describe(&connector, &address).await?;
         let leader = hint.brokers.iter().find(|it| it.broker_id == hint.controller_id)?;
         let address = Address {
             host: leader.host.to_string(),
             port: leader.port.try_into().ok()?,
         };
         // A controller goes on naming a dead leader until another is elected.
-        let own = describe(&address).await?;
+        let own = describe(&connector, &address).await?;
         (own.controller_id == hint.controller_id).then_some((address, own.cluster_id))
     };
-    let probes: JoinSet<_> = controllers.map(confirm).collect();
+    let probes: JoinSet<_> = controllers.map(|it| confirm(connector.clone(), it)).collect();
     let mut leaders = probes.join_all().await.into_iter().flatten();
     leaders.find(|(_, id)| *id == cluster_id).map(|(address, _)| address)
 }
 
 /// Returns the cluster id of a controller that knows a leader.
-async fn probe(address: Address) -> Option<(Address, String)> {
-    let cluster_id = describe(&address).await?.cluster_id;
+async fn probe(connector: Connector, address: Address) -> Option<(Address, String)> {
+    let cluster_id = describe(&connector, &address).await?.cluster_id;
     Some((address, cluster_id.into()))
 }
 
 /// Returns `None` unless the controller answers and knows a leader.
-async fn describe(address: &Address) -> Option<DescribeClusterResponse> {
+async fn describe(connector: &Connector, address: &Address) -> Option<DescribeClusterResponse> {
     let request = DescribeClusterRequest {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()
     };
-    match ask(address, request.into()).await? {
+    match ask(connector, address, request.into()).await? {
         Response::DescribeCluster(it) if it.error_code == 0 && it.controller_id >= 0 => Some(it),
         _ => None,
     }
 }
 
-async fn ask(address: &Address, request: Request) -> Option<Response> {
-    let pool = Pool::eager(Connector::new("millstream-startup"));
+async fn ask(connector: &Connector, address: &Address, request: Request) -> Option<Response> {
+    let pool = Pool::eager(connector.named("millstream-startup"));
     pool.call(&address.to_string(), Lane::Exclusive, request, i16::MAX, PROBE_WAIT_MAX)
         .await
         .ok()

@@ -18,6 +18,7 @@ use tracing::{info, warn};
 
 use crate::directories::draw;
 use crate::membership::{Membership, find_leader};
+use crate::protection::Protection;
 
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -62,6 +63,7 @@ pub(crate) fn voter_endpoints(advertised: &[Advertised]) -> Vec<VoterEndpoint> {
 pub(crate) struct QuorumParts<'a> {
     pub(crate) settings: &'a BrokerSettings,
     pub(crate) static_configs: &'a Configs,
+    pub(crate) protection: &'a Protection,
     pub(crate) cluster_id: &'a str,
     /// The disk of the metadata log directory.
     pub(crate) disk: LogDisk,
@@ -93,7 +95,14 @@ pub(crate) async fn start_quorum(parts: QuorumParts<'_>, report: impl Fn(String)
         format!("waiting for another controller to lead, so that the metadata can be copied from it: {loss:#}");
     warn!("{reason}");
     report(reason);
-    while find_leader(others.iter().cloned(), parts.cluster_id).await.is_none() {
+    while find_leader(
+        &parts.protection.to_controllers,
+        others.iter().cloned(),
+        parts.cluster_id,
+    )
+    .await
+    .is_none()
+    {
         sleep(LEADER_SEARCH_INTERVAL).await;
     }
     let aside = quorum::discard_log(&parts.disk, parts.metadata_directory, draw()?).context(FAILED)?;
@@ -113,6 +122,8 @@ fn open_quorum(parts: &QuorumParts<'_>) -> Result<Quorum, NodeError> {
         min_in_sync_replicas: i32::try_from(settings.topic_defaults.min_insync_replicas).unwrap_or(i32::MAX),
         static_configs: parts.static_configs.clone(),
         local_broker: settings.roles.broker.then_some(settings.node_id),
+        has_authorizer: parts.protection.authorizer.has_policy(),
+        first_users: parts.protection.first_users(),
         ..ControllerOptions::default()
     };
     let quorum = &settings.quorum;
@@ -147,6 +158,8 @@ fn open_quorum(parts: &QuorumParts<'_>) -> Result<Quorum, NodeError> {
         snapshot_after_bytes: quorum.snapshot_after_bytes,
         snapshot_after: quorum.snapshot_interval.unwrap_or(Duration::MAX),
         no_op_interval: quorum.idle_interval_max.unwrap_or(Duration::MAX),
+        connector: parts.protection.to_controllers.clone(),
+        accounts: parts.protection.accounts.clone(),
         ..NodeOptions::new(controller, parts.directory_id, parts.incarnation_id)
     };
     quorum::start(parts.disk.clone(), parts.metadata_directory, options)

@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use broker::{Broker, Clock, LogDirectories, LogDisk};
 use cli::output;
+use config::security::HttpAuthentication;
 use gateway::Readiness;
 use quorum::{ControllerDispatch, ControllerHandle, Quorum};
 use security::Authorizer;
@@ -26,6 +27,7 @@ use tracing::info;
 
 use crate::config::{NodeConfig, ServeArgs, controller_port, warn_about_min_in_sync, warn_about_replication};
 use crate::directories::{Directories, draw, stored_cluster_id};
+use crate::dynamic_configs::DynamicConfigs;
 use crate::listeners::{Listeners, allowed_hosts};
 use crate::membership::{Membership, check_not_running};
 use crate::node::{self, QuorumParts};
@@ -45,7 +47,12 @@ const COPYING_METADATA: &str = "copying the metadata log";
 /// `on_ready` receives the base URL of the HTTP API, or `None` without an HTTP listener. It must not block.
 pub(crate) fn run(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send + 'static) -> anyhow::Result<()> {
     telemetry::install();
-    block_on(serve(NodeConfig::load(args)?, Authorizer::OPEN, on_ready))
+    let config = NodeConfig::load(args)?;
+    let authorizer = config.protection.authorizer.clone();
+    if authorizer.has_policy() {
+        telemetry::hide_quotes();
+    }
+    block_on(serve(config, authorizer, on_ready))
 }
 
 fn block_on(node: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
@@ -98,7 +105,8 @@ async fn serve(
         warn_about_replication(settings, &prepared.config.static_configs);
     }
     let static_configs = prepared.config.static_configs.clone();
-    let greeting = greeting(&prepared.advertised.bootstrap(), node.http_url.as_deref());
+    let needs_login = prepared.config.protection.http_logins.authentication == HttpAuthentication::Required;
+    let greeting = greeting(&prepared.advertised.bootstrap(), node.http_url.as_deref(), needs_login);
     let joining = BrokerRole::join(prepared, quorum.clone());
     let stage = || in_stage("registering the broker and opening its logs");
     let Some((broker, prepared)) = node.run_until(joining, stage).await?.transpose()? else {
@@ -191,13 +199,18 @@ impl Node {
             settings,
             hosts,
             authorizer.clone(),
+            Some(config.protection.clone()),
         )?;
+        let protection = &config.protection;
+        protection.fetch_token_keys();
         let endpoints = &advertised.controller;
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;
-        membership.check(settings, stored_id.as_deref()).await?;
+        membership
+            .check(settings, &protection.to_controllers, stored_id.as_deref())
+            .await?;
         if settings.roles.controller && stored_id.is_some() && !membership.others.is_empty() {
-            check_not_running(settings, &listeners.controller, endpoints).await?;
+            check_not_running(settings, &protection.to_controllers, &listeners.controller, endpoints).await?;
         }
         let found = Directories::open(settings, |paths, metadata_directory| {
             node::format(settings, &membership, paths, metadata_directory, endpoints, clock.now())
@@ -210,6 +223,7 @@ impl Node {
         let parts = QuorumParts {
             settings,
             static_configs: &config.static_configs,
+            protection,
             cluster_id: &found.cluster_id,
             disk: found.metadata_disk.clone(),
             metadata_directory: &found.metadata_directory,
@@ -223,6 +237,8 @@ impl Node {
             started = node::start_quorum(parts, |reason| http.report(Some(reason))) => started?,
             () = signals.received() => return mark_clean(&directories, directories.previous_broker_epoch()).map(|()| None),
         };
+        let changes = DynamicConfigs::new(&quorum.handle(), &config);
+        tokio::spawn(protection.clone().follow(changes, settings.clone()));
         http.quorum.get_or_init(|| quorum.handle());
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle(), authorizer.clone()));
         let controller_listeners = RunningListeners::serve(std::mem::take(&mut listeners.controller), &dispatch);

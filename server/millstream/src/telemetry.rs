@@ -4,6 +4,7 @@
 
 use std::fmt;
 use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use client::admin::NodeReport;
@@ -17,6 +18,11 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 const VARIABLE: &str = "MILLSTREAM_LOG";
 const DEFAULT_FILTER: &str = "info";
+/// The crates and the fields of the warnings that can quote a record.
+const QUOTING_TARGETS: [&str; 2] = ["processors", "gateway"];
+const QUOTING_FIELDS: [&str; 3] = ["reason", "detail", "error"];
+
+static HIDES_QUOTES: AtomicBool = AtomicBool::new(false);
 
 /// Installs the process-wide logger. An invalid filter is reported and replaced by the default.
 pub(crate) fn install() {
@@ -45,6 +51,11 @@ pub(crate) fn report() -> Arc<Mutex<NodeReport>> {
     REPORT.clone()
 }
 
+/// Keeps what can quote a record out of the [`report`], because that needs no right to read any topic.
+pub(crate) fn hide_quotes() {
+    HIDES_QUOTES.store(true, Ordering::Relaxed);
+}
+
 struct WarningLayer(Arc<Mutex<NodeReport>>);
 
 impl<S: Subscriber> Layer<S> for WarningLayer {
@@ -53,8 +64,11 @@ impl<S: Subscriber> Layer<S> for WarningLayer {
             return;
         }
         let (mut message, mut fields) = (String::new(), Vec::new());
+        let target = event.metadata().target();
+        let hides = HIDES_QUOTES.load(Ordering::Relaxed) && QUOTING_TARGETS.iter().any(|it| target.starts_with(it));
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| match field.name() {
             "message" => message = format!("{value:?}"),
+            name if hides && QUOTING_FIELDS.contains(&name) => {}
             name => fields.push(format!("{name}={value:?}")),
         });
         let mut report = self.0.lock().unwrap_or_else(PoisonError::into_inner);

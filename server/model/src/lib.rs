@@ -15,6 +15,7 @@ mod number;
 pub mod offset;
 pub mod record_batch;
 pub mod rfc3339;
+mod secret;
 pub mod spelling;
 pub mod time;
 
@@ -28,4 +29,5 @@ pub use ids::{
     Uuid,
 };
 pub use offset::{Offset, Sequence};
+pub use secret::Secret;
 pub use time::{Monotonic, Timestamp};

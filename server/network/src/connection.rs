@@ -8,6 +8,8 @@
 //! Before a connection closes because of a shutdown or a malformed request, it sends its pending responses. Otherwise a
 //! producer would resend its unacknowledged batches, which might no longer be recognised as duplicates.
 
+mod login;
+
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -22,17 +24,19 @@ use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse}
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, DecodeError, Reader, Request};
 use security::CallContext;
+use tls::Socket;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use crate::answers::{AnswerError, Answers, Next, Outgoing, RequestIdentity};
 use crate::dispatch::{Answer, Dispatch, DispatchFuture, RequestContext};
 use crate::frame::{FrameError, FrameReader, LENGTH_BYTES, write_frames};
+use crate::gate::{Gate, Refusal};
 use crate::idle_timer::{IdleTimer, Silence};
 use crate::metrics::{ConnectionMetrics, ListenerMetrics};
+use login::Session;
 
 /// The maximum number of produce requests started together. They may exceed the limits of [`Answers`], but their
 /// responses are small.
@@ -46,7 +50,7 @@ const CLOSE_WAIT_MAX: Duration = Duration::from_millis(500);
 pub struct ConnectionLimits {
     /// `socket.request.max.bytes`
     pub frame_bytes_max: usize,
-    /// The maximum idle time of a new connection before its first request.
+    /// The maximum idle time of a new connection before its first request. It also limits the TLS handshake, and the SASL login.
     pub first_request_wait_max: Duration,
     /// `connections.max.idle.ms`: the maximum idle time after the first request.
     pub idle_max: Duration,
@@ -77,6 +81,8 @@ enum ConnectionError {
     Unread,
     #[error("the connection was idle for too long")]
     Idle,
+    #[error("{0}")]
+    Login(String),
 }
 
 impl ConnectionError {
@@ -84,7 +90,7 @@ impl ConnectionError {
     fn is_caused_by_request(&self) -> bool {
         match self {
             Self::Frame(error) => !matches!(error, FrameError::Io(_)),
-            Self::Header(_) | Self::Unsupported { .. } | Self::Body { .. } => true,
+            Self::Header(_) | Self::Unsupported { .. } | Self::Body { .. } | Self::Login(_) => true,
             Self::Encode(_) | Self::Write(_) | Self::Unread | Self::Idle => false,
         }
     }
@@ -113,8 +119,9 @@ pub(crate) struct Connection<N> {
     caller: CallContext,
     /// See [`RequestContext::connection`].
     number: u64,
-    frames: FrameReader<OwnedReadHalf>,
-    writer: OwnedWriteHalf,
+    gate: Arc<Gate>,
+    session: Session,
+    frames: FrameReader<Socket>,
     idle_timer: IdleTimer,
     limits: ConnectionLimits,
     answers: Answers,
@@ -124,30 +131,53 @@ pub(crate) struct Connection<N> {
 }
 
 impl<N: Dispatch> Connection<N> {
-    pub(crate) fn new(
+    /// Returns `None` if the client does not pass the TLS handshake.
+    pub(crate) async fn open(
         node: Arc<N>,
         listener: &ListenerMetrics,
-        client_address: SocketAddr,
-        stream: TcpStream,
+        gate: Arc<Gate>,
+        (stream, client_address): (TcpStream, SocketAddr),
         limits: ConnectionLimits,
         stop: impl Future<Output = ()> + Send + 'static,
-    ) -> Self {
-        let (reader, writer) = stream.into_split();
-        let frames = FrameReader::new(reader, limits.frame_bytes_max);
+    ) -> Option<Self> {
+        let (mut caller, mut stop) = (node.authorizer().identify(client_address), Box::pin(stop));
+        let (number, metrics) = (
+            ACCEPTED.fetch_add(1, Ordering::Relaxed) + 1,
+            listener.connection(client_address),
+        );
+        let opened = tokio::select! {
+            biased;
+            opened = timeout(limits.first_request_wait_max, gate.open(stream)) => opened.ok()?,
+            () = &mut stop => return None,
+        };
+        let (socket, certified) = match opened {
+            Ok(opened) => opened,
+            Err(Refusal::Closed) => return None,
+            Err(refusal) => {
+                metrics.refused_connection(&refusal);
+                return None;
+            }
+        };
+        let (session, frame_bytes_max) = match &*gate.sasl.load() {
+            Some(sasl) => (Session::Awaited, sasl.request_bytes_max),
+            None => (Session::NotNeeded, limits.frame_bytes_max),
+        };
+        caller.principal = certified.unwrap_or(caller.principal);
         let idle_timer = IdleTimer::new(limits.first_request_wait_max);
-        Connection {
-            caller: node.authorizer().identify(client_address),
-            number: ACCEPTED.fetch_add(1, Ordering::Relaxed) + 1,
+        Some(Connection {
+            caller,
+            number,
             node,
-            metrics: listener.connection(client_address),
-            frames,
-            writer,
+            metrics,
+            gate,
+            session,
+            frames: FrameReader::new(socket, frame_bytes_max),
             idle_timer,
             limits,
             answers: Answers::default(),
-            stop: Box::pin(stop),
+            stop,
             is_stopping: false,
-        }
+        })
     }
 
     /// Serves requests until the client disconnects, violates the protocol or times out, or the node stops.
@@ -158,6 +188,7 @@ impl<N: Dispatch> Connection<N> {
             Ok(()) => debug!(%listener, %client, "connection ended"),
             Err(ConnectionError::Frame(FrameError::Io(error))) => debug!(%listener, %client, %error, "connection lost"),
             Err(ConnectionError::Idle) => debug!(%listener, %client, "connection idle"),
+            Err(error @ ConnectionError::Login(_)) => self.metrics.refused_connection(&error),
             Err(error) => {
                 let cause = std::error::Error::source(&error)
                     .map(ToString::to_string)
@@ -182,16 +213,36 @@ impl<N: Dispatch> Connection<N> {
 
     async fn serve_requests(&mut self) -> Result<(), ConnectionError> {
         let mut wait = self.limits.first_request_wait_max;
-        loop {
-            let Some(frame) = self.next_frame(wait).await? else {
-                return Ok(());
+        if matches!(self.session, Session::Awaited) {
+            let logging_in = async {
+                while matches!(self.session, Session::Awaited) {
+                    if !self.serve_request(wait).await? {
+                        return Ok(false);
+                    }
+                }
+                Ok::<_, ConnectionError>(true)
             };
-            wait = self.limits.idle_max;
-            self.idle_timer.heard();
-            if !self.start(frame).await? {
+            if !timeout(wait, Box::pin(logging_in))
+                .await
+                .map_err(|_| ConnectionError::Idle)??
+            {
                 return Ok(());
             }
+            wait = self.limits.idle_max;
         }
+        while self.serve_request(wait).await? {
+            wait = self.limits.idle_max;
+        }
+        Ok(())
+    }
+
+    /// Returns false if the connection must close.
+    async fn serve_request(&mut self, wait: Duration) -> Result<bool, ConnectionError> {
+        let Some(frame) = self.next_frame(wait).await? else {
+            return Ok(false);
+        };
+        self.idle_timer.heard();
+        self.start(frame).await
     }
 
     /// Returns the next request frame, if any, and sends responses that become ready in the meantime. Requests that
@@ -241,23 +292,27 @@ impl<N: Dispatch> Connection<N> {
         Ok(None)
     }
 
-    /// Sends the pending responses. A client that has closed its write side may still be reading.
-    async fn finish(&mut self) -> Result<(), ConnectionError> {
+    /// Sends the pending responses. A client that has closed its write side may still be reading. Returns false if the connection must
+    /// close.
+    async fn finish(&mut self) -> Result<bool, ConnectionError> {
         while !self.answers.is_empty() {
             let outgoing = self.answers.take_ready(&self.metrics).await;
             if !self.send(outgoing).await? {
-                break;
+                return Ok(false);
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Waits for the client to close its side, so that it receives all responses. Closing a socket with unread data
     /// sends a reset, which may overtake them (RFC 1122, 4.2.2.13).
     async fn await_client_close(&mut self) {
-        if self.writer.shutdown().await.is_ok() {
-            let _ = timeout(CLOSE_WAIT_MAX, self.frames.discard()).await;
-        }
+        let closing = async {
+            if self.frames.stream().shutdown().await.is_ok() {
+                self.frames.discard().await;
+            }
+        };
+        let _ = timeout(CLOSE_WAIT_MAX, closing).await;
     }
 
     /// Decodes and starts a request. Returns false if the connection must close.
@@ -271,6 +326,9 @@ impl<N: Dispatch> Connection<N> {
         };
         if let Request::Produce(request) = request {
             return self.start_produce(asked, context, request).await;
+        }
+        if matches!(request, Request::SaslHandshake(_) | Request::SaslAuthenticate(_)) {
+            return Box::pin(self.start_login(asked, request)).await.map(|()| true);
         }
         let started = self.node.clone().dispatch(context, request);
         let Some(answer) = self.first_half(started, true).await? else {
@@ -323,6 +381,7 @@ impl<N: Dispatch> Connection<N> {
         let size_bytes = LENGTH_BYTES + frame.len();
         let mut reader = Reader::new(frame);
         let (api_key, header) = decode_request_header(&mut reader).map_err(ConnectionError::Header)?;
+        self.session.admit(api_key, received)?;
         let (version, correlation_id) = (header.request_api_version, header.correlation_id);
         let mut asked = RequestIdentity {
             api_key,
@@ -399,7 +458,7 @@ impl<N: Dispatch> Connection<N> {
     /// Sends responses. Returns false if the connection must close.
     async fn send(&mut self, outgoing: Outgoing) -> Result<bool, ConnectionError> {
         if !outgoing.frames.is_empty() {
-            match write_frames(&mut self.writer, &outgoing.frames, self.limits.write_wait_max).await {
+            match write_frames(self.frames.stream(), &outgoing.frames, self.limits.write_wait_max).await {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(ConnectionError::Unread),
                 Err(error) => return Err(ConnectionError::Write(error)),

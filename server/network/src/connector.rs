@@ -2,49 +2,63 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use config::security::Login;
 use protocol::Text;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tls::{Socket, Tls};
 use tokio::net::{TcpStream, ToSocketAddrs};
 
 use crate::peer::{CallError, Peer};
 
-/// How long connecting and the exchange of versions may take.
+/// How long connecting, the exchange of versions and the login may take.
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The bytes of a connection, in both directions.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
-    /// Makes the other side see a reset instead of an orderly end when the stream is dropped.
-    fn reset_on_drop(&self);
-}
-
-impl Stream for TcpStream {
-    fn reset_on_drop(&self) {
-        // A socket that refuses the option is closed already.
-        let _ = self.set_zero_linger();
-    }
-}
-
-#[derive(Clone, Debug)]
+/// The default has no client id, TLS or login.
+#[derive(Clone, Debug, Default)]
 pub struct Connector {
     client_id: Text,
+    tls: Option<Arc<Tls>>,
+    login: Option<Arc<Login>>,
 }
 
 impl Connector {
+    /// The login applies only to Kafka listeners.
     #[must_use]
-    pub fn new(client_id: &str) -> Self {
+    pub fn new(tls: Option<Arc<Tls>>, login: Option<Login>) -> Self {
         Connector {
-            client_id: client_id.into(),
+            client_id: Text::default(),
+            tls,
+            login: login.map(Arc::new),
         }
     }
 
+    #[must_use]
+    pub fn named(&self, client_id: &str) -> Self {
+        Connector {
+            client_id: client_id.into(),
+            ..self.clone()
+        }
+    }
+
+    /// Whether the other side may know this one as another user than `ANONYMOUS`.
+    #[must_use]
+    pub fn is_secure(&self) -> bool {
+        self.tls.is_some() || self.login.is_some()
+    }
+
+    /// `host` is the name or the address that the server's certificate must have.
+    ///
     /// # Errors
-    /// If the address does not resolve, or accepts no connection.
-    pub async fn stream(&self, address: impl ToSocketAddrs) -> io::Result<Box<dyn Stream>> {
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
-        Ok(Box::new(socket))
+    /// If the address does not resolve, accepts no connection or fails the TLS handshake.
+    pub async fn stream(&self, address: impl ToSocketAddrs, host: &str) -> io::Result<Socket> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        match &self.tls {
+            Some(tls) => Box::pin(tls.connect(stream, host)).await,
+            None => Ok(Socket::plain(stream)),
+        }
     }
 
     /// The address that this machine has in a connection to `address`.
@@ -56,18 +70,24 @@ impl Connector {
         Ok(socket.local_addr()?.ip())
     }
 
-    /// Connects to the Kafka listener at `host:port`, and fetches its supported API versions.
+    /// Connects to the Kafka listener at `host:port`, fetches its supported API versions, and logs in.
     ///
     /// # Errors
-    /// If the connection fails or times out, or the peer is not a Kafka node.
+    /// If the connection fails or times out, the peer is not a Kafka node, or it refuses the login.
     pub async fn peer(&self, address: &str) -> Result<Peer, CallError> {
         CallError::within(CONNECT_WAIT_MAX, address, async {
-            let stream = self.stream(address).await;
+            let stream = self
+                .stream(address, address.rsplit_once(':').map_or(address, |(host, _)| host))
+                .await;
             let stream = stream.map_err(|source| CallError::Connect {
                 address: address.to_owned(),
                 source,
             })?;
-            Peer::over(stream, address, self.client_id.clone()).await
+            let peer = Peer::over(stream, address, self.client_id.clone()).await?;
+            match &self.login {
+                Some(login) => Box::pin(peer.logged_in(login.clone())).await,
+                None => Ok(peer),
+            }
         })
         .await
     }

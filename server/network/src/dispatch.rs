@@ -8,7 +8,7 @@ use std::sync::Arc;
 use model::Uuid;
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
-use security::{Authorizer, CallContext};
+use security::{Authorizer, CallContext, Verdict};
 
 /// The information about a request other than its body.
 #[derive(Clone, Debug)]
@@ -38,6 +38,19 @@ pub enum Answer {
 impl Answer {
     pub fn now(response: impl Into<Response>) -> Self {
         Answer::Response(Box::new(response.into()))
+    }
+
+    /// Adds the entries of the request that were denied.
+    #[must_use]
+    pub fn with_refusals(self, refusals: Box<Response>) -> Self {
+        match self {
+            Answer::Response(mut response) => {
+                security::merge(&mut response, *refusals);
+                Answer::Response(response)
+            }
+            Answer::Later(later) => Answer::Later(Box::pin(async move { later.await.with_refusals(refusals) })),
+            Answer::Nothing | Answer::Close => Answer::Close,
+        }
     }
 }
 
@@ -84,15 +97,11 @@ pub trait Dispatch: Send + Sync + 'static {
         false
     }
 
-    /// The answer to a request that the caller may not make. [`Dispatch::dispatch`] asks this first.
-    fn refusal(&self, caller: &CallContext, request: &Request, version: i16) -> Option<Answer> {
-        let denial = self
-            .authorizer()
-            .check_request(caller, request, version, &|id| self.topic_name(id))
-            .err()?;
-        let expects_answer = !matches!(request, Request::Produce(it) if it.acks == 0);
-        let response = request.refusal(version, denial.code, Some(&denial.reason));
-        Some(response.filter(|_| expects_answer).map_or(Answer::Close, Answer::now))
+    /// Removes what the caller may not do from a request. [`Dispatch::dispatch`] calls this first.
+    fn judge(&self, context: &RequestContext, request: &mut Request) -> Verdict {
+        let names = |id| self.topic_name(id);
+        self.authorizer()
+            .judge(&context.caller, request, context.api_version, &names)
     }
 
     /// Starts a request. Resolves when the response is ready or the connection's next request may start
@@ -103,6 +112,33 @@ pub trait Dispatch: Send + Sync + 'static {
     /// one answer per request, like [`Dispatch::dispatch`].
     fn produce_all(self: Arc<Self>, requests: Vec<(RequestContext, ProduceRequest)>) -> DispatchFuture<Vec<Answer>> {
         produce_each(self, requests)
+    }
+}
+
+/// The APIs that a connection answers itself. Every listener offers them, as in Kafka.
+pub const LOGIN_APIS: [(ApiKey, RangeInclusive<i16>); 2] =
+    [(ApiKey::SaslHandshake, 0..=1), (ApiKey::SaslAuthenticate, 0..=2)];
+
+/// Lets `handle` start what the caller may do of a request, and refuses the rest.
+pub fn authorized<N: Dispatch>(
+    node: Arc<N>,
+    context: RequestContext,
+    mut request: Request,
+    handle: impl FnOnce(Arc<N>, RequestContext, Request) -> DispatchFuture,
+) -> DispatchFuture {
+    match node.judge(&context, &mut request) {
+        Verdict::Allowed => handle(node, context, request),
+        Verdict::Partly(refusals) => {
+            let started = handle(node, context, request);
+            Box::pin(async move { started.await.with_refusals(refusals) })
+        }
+        Verdict::Refused(refusal) => {
+            let expects_answer = !matches!(request, Request::Produce(it) if it.acks == 0);
+            let answer = refusal
+                .filter(|_| expects_answer)
+                .map_or(Answer::Close, Answer::Response);
+            Box::pin(std::future::ready(answer))
+        }
     }
 }
 

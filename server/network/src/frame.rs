@@ -63,6 +63,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
+    /// For writing. A connection never reads and writes at the same time.
+    pub(crate) fn stream(&mut self) -> &mut R {
+        &mut self.stream
+    }
+
+    pub(crate) fn set_limit(&mut self, frame_bytes_max: usize) {
+        self.frame_bytes_max = frame_bytes_max;
+    }
+
     /// Returns the next frame without its length prefix, or `None` if the stream ends between frames. Cancel safe.
     ///
     /// # Errors
@@ -196,7 +205,8 @@ pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
         }
         IoSlice::advance_slices(&mut rest, written);
     }
-    Ok(())
+    let flushed = within(wait_max, stream.flush()).await;
+    flushed.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 /// Like [`timeout`], but creates no timer if the future is ready immediately, as most writes are.

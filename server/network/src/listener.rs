@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use crate::admission::{Admission, ConnectionQuotas};
 use crate::connection::{Connection, ConnectionLimits};
 use crate::dispatch::Dispatch;
+use crate::gate::Gate;
 use crate::metrics::ListenerMetrics;
 
 /// The delay after a failed accept, for example when file descriptors run out.
@@ -58,6 +59,7 @@ pub struct Listener {
     sockets: Vec<TcpListener>,
     limits: ConnectionLimits,
     admission: Admission,
+    gate: Arc<Gate>,
 }
 
 impl Listener {
@@ -94,7 +96,14 @@ impl Listener {
             sockets,
             limits: limits.connection,
             admission: Admission::new(limits.quotas),
+            gate: Arc::default(),
         })
+    }
+
+    /// Makes clients pass TLS or SASL.
+    #[must_use]
+    pub fn behind(self, gate: Arc<Gate>) -> Self {
+        Listener { gate, ..self }
     }
 
     /// The handle through which the quotas can change while the listener runs.
@@ -135,6 +144,7 @@ impl Listener {
                 self.limits.clone(),
                 node.clone(),
                 self.admission.clone(),
+                self.gate.clone(),
                 stop.clone(),
             ));
         }
@@ -149,6 +159,7 @@ async fn accept<N: Dispatch>(
     limits: ConnectionLimits,
     node: Arc<N>,
     admission: Admission,
+    gate: Arc<Gate>,
     mut stop: watch::Receiver<bool>,
 ) {
     let (name, mut connections) = (metrics.name(), JoinSet::new());
@@ -175,9 +186,11 @@ async fn accept<N: Dispatch>(
                     }
                     let mut stop = stop.clone();
                     let stop = async move { stopped(&mut stop).await };
-                    let connection = Connection::new(node.clone(), &metrics, client, stream, limits.clone(), stop);
+                    let (node, metrics, gate, limits) = (node.clone(), metrics.clone(), gate.clone(), limits.clone());
                     connections.spawn(async move {
-                        connection.run().await;
+                        if let Some(connection) = Connection::open(node, &metrics, gate, (stream, client), limits, stop).await {
+                            connection.run().await;
+                        }
                         drop(permit);
                     });
                 }

@@ -163,6 +163,17 @@ impl ConnectionMetrics {
         }
     }
 
+    /// Logs why a client has not got past TLS or SASL.
+    #[cold]
+    pub(crate) fn refused_connection(&self, cause: &dyn std::fmt::Display) {
+        let (listener, client) = (self.listener(), self.client);
+        if lock(&self.listener.totals).may_log(Instant::now()) {
+            info!(%listener, %client, %cause, "connection refused");
+        } else {
+            debug!(%listener, %client, %cause, "connection refused");
+        }
+    }
+
     /// Counts the errors of a request, and logs the one that says most.
     #[cold]
     pub(crate) fn refused(&self, asked: &RequestIdentity, codes: &[i16], now: Instant) {

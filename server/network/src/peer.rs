@@ -3,6 +3,8 @@
 //! Requests are sent in call order, and the protocol returns responses in the same order, so a queue of waiting callers
 //! is sufficient. Any error closes the connection and fails all pending calls.
 
+mod login;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
@@ -59,6 +61,8 @@ pub enum CallError {
     },
     #[error("{address} rejected the ApiVersions request with error code {code}")]
     Refused { address: String, code: i16 },
+    #[error("cannot log in at {address}: {reason}")]
+    Login { address: String, reason: String },
 }
 
 impl CallError {
@@ -93,6 +97,8 @@ pub struct Peer {
     outgoing: mpsc::Sender<Outgoing>,
     correlation: AtomicI32,
     received: Arc<AtomicUsize>,
+    /// Set if the login lasts for a limited time.
+    session: Option<Box<login::Session>>,
 }
 
 impl Peer {
@@ -115,6 +121,7 @@ impl Peer {
             outgoing,
             correlation: AtomicI32::new(1),
             received,
+            session: None,
         };
         let request = ApiVersionsRequest {
             client_software_name: Text::from("millstream"),
@@ -203,6 +210,20 @@ impl Peer {
     }
 
     async fn exchange(&self, request: Request, version: i16) -> Result<Response, CallError> {
+        let turn = match &self.session {
+            Some(session) => Some(Box::pin(self.renewed(session)).await?),
+            None => None,
+        };
+        self.exchange_in_turn(request, version, turn).await
+    }
+
+    /// Drops `turn` once the request is queued.
+    async fn exchange_in_turn(
+        &self,
+        request: Request,
+        version: i16,
+        turn: Option<login::Turn<'_>>,
+    ) -> Result<Response, CallError> {
         let api_key = request.api_key();
         let correlation_id = self.correlation.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let pieces = self
@@ -214,6 +235,7 @@ impl Peer {
         let (sender, answer) = oneshot::channel();
         let outgoing = Outgoing { pieces, answer: sender };
         self.outgoing.send(outgoing).await.map_err(|_| disconnected())?;
+        drop(turn);
         let frame = answer.await.map_err(|_| disconnected())?;
         let decode = |source| CallError::Decode {
             address: self.address.clone(),

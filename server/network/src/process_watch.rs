@@ -5,10 +5,11 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use tls::Socket;
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::connector::{Connector, Stream};
+use crate::connector::Connector;
 
 /// A connection is replaced after this time, because it can break unnoticed during a network partition.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(8);
@@ -23,11 +24,11 @@ pub enum Liveness {
     Ended,
 }
 
-/// Holds an idle connection to one address. It sends no request.
+/// Holds an idle connection to one address. It sends nothing, so it needs neither TLS nor a login.
 pub struct ProcessWatch {
     host: String,
     port: u16,
-    connection: Option<Box<dyn Stream>>,
+    connection: Option<Socket>,
     is_listening: bool,
 }
 
@@ -57,7 +58,7 @@ impl ProcessWatch {
             backoff = BACKOFF_MAX.min(2 * backoff);
             match timeout(
                 CONNECT_WAIT_MAX,
-                Connector::new("").stream((self.host.as_str(), self.port)),
+                Connector::default().stream((self.host.as_str(), self.port), &self.host),
             )
             .await
             {

@@ -162,7 +162,13 @@ async fn exchange(address: SocketAddr, frame: &[u8]) -> Vec<u8> {
 #[tokio::test]
 async fn answers_leave_in_the_order_of_the_requests() {
     let running = start(10).await;
-    let peer = Arc::new(Connector::new("test").peer(&running.address.to_string()).await.unwrap());
+    let peer = Arc::new(
+        Connector::default()
+            .named("test")
+            .peer(&running.address.to_string())
+            .await
+            .unwrap(),
+    );
     let call = |peer: Arc<Peer>| async move {
         let request = Request::from(DescribeClusterRequest::default());
         match peer.call(request, i16::MAX, Duration::from_secs(60)).await.unwrap() {
@@ -324,16 +330,22 @@ async fn an_unsupported_request_closes_only_its_own_connection() {
     for frame in hostile {
         assert_eq!(exchange(running.address, frame).await, b"", "{frame:?}");
     }
-    assert!(Connector::new("test").peer(&running.address.to_string()).await.is_ok());
+    assert!(
+        Connector::default()
+            .named("test")
+            .peer(&running.address.to_string())
+            .await
+            .is_ok()
+    );
 }
 
 #[tokio::test]
 async fn connections_beyond_the_limit_are_refused_until_one_ends() {
     let running = start(1).await;
     let address = running.address.to_string();
-    let first = Connector::new("test").peer(&address).await.unwrap();
+    let first = Connector::default().named("test").peer(&address).await.unwrap();
     assert!(matches!(
-        Connector::new("test").peer(&address).await,
+        Connector::default().named("test").peer(&address).await,
         Err(CallError::Disconnected { .. } | CallError::Connect { .. })
     ));
     drop(first);
@@ -343,7 +355,12 @@ async fn connections_beyond_the_limit_are_refused_until_one_ends() {
 /// Waits until the connection that filled the limit has been released.
 async fn place_is_given_back(address: SocketAddr) {
     let mut tries = 0;
-    while Connector::new("test").peer(&address.to_string()).await.is_err() {
+    while Connector::default()
+        .named("test")
+        .peer(&address.to_string())
+        .await
+        .is_err()
+    {
         tries += 1;
         assert!(tries < 1000, "the permit was not released");
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -353,7 +370,11 @@ async fn place_is_given_back(address: SocketAddr) {
 #[tokio::test]
 async fn stopping_ends_every_connection() {
     let running = start(10).await;
-    let peer = Connector::new("test").peer(&running.address.to_string()).await.unwrap();
+    let peer = Connector::default()
+        .named("test")
+        .peer(&running.address.to_string())
+        .await
+        .unwrap();
     running.stop.send(true).unwrap();
     running.served.await.unwrap();
     let request = Request::from(DescribeClusterRequest::default());

@@ -83,6 +83,19 @@ pub enum Impact {
 }
 
 impl ProcessorStatus {
+    /// Replaces the reasons of its tasks, because they can quote records.
+    pub fn hide_reasons(&mut self) {
+        for task in &mut self.tasks {
+            let of_phase = match &mut task.phase {
+                TaskPhase::BackingOff { reason } | TaskPhase::Stopped { reason } => Some(reason),
+                _ => None,
+            };
+            for reason in task.last_rejection.iter_mut().chain(of_phase) {
+                "the processor's status shows the reason to users who may read its inputs".clone_into(reason);
+            }
+        }
+    }
+
     /// The worst fault of a task, then the faults of the records. Each code occurs once.
     #[must_use]
     pub fn faults(&self, now: Timestamp) -> Vec<Fault> {

@@ -22,7 +22,12 @@ impl Plugins {
         let live = Vec::from_iter(layout.nodes().iter().filter(|it| it.is_live).map(|it| it.id));
         for processor in self.deployments.processors() {
             let deployed = &processor.deployed;
-            let (status, faults) = self.examine(&processor);
+            let (mut status, mut faults) = self.examine(&processor);
+            // The cluster's health needs no right to read any topic.
+            if self.client.authorizer().has_policy() {
+                status.hide_reasons();
+                faults = status.faults(crate::clock::now());
+            }
             // Each broker has an entry of its own for a processor whose input is missing.
             let reporter = match layout.topic(deployed.deployment.input.as_str()) {
                 Some(_) => status

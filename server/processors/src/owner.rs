@@ -17,7 +17,7 @@ pub(crate) async fn adopt(
     deployment: &mut Deployment,
 ) -> Result<(), Error> {
     let CallContext { principal, address, .. } = caller;
-    deployment.owner = (!principal.is_anonymous()).then(|| Owner {
+    deployment.owner = (!principal.is_anonymous() || client.authorizer().has_policy()).then(|| Owner {
         kind: principal.kind.to_string(),
         name: principal.name.to_string(),
         address: address.ip(),

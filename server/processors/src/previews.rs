@@ -1,6 +1,6 @@
 //! Tries the text of a pipeline on records of its topics, which it reads as the caller. It writes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,18 +130,30 @@ impl PipelineDraft {
         let mut pipeline = Pipeline::parse(name, self.text.as_bytes())?;
         let digest = |written: &str| written.parse::<Digest>().ok().or(self.modules.get(written).copied());
         let module = |written: &str| plugins.module(&digest(written)?);
-        let (mut secrets, mut entrusted) = (BTreeMap::new(), BTreeSet::new());
-        if let Some(stored) = self.stored.as_ref().filter(|it| !it.secrets.is_empty())
-            && let Ok(current) = Pipeline::parse(name, stored.text.as_bytes())
-        {
-            let stored_digest = |written: &str| stored.modules.get(written)?.parse::<Digest>().ok();
-            (secrets, entrusted) = (stored.secrets.clone(), current.hidden_parameters(&stored_digest));
-        }
-        let moves_secret = !pipeline.hidden_parameters(&digest).is_subset(&entrusted);
+        let moves_secret = self
+            .stored
+            .as_ref()
+            .is_some_and(|it| moves_secret(name, it, &pipeline, &digest));
+        let secrets = self.stored.as_ref().map(|it| it.secrets.clone()).unwrap_or_default();
         pipeline.separate_secrets(&secrets, &module)?;
         let compiled = compile(&pipeline, &module)?;
         Ok((pipeline, compiled, moves_secret))
     }
+}
+
+/// Whether `edited` gives a hidden parameter to another module than `stored` does. That module could show its value.
+pub(crate) fn moves_secret(
+    name: &str,
+    stored: &StoredPipeline,
+    edited: &Pipeline,
+    digest: &dyn Fn(&str) -> Option<Digest>,
+) -> bool {
+    let stored_digest = |written: &str| stored.modules.get(written)?.parse::<Digest>().ok();
+    let entrusted = || Pipeline::parse(name, stored.text.as_bytes()).map(|it| it.hidden_parameters(&stored_digest));
+    !stored.secrets.is_empty()
+        && !edited
+            .hidden_parameters(digest)
+            .is_subset(&entrusted().unwrap_or_default())
 }
 
 /// The name of the first pipeline, if the text is a whole file.

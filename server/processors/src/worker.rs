@@ -39,11 +39,22 @@ const LEAVE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// What a worker needs to join its group.
 pub struct WorkerParts {
     pub bootstrap: Vec<String>,
+    pub connector: client::Connector,
     pub id: BrokerId,
     /// See [`WorkerIdentity::process`].
     pub process: String,
     /// The addresses of the HTTP listeners.
     pub listeners: Vec<SocketAddr>,
+}
+
+impl WorkerParts {
+    fn new_client(&self) -> Client {
+        let options = Options {
+            connector: self.connector.clone(),
+            ..Options::default()
+        };
+        Client::remote(&self.bootstrap, options)
+    }
 }
 
 /// Why a worker cannot go on.
@@ -71,7 +82,7 @@ impl Worker {
     /// Connects and joins in the background, for as long as that takes.
     #[must_use]
     pub fn start(parts: WorkerParts) -> Self {
-        let client = Client::remote(&parts.bootstrap, Options::default());
+        let client = parts.new_client();
         let placement = Arc::new(GroupPlacement::new(parts.id));
         let known = placement.clone();
         client.follow(move |name| known.layout().topic(name.as_str()).map(|it| (it.id, it.partitions)));
@@ -153,7 +164,7 @@ async fn run(
     mut stop: watch::Receiver<()>,
 ) {
     // Kafka answers the requests of a connection in order, and a heartbeat must not wait behind a slow one.
-    let own_client = Client::remote(&parts.bootstrap, Options::default());
+    let own_client = parts.new_client();
     let group = Group::new(own_client, placement.clone(), plugins);
     let mut member_id = String::new();
     let working = async {

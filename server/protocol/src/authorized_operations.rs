@@ -1,6 +1,6 @@
 //! The authorized operations that responses report (KIP-430), as bits numbered by Kafka's ACL operations.
 //!
-//! There is no authorizer, so each set has every operation that applies to its resource type.
+//! Each set has every operation that applies to its resource type.
 
 /// Read 3, write 4, create 5, delete 6, alter 7, describe 8, describe configs 10, alter configs 11.
 pub const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);

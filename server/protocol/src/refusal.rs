@@ -2,6 +2,8 @@
 //!
 //! Where a response has an error code for each topic, partition or group, it names all those of the request, as in Kafka.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use model::{ErrorCode, Uuid};
 
@@ -9,29 +11,36 @@ use crate::messages::{
     add_offsets_to_txn_response::*, add_partitions_to_txn_request::AddPartitionsToTxnTopic,
     add_partitions_to_txn_response::*, add_raft_voter_response::*, allocate_producer_ids_response::*,
     alter_partition_reassignments_response::*, alter_partition_response::AlterPartitionResponse,
-    alter_replica_log_dirs_response::*, assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
+    alter_replica_log_dirs_response::*, alter_user_scram_credentials_response::*,
+    assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
     begin_quorum_epoch_response::BeginQuorumEpochResponse, broker_heartbeat_response::*,
-    broker_registration_response::*, controller_registration_response::*, create_partitions_response::*,
-    create_topics_response::*, delete_groups_response::*, delete_records_response::*, delete_topics_response::*,
-    describe_configs_response::*, describe_groups_response::*, describe_log_dirs_response::*,
-    describe_producers_response, describe_quorum_response::DescribeQuorumResponse, describe_transactions_response::*,
-    elect_leaders_response::*, end_quorum_epoch_response::EndQuorumEpochResponse, end_txn_response::*,
-    envelope_response::*, fetch_response, fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*,
-    heartbeat_response::*, incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
+    broker_registration_response::*, controller_registration_response::*, create_acls_response::*,
+    create_partitions_response::*, create_topics_response::*, delete_acls_response::*, delete_groups_response::*,
+    delete_records_response::*, delete_topics_response::*, describe_acls_response::DescribeAclsResponse,
+    describe_client_quotas_response::DescribeClientQuotasResponse, describe_configs_response::*,
+    describe_groups_response::*, describe_log_dirs_response::*, describe_producers_response,
+    describe_quorum_response::DescribeQuorumResponse, describe_transactions_response::*,
+    describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse, elect_leaders_response::*,
+    end_quorum_epoch_response::EndQuorumEpochResponse, end_txn_response::*, envelope_response::*, fetch_response,
+    fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*, heartbeat_response::*,
+    incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
     leave_group_response::*, list_groups_response::*, list_offsets_response::*,
     list_partition_reassignments_response::*, list_transactions_response::ListTransactionsResponse,
     offset_commit_response::*, offset_delete_response::*, offset_fetch_response::*,
-    offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*, sync_group_response::*,
-    txn_offset_commit_response::*, unregister_broker_response::*, update_features_response::UpdateFeaturesResponse,
+    offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*,
+    sasl_authenticate_response::*, sasl_handshake_response::*, sync_group_response::*, txn_offset_commit_response::*,
+    unregister_broker_response::*, update_features_response::UpdateFeaturesResponse,
     update_raft_voter_response::UpdateRaftVoterResponse, vote_response::VoteResponse, write_txn_markers_response::*,
 };
 use crate::{Request, Response, Text};
 
 /// A struct whose other fields have their defaults. A field without a value copies the variable of its name.
 macro_rules! new {
-    ($($kind:ident)::+ { $($field:ident $(: $value:expr)?),* }) => {
-        $($kind)::+ { $($field: new!(@value $field $(, $value)?),)* ..Default::default() }
-    };
+    ($($kind:ident)::+ { $($field:ident $(: $value:expr)?),* }) => {{
+        #[allow(clippy::needless_update, reason = "the macro does not know the other fields")]
+        let value = $($kind)::+ { $($field: new!(@value $field $(, $value)?),)* ..Default::default() };
+        value
+    }};
     (@value $field:ident) => { Clone::clone(&$field) };
     (@value $field:ident, $value:expr) => { $value };
 }
@@ -61,6 +70,9 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::BrokerHeartbeat(_) => new!(BrokerHeartbeatResponse { error_code }).into(),
         Request::BrokerRegistration(_) => new!(BrokerRegistrationResponse { error_code }).into(),
         Request::ControllerRegistration(_) => new!(ControllerRegistrationResponse { error_code, error_message }).into(),
+        Request::DescribeAcls(_) => new!(DescribeAclsResponse { error_code, error_message }).into(),
+        Request::DescribeClientQuotas(_) => new!(DescribeClientQuotasResponse { error_code, error_message, entries: None }).into(),
+        Request::DescribeUserScramCredentials(_) => new!(DescribeUserScramCredentialsResponse { error_code, error_message }).into(),
         Request::DescribeLogDirs(_) => new!(DescribeLogDirsResponse { error_code }).into(),
         Request::DescribeQuorum(_) => new!(DescribeQuorumResponse { error_code, error_message }).into(),
         Request::EndQuorumEpoch(_) => new!(EndQuorumEpochResponse { error_code }).into(),
@@ -77,8 +89,10 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::ListGroups(_) => new!(ListGroupsResponse { error_code }).into(),
         Request::ListPartitionReassignments(_) => new!(ListPartitionReassignmentsResponse { error_code, error_message }).into(),
         Request::ListTransactions(_) => new!(ListTransactionsResponse { error_code }).into(),
-        Request::OffsetDelete(_) => new!(OffsetDeleteResponse { error_code }).into(),
+        Request::OffsetDelete(_) if error_code != ErrorCode::TopicAuthorizationFailed.code() => new!(OffsetDeleteResponse { error_code }).into(),
         Request::RemoveRaftVoter(_) => new!(RemoveRaftVoterResponse { error_code, error_message }).into(),
+        Request::SaslAuthenticate(_) => new!(SaslAuthenticateResponse { error_code, error_message }).into(),
+        Request::SaslHandshake(_) => new!(SaslHandshakeResponse { error_code }).into(),
         Request::SyncGroup(_) => new!(SyncGroupResponse { error_code }).into(),
         Request::UnregisterBroker(_) => new!(UnregisterBrokerResponse { error_code, error_message }).into(),
         Request::UpdateFeatures(_) => new!(UpdateFeaturesResponse { error_code, error_message }).into(),
@@ -141,6 +155,12 @@ fn by_partition(request: &Request, version: i16, error_code: i16, message: &Opti
                 new!(OffsetCommitResponsePartition { partition_index: it.partition_index, error_code })
             });
             new!(OffsetCommitResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, partitions })
+        })}).into(),
+        Request::OffsetDelete(it) => new!(OffsetDeleteResponse { topics: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(OffsetDeleteResponsePartition { partition_index: it.partition_index, error_code })
+            });
+            new!(OffsetDeleteResponseTopic { name: topic.name.clone(), partitions })
         })}).into(),
         Request::TxnOffsetCommit(it) => new!(TxnOffsetCommitResponse { topics: each(&it.topics, |topic| {
             let partitions = each(&topic.partitions, |it| {
@@ -210,6 +230,17 @@ fn by_name(request: &Request, version: i16, error_code: i16, message: &Option<Te
                 resource_type: it.resource_type, resource_name: it.resource_name.clone(), error_code, error_message
             })
         })}).into(),
+        Request::CreateAcls(it) => new!(CreateAclsResponse {
+            results: each(&it.creations, |_| new!(AclCreationResult { error_code, error_message }))
+        }).into(),
+        Request::DeleteAcls(it) => new!(DeleteAclsResponse {
+            filter_results: each(&it.filters, |_| new!(DeleteAclsFilterResult { error_code, error_message }))
+        }).into(),
+        Request::AlterUserScramCredentials(it) => {
+            let users = BTreeSet::from_iter(it.deletions.iter().map(|it| &it.name).chain(it.upsertions.iter().map(|it| &it.name)));
+            let results = each(users, |user| new!(AlterUserScramCredentialsResult { user: user.clone(), error_code, error_message }));
+            new!(AlterUserScramCredentialsResponse { results }).into()
+        }
         Request::DescribeGroups(it) => new!(DescribeGroupsResponse {
             groups: each(&it.groups, |it| new!(DescribedGroup { group_id: it.clone(), error_code }))
         }).into(),

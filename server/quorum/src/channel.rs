@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use metadata::Refusal;
 use model::{ErrorCode, Offset};
-use network::{CallError, Connector, Lane, Pool, RequestContext};
+use network::{CallError, Lane, Pool, RequestContext};
 use protocol::{ApiKey, Request, Response};
 use raft::Address;
 use tokio::sync::Semaphore;
@@ -53,7 +53,7 @@ impl Channel {
     #[must_use]
     pub fn new(handle: ControllerHandle) -> Self {
         Channel {
-            pool: Pool::eager(Connector::new(&handle.node_id().to_string())),
+            pool: Pool::eager(handle.options.connector.named(&handle.node_id().to_string())),
             handle,
             client_requests: Semaphore::new(CLIENT_REQUESTS_MAX),
             remote_committed: AtomicI64::new(0),
@@ -178,13 +178,16 @@ impl Channel {
             CLIENT_REQUEST_TIMEOUT
         };
         let unsupported = ChannelError::Rejected(ErrorCode::UnsupportedVersion);
+        // An envelope names a user, and the controller knows this node only by its login.
+        let own = client.filter(|it| it.caller.is_node() && self.handle.options.connector.is_secure());
+        let (client, version_max) = own.map_or((client, i16::MAX), |it| (None, it.api_version));
         let outgoing = match client {
             Some(client) => envelope::wrap(request, client).map_err(|_| unsupported)?.into(),
             None => request.clone(),
         };
         match (
             self.pool
-                .call(&address.to_string(), Lane::Exclusive, outgoing, i16::MAX, wait)
+                .call(&address.to_string(), Lane::Exclusive, outgoing, version_max, wait)
                 .await,
             client,
         ) {

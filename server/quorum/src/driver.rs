@@ -11,9 +11,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use metadata::Entropy;
 use model::{Monotonic, Timestamp};
-use network::{CallError, Connector, Lane, Pool};
+use network::{CallError, Lane, Pool};
 use protocol::Response;
 use raft::{Address, CallId, RequestId, SendError, SnapshotId};
+use security::Accounts;
 use storage::{Disk, GuardedDisk, RealDisk, SyncDone};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -78,11 +79,14 @@ fn start_on<D: Disk>(disk: D, log_directory: &Path, options: NodeOptions) -> Res
         waiting,
         failures: Failures::default(),
         publisher: handle.publisher.clone(),
-        pool: Arc::new(Pool::eager(Connector::new(&format!(
-            "raft-client-{}",
-            handle.node_id()
-        )))),
+        pool: Arc::new(Pool::eager(
+            handle
+                .options
+                .connector
+                .named(&format!("raft-client-{}", handle.node_id())),
+        )),
         request_timeout: handle.options.tuning.request_timeout,
+        accounts: handle.options.accounts.clone(),
         callers: BTreeMap::new(),
         calls: 0,
         requests: JoinSet::new(),
@@ -168,6 +172,7 @@ struct Driver<D: Disk> {
     publisher: Publisher,
     pool: Arc<Pool>,
     request_timeout: Duration,
+    accounts: Accounts,
     /// The callers that wait for a response. The node bounds them.
     callers: BTreeMap<CallId, oneshot::Sender<Result<Response, ControllerError>>>,
     calls: u64,
@@ -286,7 +291,19 @@ impl<D: Disk> Driver<D> {
 
     /// Publishes the node's status and carries out its outputs.
     fn flush(&mut self) {
-        let status = Status::of(&self.node);
+        let (status, outputs) = (Status::of(&self.node), self.node.take_outputs());
+        // The rights come first, so that whoever sees the image or the status is judged by them.
+        let committed = outputs.iter().rev().find_map(|output| match output {
+            Output::Committed(_, image) => Some(image.clone()),
+            _ => None,
+        });
+        if committed.is_some() || status.has_caught_up != self.status.borrow().has_caught_up {
+            let security = &committed.unwrap_or_else(|| self.publisher.latest()).security;
+            self.accounts.set_users(security.users.clone());
+            if status.has_caught_up {
+                self.accounts.set_acls(security.acl_index.clone());
+            }
+        }
         if status != *self.status.borrow() {
             let before = self.status.send_replace(status.clone());
             if let Some((leader, address)) = &status.leader
@@ -296,7 +313,7 @@ impl<D: Disk> Driver<D> {
                 info!(%leader, %address, epoch = %status.epoch, "following the leader of the controller quorum");
             }
         }
-        for output in self.node.take_outputs() {
+        for output in outputs {
             match output {
                 Output::Committed(delta, image) => self.publisher.publish(&delta, image),
                 Output::Respond { call, response } => {

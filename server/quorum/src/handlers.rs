@@ -4,12 +4,14 @@
 
 use std::sync::Arc;
 
+use metadata::security_description;
 use model::{ErrorCode, Uuid};
+use network::dispatch::{LOGIN_APIS, authorized};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::envelope_request::EnvelopeRequest;
 use protocol::messages::envelope_response::EnvelopeResponse;
 use protocol::{ApiKey, Request, Response};
-use security::Authorizer;
+use security::{Authorizer, Resource, Verdict};
 
 use crate::handle::ControllerHandle;
 use crate::operations::{OPERATIONS, is_not_controller};
@@ -37,7 +39,10 @@ impl ControllerDispatch {
             (ApiKey::Envelope, envelope::VERSIONS),
         ];
         let decided = OPERATIONS.iter().map(|it| (it.api_key, it.versions.clone()));
-        let all = decided.chain(raft::APIS).chain(own);
+        let described = security_description::VERSIONS
+            .into_iter()
+            .filter(|(it, _)| *it != ApiKey::DescribeClientQuotas);
+        let all = decided.chain(raft::APIS).chain(own).chain(described).chain(LOGIN_APIS);
         let mut versions: Vec<ApiVersionRange> = all
             .map(|(api_key, versions)| ApiVersionRange::plain(api_key, versions))
             .collect();
@@ -66,9 +71,20 @@ impl ControllerDispatch {
             }
             Request::DescribeCluster(request) => {
                 let leader = handle.status().leader.map(|(id, _)| id);
-                describe_cluster::answer(request, &handle.image(), &context.listener, handle.cluster_id(), leader)
-                    .into()
+                let mut response =
+                    describe_cluster::answer(request, &handle.image(), &context.listener, handle.cluster_id(), leader);
+                if request.include_cluster_authorized_operations {
+                    response.cluster_authorized_operations =
+                        self.authorizer.operations(&context.caller, Resource::Cluster);
+                }
+                response.into()
             }
+            Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) => security_description::answer(
+                &request,
+                context.api_version,
+                &handle.image(),
+                self.authorizer.has_policy(),
+            )?,
             Request::DescribeConfigs(request) => {
                 describe_configs::answer(request, &handle.image(), &handle.options.controller).into()
             }
@@ -81,8 +97,15 @@ impl ControllerDispatch {
                     })
                     .into()
             }
-            _ => return handle.call(request, context.api_version).await.ok(),
+            _ => return self.decide(context, request).await,
         })
+    }
+
+    async fn decide(&self, context: &RequestContext, request: Request) -> Option<Response> {
+        let mut response = self.handle.call(request, context.api_version).await.ok()?;
+        self.authorizer
+            .filter(&context.caller, &mut response, &|id| self.topic_name(id));
+        Some(response)
     }
 
     async fn answer_envelope(
@@ -90,14 +113,17 @@ impl ControllerDispatch {
         context: &RequestContext,
         request: &EnvelopeRequest,
     ) -> Result<EnvelopeResponse, ErrorCode> {
-        let (context, request) = envelope::open(request, context)?;
+        let (context, mut request) = envelope::open(request, context)?;
         if !self.handle.status().is_leader {
             return Err(ErrorCode::NotController);
         }
-        let response = match self.refusal(&context.caller, &request, context.api_version) {
-            Some(Answer::Response(refusal)) => Some(*refusal),
-            Some(_) => return Err(ErrorCode::ClusterAuthorizationFailed),
-            None => self.handle.call(request, context.api_version).await.ok(),
+        let response = match self.judge(&context, &mut request) {
+            Verdict::Refused(refusal) => Some(*refusal.ok_or(ErrorCode::ClusterAuthorizationFailed)?),
+            Verdict::Allowed => self.decide(&context, request).await,
+            Verdict::Partly(refusals) => self.decide(&context, request).await.map(|mut response| {
+                security::merge(&mut response, *refusals);
+                response
+            }),
         };
         let response = response.filter(|response| !is_not_controller(response));
         envelope::wrap_response(&response.ok_or(ErrorCode::NotController)?, &context)
@@ -118,9 +144,8 @@ impl Dispatch for ControllerDispatch {
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
-        if let Some(refusal) = self.refusal(&context.caller, &request, context.api_version) {
-            return Box::pin(std::future::ready(refusal));
-        }
-        Box::pin(async move { self.answer(&context, request).await.map_or(Answer::Close, Answer::now) })
+        authorized(self, context, request, |node, context, request| {
+            Box::pin(async move { node.answer(&context, request).await.map_or(Answer::Close, Answer::now) })
+        })
     }
 }

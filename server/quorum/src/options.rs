@@ -5,9 +5,11 @@ use std::time::Duration;
 use metadata::image::Endpoint;
 use metadata::{ControllerOptions, Image};
 use model::{BrokerId, DirectoryId, Uuid};
+use network::Connector;
 use protocol::Text;
 use protocol::messages::controller_registration_request::{self, ControllerRegistrationRequest};
 use raft::{Address, ReplicaKey, Tuning, Voter, VoterEndpoint, VoterSet};
+use security::Accounts;
 
 use crate::metadata_log::MetadataLogOptions;
 
@@ -37,6 +39,10 @@ pub struct NodeOptions {
     pub snapshot_after: Duration,
     /// `metadata.max.idle.interval.ms`
     pub no_op_interval: Duration,
+    /// TLS and the login for connections to controllers.
+    pub connector: Connector,
+    /// Gets the committed ACLs and users.
+    pub accounts: Accounts,
 }
 
 impl NodeOptions {
@@ -57,6 +63,8 @@ impl NodeOptions {
             snapshot_after_bytes: 20 << 20,
             snapshot_after: Duration::from_secs(3600),
             no_op_interval: Duration::from_millis(500),
+            connector: Connector::default(),
+            accounts: Accounts::default(),
         }
     }
 

@@ -1,6 +1,10 @@
-//! The access rule of each Kafka API. A request is refused as a whole if the caller lacks one of the rights in its row.
+//! The access rule of each Kafka API. A request passes as a whole if the caller has all rights in its row. Otherwise `partial` judges
+//! each of its entries.
+
+use std::collections::BTreeSet;
 
 use model::{ErrorCode, Uuid};
+use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
 
 use crate::authorizer::Operation::{self, *};
@@ -19,10 +23,12 @@ const CONSUMER_REPLICA_ID: i32 = -1;
 /// Finds the name of a topic by its id.
 pub type TopicNames<'a> = &'a dyn Fn(Uuid) -> Option<String>;
 
-/// Collects the rights that a request needs.
+/// Checks the rights that a request needs, and keeps the first that is missing.
 struct Needs<'a> {
-    check: &'a mut dyn FnMut(Operation, Resource<'_>),
+    authorizer: &'a Authorizer,
+    caller: &'a CallContext,
     names: TopicNames<'a>,
+    verdict: Result<(), Denial>,
     has_unknown_id: bool,
 }
 
@@ -31,18 +37,16 @@ struct Needs<'a> {
 fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
     match request {
         // These tell only what a client needs in order to connect.
-        Request::ApiVersions(_) | Request::DescribeCluster(_) => {}
+        Request::ApiVersions(_) | Request::DescribeCluster(_) | Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => {}
         // Their handlers judge each topic, and `Authorizer::filter` each group and transactional id.
         Request::Metadata(_) | Request::DescribeTopicPartitions(_) | Request::ListGroups(_) | Request::ListTransactions(_) => {}
 
-        Request::Produce(it) => {
-            it.transactional_id.iter().for_each(|id| needs.right(Write, TransactionalId(id)));
-            it.topic_data.iter().for_each(|it| needs.topic(Write, &it.name, it.topic_id));
-        }
+        Request::Produce(it) => needs.produce(it),
         Request::Fetch(it) if [it.replica_id, it.replica_state.replica_id] != [CONSUMER_REPLICA_ID; 2]
             || it.topics.iter().any(|it| it.topic_id == METADATA_TOPIC_ID) => needs.right(ClusterAction, Cluster),
         Request::Fetch(it) => it.topics.iter().for_each(|it| needs.topic(Read, &it.topic, it.topic_id)),
         Request::ListOffsets(it) => it.topics.iter().for_each(|it| needs.right(Describe, Topic(&it.name))),
+        Request::OffsetForLeaderEpoch(_) if needs.has(ClusterAction, Cluster) => {}
         Request::OffsetForLeaderEpoch(it) => it.topics.iter().for_each(|it| needs.right(Describe, Topic(&it.topic))),
         Request::DeleteRecords(it) => it.topics.iter().for_each(|it| needs.right(Delete, Topic(&it.name))),
         Request::InitProducerId(it) => match &it.transactional_id {
@@ -54,6 +58,7 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
             needs.right(Write, TransactionalId(&it.v3_and_below_transactional_id));
             it.v3_and_below_topics.iter().for_each(|it| needs.right(Write, Topic(&it.name)));
         }
+        Request::WriteTxnMarkers(_) if needs.has(Alter, Cluster) => {}
         Request::AddPartitionsToTxn(_) | Request::WriteTxnMarkers(_) => needs.right(ClusterAction, Cluster),
         Request::AddOffsetsToTxn(it) => {
             needs.right(Write, TransactionalId(&it.transactional_id));
@@ -103,6 +108,10 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         Request::ConsumerGroupDescribe(it) => it.group_ids.iter().for_each(|id| needs.right(Describe, Group(id))),
         Request::DeleteGroups(it) => it.groups_names.iter().for_each(|id| needs.right(Delete, Group(id))),
 
+        Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) => needs.right(Describe, Cluster),
+        Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_) => needs.right(Alter, Cluster),
+        Request::DescribeClientQuotas(_) => needs.right(DescribeConfigs, Cluster),
+
         Request::DescribeLogDirs(_) | Request::DescribeQuorum(_) | Request::ListPartitionReassignments(_) => needs.right(Describe, Cluster),
         Request::AlterReplicaLogDirs(_) | Request::AlterPartitionReassignments(_) | Request::ElectLeaders(_)
         | Request::UpdateFeatures(_) | Request::UnregisterBroker(_) | Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => needs.right(Alter, Cluster),
@@ -120,21 +129,40 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
 /// Whether the table has a row for the request's API. A node serves no other.
 #[must_use]
 pub fn has_rule(request: &Request) -> bool {
-    rule(
-        request,
-        0,
-        &mut Needs {
-            check: &mut |_, _| {},
-            names: &|_| None,
-            has_unknown_id: false,
-        },
-    )
-    .is_some()
+    let caller = CallContext::anonymous();
+    rule(request, 0, &mut Needs::new(&Authorizer::OPEN, &caller, &|_| None)).is_some()
 }
 
-impl Needs<'_> {
+impl<'a> Needs<'a> {
+    fn new(authorizer: &'a Authorizer, caller: &'a CallContext, names: TopicNames<'a>) -> Self {
+        Needs {
+            authorizer,
+            caller,
+            names,
+            verdict: Ok(()),
+            has_unknown_id: false,
+        }
+    }
+
+    fn has(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.authorizer.allows(self.caller, operation, resource)
+    }
+
     fn right(&mut self, operation: Operation, resource: Resource<'_>) {
-        (self.check)(operation, resource);
+        if self.verdict.is_ok() {
+            self.verdict = self.authorizer.check(self.caller, operation, resource);
+        }
+    }
+
+    fn produce(&mut self, request: &ProduceRequest) {
+        request
+            .transactional_id
+            .iter()
+            .for_each(|id| self.right(Write, TransactionalId(id)));
+        request
+            .topic_data
+            .iter()
+            .for_each(|it| self.topic(Write, &it.name, it.topic_id));
     }
 
     /// A request that has both a name and an id needs the right for both.
@@ -143,10 +171,24 @@ impl Needs<'_> {
             self.right(operation, Topic(name));
         }
         match (!id.is_zero()).then(|| (self.names)(id)) {
-            Some(Some(name)) => self.right(operation, Topic(&name)),
+            // The reason must not reveal the name of a topic that the caller knows only by its id.
+            Some(Some(name)) if self.verdict.is_ok() && !self.has(operation, Topic(&name)) => {
+                let shown = if self.has(Describe, Topic(&name)) {
+                    name
+                } else {
+                    id.to_string()
+                };
+                self.verdict = Err(Denial {
+                    code: ErrorCode::TopicAuthorizationFailed,
+                    reason: format!(
+                        "{} lacks the right {operation:?} on topic {shown}",
+                        self.caller.principal
+                    ),
+                });
+            }
             // The topic could appear before the handler looks it up.
             Some(None) => self.has_unknown_id = true,
-            None => {}
+            _ => {}
         }
     }
 
@@ -161,6 +203,17 @@ impl Needs<'_> {
 }
 
 impl Authorizer {
+    /// Like [`Authorizer::check_request`], without a copy of the request.
+    #[must_use]
+    pub fn allows_produce(&self, caller: &CallContext, request: &ProduceRequest, names: TopicNames<'_>) -> bool {
+        if self.allows_all(caller) {
+            return true;
+        }
+        let mut needs = Needs::new(self, caller, names);
+        needs.produce(request);
+        needs.verdict.is_ok() && !needs.has_unknown_id
+    }
+
     /// # Errors
     /// With the first right that the caller lacks.
     pub fn check_request(
@@ -173,29 +226,66 @@ impl Authorizer {
         if self.allows_all(caller) {
             return Ok(());
         }
-        let mut verdict = Ok(());
-        let check = &mut |operation, resource: Resource<'_>| {
-            if verdict.is_ok() {
-                verdict = self.check(caller, operation, resource);
-            }
-        };
-        let mut needs = Needs {
-            check,
-            names,
-            has_unknown_id: false,
-        };
+        let mut needs = Needs::new(self, caller, names);
         let (code, reason) = match rule(request, version, &mut needs) {
             None => (ErrorCode::ClusterAuthorizationFailed, "the API has no access rule"),
             Some(()) if needs.has_unknown_id => (ErrorCode::UnknownTopicId, "no topic has this id"),
-            Some(()) => return verdict.map_err(|it| as_for_consumers(request.api_key(), it)),
+            Some(()) => return needs.verdict.map_err(|it| as_for_consumers(request.api_key(), it)),
         };
-        verdict.and(Err(Denial {
+        needs.verdict.and(Err(Denial {
             code,
             reason: reason.to_owned(),
         }))
     }
 
-    /// Removes the groups, transactional ids and topics that the caller may not describe.
+    /// Replaces the offsets of the topics that an OffsetFetch request names and its caller may not describe. Call it before
+    /// [`Authorizer::filter`], which would remove them.
+    pub fn refuse_named_offsets(
+        &self,
+        caller: &CallContext,
+        request: &Request,
+        response: &mut Response,
+        names: TopicNames<'_>,
+    ) {
+        let (Request::OffsetFetch(request), Response::OffsetFetch(response)) = (request, response) else {
+            return;
+        };
+        if self.allows_all(caller) {
+            return;
+        }
+        let is_hidden = |name: &Text, id: Uuid| match name.is_empty() {
+            true => names(id).is_some_and(|name| !self.allows(caller, Describe, Topic(&name))),
+            false => !self.allows(caller, Describe, Topic(name)),
+        };
+        macro_rules! refuse {
+            ($topic:expr) => {
+                for it in &mut $topic.partitions {
+                    (it.error_code, it.metadata) = (ErrorCode::TopicAuthorizationFailed.code(), Some(Text::new()));
+                    (it.committed_offset, it.committed_leader_epoch) = (-1, -1);
+                }
+            };
+        }
+        let topics = response.topics.iter_mut().filter(|_| request.topics.is_some());
+        topics
+            .filter(|it| is_hidden(&it.name, Uuid::ZERO))
+            .for_each(|it| refuse!(it));
+        // A group that is also asked for all its topics would show the names of hidden ones.
+        let unnamed = BTreeSet::from_iter(
+            request
+                .groups
+                .iter()
+                .filter(|it| it.topics.is_none())
+                .map(|it| &it.group_id),
+        );
+        for group in response.groups.iter_mut().filter(|it| !unnamed.contains(&it.group_id)) {
+            let topics = group.topics.iter_mut();
+            topics
+                .filter(|it| is_hidden(&it.name, it.topic_id))
+                .for_each(|it| refuse!(it));
+        }
+    }
+
+    /// Removes the groups, transactional ids, topics and configurations that the caller may not describe.
     pub fn filter(&self, caller: &CallContext, response: &mut Response, names: TopicNames<'_>) {
         let shows = |name: &Text, id: Uuid| match name.is_empty() {
             true => names(id).is_some_and(|name| self.allows(caller, Describe, Topic(&name))),
@@ -217,10 +307,25 @@ impl Authorizer {
                     .for_each(|it| it.topics.retain(|it| shows(&it.topic, Uuid::ZERO)));
             }
             Response::OffsetFetch(it) => {
-                it.topics.retain(|it| shows(&it.name, Uuid::ZERO));
-                it.groups
+                let is_refusal = |code: i16| code == ErrorCode::TopicAuthorizationFailed.code();
+                it.topics.retain(|it| {
+                    shows(&it.name, Uuid::ZERO) || it.partitions.iter().any(|it| is_refusal(it.error_code))
+                });
+                for group in &mut it.groups {
+                    group.topics.retain(|it| {
+                        shows(&it.name, it.topic_id) || it.partitions.iter().any(|it| is_refusal(it.error_code))
+                    });
+                }
+            }
+            Response::CreateTopics(it) => {
+                let created = it
+                    .topics
                     .iter_mut()
-                    .for_each(|it| it.topics.retain(|it| shows(&it.name, it.topic_id)));
+                    .filter(|it| it.error_code == ErrorCode::None.code());
+                for topic in created.filter(|it| !self.allows(caller, DescribeConfigs, Topic(&it.name))) {
+                    topic.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+                    (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, Some(Vec::new()));
+                }
             }
             _ => {}
         }

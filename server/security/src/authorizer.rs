@@ -5,23 +5,48 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::ErrorCode;
+use protocol::authorized_operations::{CLUSTER_OPERATIONS, GROUP_OPERATIONS, TOPIC_OPERATIONS};
 
 use crate::caller::{CallContext, Principal};
+use crate::standard_policy::is_reserved;
 
-/// Kafka's ACL operations.
+/// Kafka's ACL operations, with their codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Operation {
-    Read,
-    Write,
-    Create,
-    Delete,
-    Alter,
-    Describe,
-    ClusterAction,
-    DescribeConfigs,
-    AlterConfigs,
-    IdempotentWrite,
+    Read = 3,
+    Write = 4,
+    Create = 5,
+    Delete = 6,
+    Alter = 7,
+    Describe = 8,
+    ClusterAction = 9,
+    DescribeConfigs = 10,
+    AlterConfigs = 11,
+    IdempotentWrite = 12,
 }
+
+impl Operation {
+    pub const ALL: [Operation; 10] = [
+        Operation::Read,
+        Operation::Write,
+        Operation::Create,
+        Operation::Delete,
+        Operation::Alter,
+        Operation::Describe,
+        Operation::ClusterAction,
+        Operation::DescribeConfigs,
+        Operation::AlterConfigs,
+        Operation::IdempotentWrite,
+    ];
+
+    #[must_use]
+    pub const fn code(self) -> i8 {
+        self as i8
+    }
+}
+
+/// The topic that stands for the WebAssembly modules in ACLs.
+pub(crate) const MODULES_TOPIC: &str = "__millstream_plugins";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resource<'a> {
@@ -31,17 +56,21 @@ pub enum Resource<'a> {
     AnyTopic,
     Group(&'a str),
     TransactionalId(&'a str),
+    /// The WebAssembly modules, as the HTTP API offers them.
+    Modules,
 }
 
 /// The users and their rights.
 pub trait Policy: Send + Sync {
-    /// Who has opened a connection from this address.
-    fn identify(&self, address: SocketAddr) -> Principal;
+    /// Who has opened a connection from this address, until they log in.
+    fn identify(&self, _address: SocketAddr) -> Principal {
+        Principal::anonymous()
+    }
 
     fn allows(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool;
 }
 
-/// Without a policy, every caller is anonymous and may do everything.
+/// Without a policy, every caller may do everything.
 #[derive(Clone, Default)]
 pub struct Authorizer(Option<Arc<dyn Policy>>);
 
@@ -59,6 +88,11 @@ impl Authorizer {
     #[must_use]
     pub fn new(policy: Arc<dyn Policy>) -> Self {
         Authorizer(Some(policy))
+    }
+
+    #[must_use]
+    pub fn has_policy(&self) -> bool {
+        self.0.is_some()
     }
 
     /// The caller of a new connection.
@@ -81,10 +115,34 @@ impl Authorizer {
         };
         policy.allows(caller, operation, resource)
             || match (operation, resource) {
-                (Operation::Create, Resource::Topic(_)) => policy.allows(caller, operation, Resource::Cluster),
+                (Operation::Create, Resource::Topic(_)) if !is_reserved(operation, resource) => {
+                    policy.allows(caller, operation, Resource::Cluster)
+                }
                 (Operation::IdempotentWrite, _) => policy.allows(caller, Operation::Write, Resource::AnyTopic),
                 _ => false,
             }
+    }
+
+    /// The caller's operations on a resource, as the bits that responses report (KIP-430).
+    #[must_use]
+    pub fn operations(&self, caller: &CallContext, resource: Resource<'_>) -> i32 {
+        let possible = match resource {
+            Resource::Cluster => CLUSTER_OPERATIONS,
+            Resource::Group(_) => GROUP_OPERATIONS,
+            _ => TOPIC_OPERATIONS,
+        };
+        match self.0.as_ref().filter(|_| !caller.is_node) {
+            None => possible,
+            Some(policy) if resource == Resource::Cluster && !policy.allows(caller, Operation::Describe, resource) => 0,
+            Some(policy) => {
+                let bit = |operation: &Operation| (1 << operation.code()) & possible;
+                let applying = Operation::ALL.iter().filter(|it| bit(it) != 0);
+                applying
+                    .filter(|it| policy.allows(caller, **it, resource))
+                    .map(bit)
+                    .sum()
+            }
+        }
     }
 
     /// # Errors
@@ -95,11 +153,14 @@ impl Authorizer {
         }
         let code = match resource {
             Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,
-            Resource::Topic(_) | Resource::AnyTopic => ErrorCode::TopicAuthorizationFailed,
+            Resource::Topic(_) | Resource::AnyTopic | Resource::Modules => ErrorCode::TopicAuthorizationFailed,
             Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
             Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
         };
-        let reason = format!("{} lacks the right {operation:?} on {resource}", caller.principal);
+        let mut reason = format!("{} lacks the right {operation:?} on {resource}", caller.principal);
+        if is_reserved(operation, resource) {
+            reason += ", which belongs to Millstream itself and also needs ClusterAction on the cluster";
+        }
         Err(Denial { code, reason })
     }
 }
@@ -110,6 +171,7 @@ impl fmt::Display for Resource<'_> {
             Resource::Cluster => f.write_str("the cluster"),
             Resource::Topic(name) => write!(f, "topic {name}"),
             Resource::AnyTopic => f.write_str("any topic"),
+            Resource::Modules => write!(f, "topic {MODULES_TOPIC}"),
             Resource::Group(name) => write!(f, "group {name}"),
             Resource::TransactionalId(name) => write!(f, "transactional id {name}"),
         }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 /// A type and a name, as in Kafka (`User:ANONYMOUS`).
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Principal {
     pub kind: Arc<str>,
     pub name: Arc<str>,
@@ -18,6 +18,16 @@ impl Principal {
             kind: "User".into(),
             name: name.into(),
         }
+    }
+
+    /// Reads `TYPE:NAME`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (kind, name) = text.split_once(':')?;
+        Some(Principal {
+            kind: kind.into(),
+            name: name.into(),
+        })
     }
 
     /// The principal of an unauthenticated client.
@@ -63,12 +73,17 @@ impl CallContext {
     }
 
     /// The node itself, in its background work. It may do everything, and no connection or stored record yields it. Other nodes see
-    /// only its principal.
+    /// the principal with which this node logs in to them.
     #[must_use]
     pub fn node() -> Self {
         CallContext {
             is_node: true,
             ..CallContext::anonymous()
         }
+    }
+
+    #[must_use]
+    pub fn is_node(&self) -> bool {
+        self.is_node
     }
 }

@@ -17,7 +17,7 @@ HEAD = """# Routes and their tests
 route has no row, if the row's case gets no successful response from it, or if the bad-input corpus skips it.
 
 "Cases" counts the cases that got a successful response. "Errors" lists the statuses seen, including the corpus. The four
-ACL routes always fail, because the node has no authorizer. For them, status 400 counts as success.
+ACL routes always fail, because the REST Proxy API does not manage ACLs. For them, status 400 counts as success.
 
 | Route | Main case | Cases | Errors |
 |---|---|---|---|

@@ -1716,7 +1716,7 @@ export interface components {
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
-             *     `processor_fault` or `worker_disconnected`.
+             *     `unenforced_acls`, `certificate`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -3100,6 +3100,8 @@ export interface components {
             module: string;
             name: string;
             output: string;
+            /** @description The principal whose rights its tasks have. Absent if it was deployed without a login or ACLs. */
+            owner?: string;
             /** @description The pipeline that it belongs to. It then changes only with that pipeline. */
             pipeline?: string;
             previous?: components["schemas"]["PreviousProcessor"] | null;

@@ -73,7 +73,11 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("chaos", 900, &["tests/chaos/run", "--seconds", "180"]),
     Stage::black_box("cluster", 1200, &["tests/cluster/run"]),
     // `cargo xtask soak acceptance` also tests the packages.
-    Stage::black_box("tutorials", 300, &["tests/install/run", "readme", "cluster"]),
+    Stage::black_box(
+        "tutorials",
+        300,
+        &["tests/install/run", "readme", "cluster", "security"],
+    ),
     // The other variants take minutes more. `cargo xtask soak demo` runs them all.
     Stage::black_box("demo", 900, &["tests/acceptance/demo.py", "--only", "model,command"]),
     Stage::black_box("released", 600, &["tests/released/run"]),

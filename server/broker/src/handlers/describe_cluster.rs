@@ -4,12 +4,13 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use client::admin::FORWARDING_KEY_TAG;
 use model::{BrokerId, ErrorCode};
 use network::{Answer, RequestContext};
 use protocol::Text;
-use protocol::authorized_operations::CLUSTER_OPERATIONS;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
+use security::{ForwardingKeys, Operation, Resource};
 
 use crate::node::Broker;
 
@@ -48,15 +49,25 @@ pub(crate) fn handle(broker: &Arc<Broker>, context: &RequestContext, request: &D
             })
         })
         .collect();
-    Answer::now(DescribeClusterResponse {
+    let (authorizer, caller) = (broker.authorizer(), &context.caller);
+    let mut response = DescribeClusterResponse {
         cluster_id: Text::from(broker.cluster_id()),
         controller_id: view.live_brokers().map(|it| it.id).min().map_or(-1, BrokerId::get),
         brokers,
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            CLUSTER_OPERATIONS
+            authorizer.operations(caller, Resource::Cluster)
         } else {
             i32::MIN
         },
         ..Default::default()
-    })
+    };
+    if request.unknown_tagged_fields.get(FORWARDING_KEY_TAG).is_some()
+        && authorizer.allows(caller, Operation::ClusterAction, Resource::Cluster)
+    {
+        let keys = ForwardingKeys::derive(&broker.forwarding_secret, broker.clock().monotonic().since_start());
+        response
+            .unknown_tagged_fields
+            .push(FORWARDING_KEY_TAG, keys.encode().into());
+    }
+    Answer::now(response)
 }

@@ -12,7 +12,6 @@ use metadata::image::{PartitionImage, TopicImage};
 use model::{BrokerId, ErrorCode, Gather, TopicName};
 use network::{Answer, RequestContext};
 use protocol::Text;
-use protocol::authorized_operations::TOPIC_OPERATIONS;
 use protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
 use protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
@@ -36,6 +35,7 @@ pub(crate) fn handle(
             .authorizer()
             .allows(&context.caller, Operation::Describe, Resource::Topic(name))
     };
+    let operations = |name: &str| broker.authorizer().operations(&context.caller, Resource::Topic(name));
     let names: BTreeSet<Text> = if request.topics.is_empty() {
         view.image
             .topics
@@ -68,10 +68,15 @@ pub(crate) fn handle(
         }
         let first = if *name == from_topic { from_partition } else { 0 };
         let Some(topic) = view.image.topics.by_name(name).filter(|_| is_visible(name)) else {
-            response.topics.push(refuse(name, is_visible(name)));
+            let mut refused = refuse(name, is_visible(name));
+            if is_visible(name) {
+                refused.topic_authorized_operations = operations(name);
+            }
+            response.topics.push(refused);
             continue;
         };
-        let (rendered, next) = render(&view, context, topic, first, room);
+        let (mut rendered, next) = render(&view, context, topic, first, room);
+        rendered.topic_authorized_operations = operations(name);
         room -= rendered.partitions.len();
         response.topics.push(rendered);
         if let Some(partition_index) = next {
@@ -107,7 +112,6 @@ fn refuse(name: &Text, is_visible: bool) -> DescribeTopicPartitionsResponseTopic
     DescribeTopicPartitionsResponseTopic {
         error_code: code.code(),
         name: Some(name.clone()),
-        topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()
     }
 }
@@ -131,7 +135,6 @@ fn render(
         topic_id: topic.id,
         is_internal: crate::internal_topics::is_marked_internal(&topic.name),
         partitions,
-        topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()
     };
     (rendered, left.next().map(|(index, _)| index.get()))

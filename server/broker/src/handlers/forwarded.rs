@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::TopicLookup;
 use metadata::FORWARDED_APIS;
 use network::{Answer, RequestContext};
 use protocol::Request;
@@ -25,7 +26,10 @@ pub(crate) fn is_forwarded(request: &Request) -> bool {
 /// Forwards a request. If this node is stopping, the connection is closed and the client retries.
 pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, request: Request) -> Answer {
     match broker.controller().forward(request, context).await {
-        Ok(response) => {
+        Ok(mut response) => {
+            broker
+                .authorizer()
+                .filter(&context.caller, &mut response, &|id| broker.view().name(id));
             if let Some(end) = broker.controller().committed_end() {
                 let followed = |view: &View| view.image.end_offset >= end;
                 broker.await_view(FOLLOW_WAIT_MAX, followed).await;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use coordinator::TopicLookup;
 use model::ErrorCode;
 use network::{Answer, RequestContext};
-use protocol::authorized_operations::GROUP_OPERATIONS;
 use protocol::{ApiKey, Request, Response};
+use security::Resource;
 
 use crate::coordinators::Extras;
 use crate::workers::Workers;
@@ -35,13 +35,13 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
         .call(context, &request, Extras::default())
         .await;
     let broker = &workers.broker;
-    broker
-        .authorizer()
-        .filter(&context.caller, &mut response, &|id| broker.view().name(id));
+    let (authorizer, names) = (broker.authorizer(), |id| broker.view().name(id));
+    authorizer.refuse_named_offsets(&context.caller, &request, &mut response, &names);
+    authorizer.filter(&context.caller, &mut response, &names);
     if wants_operations && let Response::DescribeGroups(described) = &mut response {
         for group in &mut described.groups {
             if group.error_code == ErrorCode::None.code() {
-                group.authorized_operations = GROUP_OPERATIONS;
+                group.authorized_operations = authorizer.operations(&context.caller, Resource::Group(&group.group_id));
             }
         }
     }

@@ -14,7 +14,6 @@ use metadata::image::{PartitionImage, TopicImage};
 use model::{BrokerId, ErrorCode, LeaderEpoch, TopicName};
 use network::{Answer, RequestContext};
 use protocol::Text;
-use protocol::authorized_operations::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
 use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -53,6 +52,8 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     };
     let mut topics = Vec::new();
     let mut missing = Vec::new();
+    let may_create = version < FIRST_WITH_AUTO_CREATION_FLAG || request.allow_auto_topic_creation;
+    let creates = may_create && broker.settings().auto_create_topics;
     let may = |operation, name: &str| {
         broker
             .authorizer()
@@ -81,20 +82,27 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
                     topics.push(refuse(version, asked, ErrorCode::TopicAuthorizationFailed));
                 }
                 Ok(topic) => topics.push(render_topic(&view, context, topic)),
+                Err((_, Some(name))) if creates && !may(Operation::Create, name.as_str()) => {
+                    topics.push(refuse(version, asked, ErrorCode::TopicAuthorizationFailed));
+                }
                 Err((code, name)) => {
-                    missing.extend(name.filter(|it| may(Operation::Create, it.as_str())));
+                    missing.extend(name);
                     topics.push(refuse(version, asked, code));
                 }
             }
         }
     }
     for topic in &mut topics {
-        if request.include_topic_authorized_operations && topic.name.is_some() {
-            topic.topic_authorized_operations = TOPIC_OPERATIONS;
+        let is_denied = topic.error_code == ErrorCode::TopicAuthorizationFailed.code();
+        if let Some(name) = topic
+            .name
+            .as_deref()
+            .filter(|_| request.include_topic_authorized_operations && !is_denied)
+        {
+            topic.topic_authorized_operations = broker.authorizer().operations(&context.caller, Resource::Topic(name));
         }
     }
-    let may_create = version < FIRST_WITH_AUTO_CREATION_FLAG || request.allow_auto_topic_creation;
-    if may_create && broker.settings().auto_create_topics && !missing.is_empty() {
+    if creates && !missing.is_empty() {
         create_missing_topics(broker, missing).await;
     }
     let controller = view.live_brokers().map(|registration| registration.id).min();
@@ -104,7 +112,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
         controller_id: controller.map_or(-1, BrokerId::get),
         topics,
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            CLUSTER_OPERATIONS
+            broker.authorizer().operations(&context.caller, Resource::Cluster)
         } else {
             OPERATIONS_NOT_ASKED
         },

@@ -40,6 +40,8 @@ pub enum FaultKind {
     StandaloneConfiguration,
     Uncleanable,
     StrayPartitions,
+    UnenforcedAcls,
+    Certificate,
     UnenforcedValidator,
     Processor,
 }
@@ -68,6 +70,8 @@ impl FaultKind {
             FaultKind::StandaloneConfiguration => "standalone_configuration",
             FaultKind::Uncleanable => "uncleanable_partitions",
             FaultKind::StrayPartitions => "stray_partitions",
+            FaultKind::UnenforcedAcls => "unenforced_acls",
+            FaultKind::Certificate => "certificate",
             FaultKind::UnenforcedValidator => "unenforced_validator",
             FaultKind::Processor => "processor_fault",
         }

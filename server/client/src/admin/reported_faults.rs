@@ -17,7 +17,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 8] = [
+const KINDS: [FaultKind; 10] = [
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
@@ -26,6 +26,8 @@ const KINDS: [FaultKind; 8] = [
     FaultKind::Uncleanable,
     FaultKind::Processor,
     FaultKind::UnenforcedValidator,
+    FaultKind::UnenforcedAcls,
+    FaultKind::Certificate,
 ];
 
 impl ClusterFault {

@@ -3,7 +3,7 @@
 //! They are local to a node and are never stored in the cluster metadata, so they cannot be set dynamically.
 
 use crate::check::Check;
-use crate::definition::{KeyDefinition, boolean, list, long, same, string};
+use crate::definition::{KeyDefinition, boolean, list, long, password, same, string};
 
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
 const VALIDATIONS: &[&str] = &["batch", "records"];
@@ -18,6 +18,10 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
             "When a record is acknowledged: after every in-sync replica has synced it to disk (fsync), or has it in \
              memory (replicated).",
         ),
+    password("millstream.bootstrap.scram").in_effect().doc(
+        "The first users of a new cluster, such as SCRAM-SHA-512=[name=admin,password=SECRET]. Separate users with a \
+         semicolon. It applies only when the cluster is founded.",
+    ),
     string("millstream.cluster.id").high().in_effect().doc(
         "The id of the cluster that this node founds or joins. Set the same value on every node. A single node \
          generates one if it is not set.",
@@ -33,6 +37,13 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .doc(
             "Additional host names accepted in the Host and Origin headers of HTTP requests: name, name:port, *.suffix \
              or *. IP addresses, localhost, the machine's name and advertised names are always accepted as Host.",
+        ),
+    string("millstream.http.authentication")
+        .check(Check::OneOf(&["none", "optional", "required"]))
+        .in_effect()
+        .doc(
+            "Whether HTTP callers log in: none, optional or required. The default is required if the node has an \
+             authorizer, a SASL listener or required client certificates, and none otherwise.",
         ),
     long("millstream.http.connections.max.idle.ms")
         .default("180000")
@@ -55,7 +66,16 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .check(Check::Entries)
         .high()
         .in_effect()
-        .doc("The addresses of the HTTP API, as http://host:port. Empty disables the HTTP API."),
+        .doc("The addresses of the HTTP API, as http://host:port or https://host:port. Empty disables the HTTP API."),
+    boolean("millstream.http.metrics.public")
+        .default("false")
+        .in_effect()
+        .doc("Whether /metrics needs neither a login nor a right."),
+    list("millstream.http.trusted.proxies")
+        .default("")
+        .check(Check::Entries)
+        .in_effect()
+        .doc("The addresses or CIDR blocks of proxies whose X-Forwarded-For header gives the caller's address for ACLs."),
     long("millstream.log.reserve.bytes")
         .default("33554432")
         .at_least(0)
@@ -69,6 +89,11 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .at_least(0)
         .in_effect()
         .doc("The rate at which logs are scanned for corruption in the background. 0 disables the scan."),
+    string("millstream.open.listeners")
+        .default("warn")
+        .check(Check::OneOf(&["warn", "allow", "refuse"]))
+        .in_effect()
+        .doc("What a node does if a listener beyond loopback admits callers without a login: warn, allow, or refuse to start."),
     string("millstream.produce.validation")
         .default("records")
         .check(Check::OneOf(VALIDATIONS))

@@ -7,15 +7,17 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     string("authorizer.class.name")
         .default("")
         .low()
-        .not_applicable()
-        .doc("A Java class that authorizes requests."),
+        .in_effect()
+        .doc("Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer to turn ACLs on."),
     int("connection.failed.authentication.delay.ms")
         .default("100")
         .at_least(0)
         .low()
+        .in_effect()
         .doc("How long a connection stays open after its authentication failed."),
     long("connections.max.reauth.ms")
         .default("0")
+        .in_effect()
         .doc("How long a SASL session lasts before the client must authenticate again. 0 means no limit."),
     long("delegation.token.expiry.check.interval.ms")
         .default("3600000")
@@ -43,9 +45,11 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("GSSAPI")
         .check(Check::Entries)
         .per_broker()
+        .in_effect()
         .doc("The enabled SASL mechanisms."),
     password("sasl.jaas.config")
         .per_broker()
+        .in_effect()
         .doc("The JAAS login modules and their options, including secrets."),
     string("sasl.kerberos.kinit.cmd")
         .default("/usr/bin/kinit")
@@ -111,10 +115,12 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     string("sasl.mechanism.controller.protocol")
         .default("GSSAPI")
         .high()
+        .in_effect()
         .doc("The SASL mechanism for connections to controllers."),
     string("sasl.mechanism.inter.broker.protocol")
         .default("GSSAPI")
         .per_broker()
+        .in_effect()
         .doc("The SASL mechanism between brokers."),
     boolean("sasl.oauthbearer.allow.unverified.audience")
         .default("false")
@@ -152,18 +158,22 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("sasl.oauthbearer.clock.skew.seconds")
         .default("30")
         .low()
+        .in_effect()
         .doc("How far clocks may differ when a token is checked."),
     list("sasl.oauthbearer.expected.audience")
         .default("")
         .check(Check::Entries)
         .high()
+        .in_effect()
         .doc("The accepted audiences. A token must name one of them."),
     string("sasl.oauthbearer.expected.issuer")
         .high()
+        .in_effect()
         .doc("The issuer that a token must name."),
     long("sasl.oauthbearer.jwks.endpoint.refresh.ms")
         .default("3600000")
         .low()
+        .in_effect()
         .doc("How often the token signing keys are refreshed."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")
         .default("10000")
@@ -173,7 +183,9 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("100")
         .low()
         .doc("The initial delay between attempts to fetch the token signing keys."),
-    string("sasl.oauthbearer.jwks.endpoint.url").doc("The URL of the token signing keys (JWKS)."),
+    string("sasl.oauthbearer.jwks.endpoint.url")
+        .in_effect()
+        .doc("The URL of the token signing keys (JWKS)."),
     class("sasl.oauthbearer.jwt.retriever.class")
         .default("org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever")
         .not_applicable()
@@ -190,6 +202,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     string("sasl.oauthbearer.sub.claim.name")
         .default("sub")
         .low()
+        .in_effect()
         .doc("The claim that holds the subject."),
     string("sasl.oauthbearer.token.endpoint.url").doc("The URL from which tokens are requested."),
     class("sasl.server.callback.handler.class")
@@ -197,7 +210,8 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("A Java class that handles SASL server callbacks."),
     int("sasl.server.max.receive.size")
         .default("524288")
-        .doc("The maximum size of a SASL message."),
+        .in_effect()
+        .doc("The maximum size of a request before the login. Millstream allows at most 65536 bytes."),
     string("security.inter.broker.protocol")
         .default("PLAINTEXT")
         .check(Check::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]))
@@ -219,21 +233,25 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("")
         .check(Check::Entries)
         .per_broker()
+        .in_effect()
         .doc("The enabled cipher suites. Empty uses the defaults of the TLS library."),
     string("ssl.client.auth")
         .default("none")
         .check(Check::OneOf(&["required", "requested", "none"]))
         .per_broker()
+        .in_effect()
         .doc("Whether a client certificate is required, requested or not used."),
     list("ssl.enabled.protocols")
         .default("TLSv1.2,TLSv1.3")
         .check(Check::Entries)
         .per_broker()
+        .in_effect()
         .doc("The enabled TLS versions."),
     string("ssl.endpoint.identification.algorithm")
         .default("https")
         .low()
         .per_broker()
+        .in_effect()
         .doc("How a server's name is checked against its certificate."),
     class("ssl.engine.factory.class")
         .low()
@@ -242,6 +260,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("A Java class that creates TLS engines."),
     password("ssl.key.password")
         .per_broker()
+        .in_effect()
         .doc("The password of the private key."),
     string("ssl.keymanager.algorithm")
         .default("SunX509")
@@ -250,23 +269,29 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("A Java algorithm for key stores."),
     password("ssl.keystore.certificate.chain")
         .per_broker()
+        .in_effect()
         .doc("The certificate chain in PEM format."),
     password("ssl.keystore.key")
         .per_broker()
+        .in_effect()
         .doc("The private key in PEM format."),
     string("ssl.keystore.location")
         .per_broker()
+        .in_effect()
         .doc("The key store file, which contains the private key and certificates."),
     password("ssl.keystore.password")
         .per_broker()
+        .in_effect()
         .doc("The password of the store file."),
     string("ssl.keystore.type")
         .default("JKS")
         .per_broker()
-        .doc("The format of the store file."),
+        .in_effect()
+        .doc("Has no effect, because the content shows whether a store is PEM, PKCS12 or JKS."),
     string("ssl.principal.mapping.rules")
         .default("DEFAULT")
         .low()
+        .in_effect()
         .doc("The rules that map a certificate's subject to a short name."),
     string("ssl.protocol")
         .default("TLSv1.3")
@@ -288,15 +313,19 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("A Java algorithm for trust stores."),
     password("ssl.truststore.certificates")
         .per_broker()
+        .in_effect()
         .doc("The trusted certificates in PEM format."),
     string("ssl.truststore.location")
         .per_broker()
+        .in_effect()
         .doc("The file with trusted certificates."),
     password("ssl.truststore.password")
         .per_broker()
+        .in_effect()
         .doc("The password of the store file."),
     string("ssl.truststore.type")
         .default("JKS")
         .per_broker()
-        .doc("The format of the store file."),
+        .in_effect()
+        .doc("Has no effect, because the content shows whether a store is PEM, PKCS12 or JKS."),
 ];

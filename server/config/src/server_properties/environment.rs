@@ -13,6 +13,7 @@ const KAFKA_PREFIX: &str = "KAFKA_";
 /// Variables that the command line and the logger read.
 const READ_ELSEWHERE: &[&str] = &[
     "MILLSTREAM_BOOTSTRAP",
+    "MILLSTREAM_COMMAND_CONFIG",
     "MILLSTREAM_LOG",
     "MILLSTREAM_URL",
     "MILLSTREAM_BROKER",

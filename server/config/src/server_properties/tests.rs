@@ -396,10 +396,6 @@ fn protection_that_cannot_be_enforced_is_rejected_by_key() {
         "allow.everyone.if.no.acl.found=false",
         "create.topic.policy.class.name=x.Policy",
         "alter.config.policy.class.name=x.Policy",
-        "security.inter.broker.protocol=SSL",
-        "listeners=PLAINTEXT://:1, sasl_ssl://:2",
-        "advertised.listeners=SSL://h:2",
-        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,controller:SSL\nlisteners=PLAINTEXT://:1,CONTROLLER://:2",
         "vendor.authorization.url=x",
     ] {
         let error = load(text).unwrap_err().to_string();

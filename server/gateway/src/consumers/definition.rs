@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use client::Isolation;
 use model::GroupId;
+use security::{CallContext, Principal};
 
 use super::error::Error;
 use crate::format::Format;
@@ -26,10 +27,12 @@ pub(crate) struct ConsumerId {
     pub(crate) group: GroupId,
     pub(crate) api: Api,
     pub(crate) name: String,
+    /// Each user has their own names, so nobody else can use a consumer.
+    owner: Principal,
 }
 
 impl ConsumerId {
-    pub(crate) fn new(api: Api, group: &str, name: &str) -> Result<Self, Error> {
+    pub(crate) fn new(caller: &CallContext, api: Api, group: &str, name: &str) -> Result<Self, Error> {
         let group = group_id(group)?;
         // Clients remove `.` and `..` from a path.
         if matches!(name, "" | "." | "..") || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
@@ -42,6 +45,7 @@ impl ConsumerId {
             group,
             api,
             name: name.to_owned(),
+            owner: caller.principal.clone(),
         })
     }
 

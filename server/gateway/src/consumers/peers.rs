@@ -11,16 +11,20 @@ use std::time::Duration;
 use axum::http::header::HOST;
 use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use bytes::Bytes;
-use client::{CallContext, Client};
+use client::admin::HttpAddress;
+use client::{CallContext, Client, Connector};
+use config::security::HttpAuthentication;
 use http_body_util::{BodyExt, Limited};
 use model::BrokerId;
 use processors::Plugins;
+use security::ForwardingKeys;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::definition::ConsumerId;
 use super::error::Error;
+use crate::authentication::{Logins, forwarded};
 use crate::receipt::Receipt;
 
 /// The cluster and broker that a forwarded request is meant for.
@@ -34,6 +38,8 @@ const ANSWER_BYTES_MAX: usize = 256 * 1024 * 1024;
 const IDLE_CONNECTIONS_MAX: usize = 64;
 /// Well below the time after which a node closes an idle connection.
 const IDLE_AGE_MAX: Duration = Duration::from_secs(5);
+/// The other half of a key's life is for the request's way to the broker.
+const KEY_AGE_MAX: Duration = Duration::from_secs(ForwardingKeys::PERIOD.as_secs() / 2);
 const OWNERS_MAX: usize = 20_000;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -45,6 +51,9 @@ pub(crate) struct Peers {
     plugins: Arc<Plugins>,
     own: Option<BrokerId>,
     cluster_id: Arc<OnceCell<String>>,
+    with_tls: Connector,
+    /// Whether the receiver must know who has called.
+    names_callers: bool,
     cache: Arc<Mutex<Cache>>,
 }
 
@@ -60,6 +69,8 @@ struct Connection {
     /// Every node accepts an IP address as `Host`.
     address: SocketAddr,
     http: client::http::Connection,
+    /// The broker's keys, and when they were asked for.
+    keys: Option<(Option<ForwardingKeys>, Instant)>,
 }
 
 pub(crate) enum Forwarded {
@@ -78,8 +89,10 @@ pub(crate) enum Search {
 }
 
 impl Peers {
-    pub(crate) fn new(client: Client, plugins: Arc<Plugins>, own: Option<BrokerId>) -> Self {
+    pub(crate) fn new(client: Client, plugins: Arc<Plugins>, own: Option<BrokerId>, logins: &Logins) -> Self {
         Peers {
+            names_callers: client.authorizer().has_policy() || logins.authentication != HttpAuthentication::None,
+            with_tls: logins.to_other_nodes.clone(),
             client,
             plugins,
             own,
@@ -108,12 +121,17 @@ impl Peers {
     }
 
     /// Sends `probe`, which changes nothing, to all other brokers. The consumer's node answers it with 200.
-    pub(crate) async fn search(&self, id: &ConsumerId, probe: &Request<Bytes>) -> Result<Search, Error> {
+    pub(crate) async fn search(
+        &self,
+        caller: &CallContext,
+        id: &ConsumerId,
+        probe: &Request<Bytes>,
+    ) -> Result<Search, Error> {
         self.cache().owners.remove(id);
         let mut asked = JoinSet::new();
         for node in self.others().await? {
-            let (peers, probe) = (self.clone(), probe.clone());
-            asked.spawn(async move { (node, peers.send(node, probe, PROBE_WAIT_MAX).await) });
+            let (peers, caller, probe) = (self.clone(), caller.clone(), probe.clone());
+            asked.spawn(async move { (node, peers.send(&caller, node, probe, PROBE_WAIT_MAX).await) });
         }
         let mut outcome = Search::Nowhere;
         while let Some(Ok((broker, answer))) = asked.join_next().await {
@@ -136,22 +154,28 @@ impl Peers {
     /// Sends a request to each of the other brokers, and waits for all answers.
     pub(crate) async fn ask_all(
         &self,
+        caller: &CallContext,
         request: impl Fn(BrokerId) -> Request<Bytes>,
         wait: Duration,
     ) -> Result<Vec<(BrokerId, Forwarded)>, Error> {
         let mut asked = JoinSet::new();
         for node in self.others().await? {
-            let (peers, request) = (self.clone(), request(node));
-            asked.spawn(async move { (node, peers.send(node, request, wait).await) });
+            let (peers, caller, request) = (self.clone(), caller.clone(), request(node));
+            asked.spawn(async move { (node, peers.send(&caller, node, request, wait).await) });
         }
         Ok(asked.join_all().await)
     }
 
-    pub(crate) async fn forward(&self, broker: BrokerId, request: Request<Bytes>) -> Result<Forwarded, Error> {
+    pub(crate) async fn forward(
+        &self,
+        caller: &CallContext,
+        broker: BrokerId,
+        request: Request<Bytes>,
+    ) -> Result<Forwarded, Error> {
         if !self.others().await?.contains(&broker) {
             return Ok(Forwarded::NotThere);
         }
-        Ok(self.send(broker, request, ANSWER_WAIT_MAX).await)
+        Ok(self.send(caller, broker, request, ANSWER_WAIT_MAX).await)
     }
 
     async fn others(&self) -> Result<Vec<BrokerId>, client::Error> {
@@ -164,20 +188,28 @@ impl Peers {
         Ok(ids)
     }
 
-    async fn addresses(&self, node: BrokerId) -> Result<Vec<SocketAddr>, client::Error> {
+    /// The node's host name, which its certificate must have, and its listeners.
+    async fn addresses(&self, node: BrokerId) -> Result<(String, Vec<HttpAddress>), client::Error> {
         if self.client.local_id().is_none() {
-            return Ok(self.plugins.worker_addresses(node));
+            let sockets = self.plugins.worker_addresses(node).into_iter();
+            return Ok((
+                String::new(),
+                sockets.map(|socket| HttpAddress { socket, has_tls: false }).collect(),
+            ));
         }
         let context = CallContext::node();
         let brokers = self.client.live_nodes(&context).await?;
         let broker = brokers.iter().find(|it| it.id == node);
         let broker = broker.ok_or(client::Error::UnknownBroker(node))?;
-        self.client.http_addresses(&context, broker).await
+        Ok((
+            broker.host.to_string(),
+            self.client.http_addresses(&context, broker).await?,
+        ))
     }
 
-    async fn send(&self, node: BrokerId, request: Request<Bytes>, wait: Duration) -> Forwarded {
+    async fn send(&self, caller: &CallContext, node: BrokerId, request: Request<Bytes>, wait: Duration) -> Forwarded {
         let exchanged = tokio::select! {
-            exchanged = Box::pin(self.exchange(node, request)) => exchanged,
+            exchanged = Box::pin(self.exchange(caller, node, request)) => exchanged,
             () = Box::pin(self.await_departure(node)) => Err("it has left the cluster".into()),
             () = sleep(wait) => Err("it does not answer".into()),
         };
@@ -195,7 +227,12 @@ impl Peers {
 
     /// Cancelling this resets the connection, so the other node also learns that the client is gone. The response has a
     /// [`Receipt`] that holds the connection, and resets it if the client's connection breaks.
-    async fn exchange(&self, node: BrokerId, mut request: Request<Bytes>) -> Result<Forwarded, Failure> {
+    async fn exchange(
+        &self,
+        caller: &CallContext,
+        node: BrokerId,
+        request: Request<Bytes>,
+    ) -> Result<Forwarded, Failure> {
         let connection = match self.take_idle(node) {
             None => timeout(CONNECT_WAIT_MAX, self.connect(node)).await??,
             idle => idle,
@@ -204,12 +241,35 @@ impl Peers {
             return Ok(Forwarded::NotThere);
         };
         let label = HeaderValue::try_from(self.label(node).await?)?;
-        request.headers_mut().extend([
+        let (mut head, body) = request.into_parts();
+        if self.names_callers {
+            let (keys, _) = match connection
+                .keys
+                .take()
+                .filter(|(_, since)| since.elapsed() < KEY_AGE_MAX)
+            {
+                Some(kept) => connection.keys.insert(kept),
+                None => {
+                    let asked_at = Instant::now();
+                    connection
+                        .keys
+                        .insert((self.client.forwarding_keys(node).await?, asked_at))
+                }
+            };
+            if let Some(keys) = keys {
+                forwarded::sign(keys.current(), caller, &mut head, &body);
+            }
+        }
+        head.headers.extend([
             (FORWARDED_TO, label),
             (HOST, connection.address.to_string().try_into()?),
         ]);
         connection.http.set_reset_on_drop(true);
-        let (mut head, body) = connection.http.send(request).await?.into_parts();
+        let (mut head, body) = connection
+            .http
+            .send(Request::from_parts(head, body))
+            .await?
+            .into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
         let (peers, since) = (self.clone(), Instant::now());
         head.extensions.insert(Receipt::then(move |is_broken| {
@@ -235,13 +295,19 @@ impl Peers {
     /// `None` if the broker has no HTTP listener that other nodes can use.
     async fn connect(&self, node: BrokerId) -> Result<Option<Connection>, Failure> {
         let mut outcome = Ok(None);
-        for address in self.addresses(node).await? {
-            match client::http::Connection::open(self.client.connector(), address).await {
+        let ((host, addresses), plain) = (self.addresses(node).await?, Connector::default());
+        for HttpAddress {
+            socket: address,
+            has_tls,
+        } in addresses
+        {
+            match client::http::Connection::open(if has_tls { &self.with_tls } else { &plain }, address, &host).await {
                 Ok(http) => {
                     return Ok(Some(Connection {
                         broker: node,
                         address,
                         http,
+                        keys: None,
                     }));
                 }
                 Err(error) => outcome = Err(error.into()),

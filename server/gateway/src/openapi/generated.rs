@@ -4,6 +4,7 @@
 
 use utoipa::PartialSchema;
 use utoipa::openapi::path::{Operation, Parameter, ParameterIn};
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{
     ComponentsBuilder, Content, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder, Ref, RefOr, Response,
@@ -65,10 +66,15 @@ fn frame() -> OpenApi {
         .schema_from::<Order>()
         .schema_from::<routes::ExportFormat>()
         .schema_from::<routes::RecordPart>()
-        .schema_from::<routes::Reports>();
+        .schema_from::<routes::Reports>()
+        .security_scheme("password", SecurityScheme::Http(Http::new(HttpAuthScheme::Basic)))
+        .security_scheme("token", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
+    // The empty requirement is for a node without logins.
+    let logins = ["password", "token"].map(|name| SecurityRequirement::new(name, Vec::<String>::new()));
     OpenApiBuilder::new()
         .info(info.build())
         .components(Some(components.build()))
+        .security(Some([SecurityRequirement::default()].into_iter().chain(logins)))
         .tags(Some(tags.collect::<Vec<_>>()))
         .build()
 }

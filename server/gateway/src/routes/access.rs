@@ -2,20 +2,33 @@
 //!
 //! A handler then calls the cluster on behalf of the caller, so the rules of Kafka's APIs apply too.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, RawPathParams, Request, State};
-use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use client::CallContext;
+use futures_util::StreamExt;
+use futures_util::stream::unfold;
 use plugin::ProcessorName;
-use plugin::deployment::{CHANGELOG_SUFFIX, PLUGINS_TOPIC};
-use plugin::running::{ProcessorStatus, TaskPhase};
+use plugin::deployment::CHANGELOG_SUFFIX;
+use plugin::running::ProcessorStatus;
 use security::{Denial, Operation, Resource};
+use tokio::time::timeout;
 
 use super::parameters::Caller;
+use super::stream::error_event;
+use crate::authentication::Proof;
 use crate::gateway::{Gateway, Shared};
 use crate::guard;
 use crate::problem::Problem;
+
+/// How often a silent event stream checks its caller.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The right that a route needs. The topic, group, transactional id, processor or pipeline is the one in its path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,7 +44,7 @@ pub enum Rule {
     Transaction(Operation),
     /// The changelog topic stands for its processor, because Kafka's resource types are fixed.
     Processor(Operation),
-    /// What quotes a processor's records needs Describe on the processor and Read on its inputs.
+    /// What quotes a processor's records needs Describe on the processor and Read on its inputs and lookup topics.
     ProcessorRecords,
     /// The topic `NAME.` stands for a pipeline, so one rule for that prefix covers it with its processors and internal topics.
     Pipeline(Operation),
@@ -47,18 +60,26 @@ pub(super) async fn admit(
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    if !gateway.client.authorizer().allows_all(&caller) {
+    let mut pass = None;
+    let proof = request.extensions_mut().remove::<Proof>();
+    if proof.is_some() || !gateway.client.authorizer().allows_all(&caller) {
         let (mut head, body) = request.into_parts();
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
         let path = path.map_err(|rejection| Problem::invalid(format!("invalid path: {}", rejection.body_text())))?;
-        let named = |wanted: &str| {
-            path.iter()
-                .find(|(name, _)| *name == wanted)
-                .map_or("", |(_, value)| value)
+        let checked = pass.insert(Arc::new(Pass {
+            caller,
+            proof,
+            rule,
+            path,
+        }));
+        checked.check(&gateway)?;
+        let body = match body.is_end_stream() {
+            true => body,
+            false => checked.clone().guard_pieces(gateway.clone(), body),
         };
-        gateway.check(&caller, rule, &named).map_err(client::Error::from)?;
         request = Request::from_parts(head, body);
     }
+    let is_read = request.method() == Method::GET;
     guard::require_content_type(&request)?;
     // These changes rely on checks that only our controller and our leaders make.
     if matches!(rule, Rule::Cluster(Operation::Alter | Operation::ClusterAction))
@@ -67,7 +88,67 @@ pub(super) async fn admit(
         let detail = "this node is a worker, which does not manage the cluster beside it; use Apache Kafka's own tools";
         return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, "not_a_broker", detail));
     }
-    Ok(next.run(request).await)
+    let response = next.run(request).await;
+    let Some(pass) = pass else { return Ok(response) };
+    let kind = response.headers().get(CONTENT_TYPE);
+    Ok(if kind.is_some_and(|it| it == "text/event-stream") {
+        response.map(|events| pass.guard_events(gateway, events))
+    } else if is_read && response.body().size_hint().exact().is_none() {
+        response.map(|export| pass.guard_pieces(gateway, export))
+    } else {
+        response
+    })
+}
+
+/// What has admitted a request.
+struct Pass {
+    caller: CallContext,
+    proof: Option<Proof>,
+    rule: Rule,
+    path: RawPathParams,
+}
+
+impl Pass {
+    fn check(&self, gateway: &Shared) -> Result<(), Problem> {
+        if let Some(proof) = &self.proof {
+            gateway.authenticator.confirm(&self.caller, proof)?;
+        }
+        let named = |wanted: &str| {
+            self.path
+                .iter()
+                .find(|(name, _)| *name == wanted)
+                .map_or("", |(_, value)| value)
+        };
+        Ok(gateway
+            .check(&self.caller, self.rule, &named)
+            .map_err(client::Error::from)?)
+    }
+
+    /// Breaks off an upload or a download when the caller's right or login ends.
+    fn guard_pieces(self: Arc<Self>, gateway: Gateway, body: Body) -> Body {
+        Body::from_stream(body.into_data_stream().map(move |piece| match self.check(&gateway) {
+            Ok(()) => piece,
+            Err(problem) => Err(axum::Error::new(problem.detail().to_owned())),
+        }))
+    }
+
+    /// Ends an event stream with an `error` event when the caller's right or login ends. No piece passes after that.
+    fn guard_events(self: Arc<Self>, gateway: Gateway, events: Body) -> Body {
+        Body::from_stream(unfold(
+            Some((self, gateway, events.into_data_stream())),
+            async |state| {
+                let (pass, gateway, mut events) = state?;
+                loop {
+                    let next = timeout(RECHECK_INTERVAL, events.next()).await;
+                    match (pass.check(&gateway), next) {
+                        (Err(problem), _) => return Some((Ok(error_event(problem).into()), None)),
+                        (Ok(()), Ok(piece)) => return Some((piece?, Some((pass, gateway, events)))),
+                        (Ok(()), Err(_)) => {}
+                    }
+                }
+            },
+        ))
+    }
 }
 
 impl Shared {
@@ -78,17 +159,8 @@ impl Shared {
 
     /// The reasons in a status can quote records.
     pub(super) fn hide_reasons(&self, caller: &CallContext, status: &mut ProcessorStatus) {
-        if self.allows(caller, Rule::ProcessorRecords, status.deployed.name.as_str()) {
-            return;
-        }
-        for task in &mut status.tasks {
-            let of_phase = match &mut task.phase {
-                TaskPhase::BackingOff { reason } | TaskPhase::Stopped { reason } => Some(reason),
-                _ => None,
-            };
-            for reason in task.last_rejection.iter_mut().chain(of_phase) {
-                "the reason is shown to those who may read the inputs".clone_into(reason);
-            }
+        if !self.allows(caller, Rule::ProcessorRecords, status.deployed.name.as_str()) {
+            status.hide_reasons();
         }
     }
 
@@ -106,7 +178,7 @@ impl Shared {
             }
             Rule::Processor(operation) => on_topic(operation, &format!("{}{CHANGELOG_SUFFIX}", named("name"))),
             Rule::Pipeline(operation) => on_topic(operation, &format!("{}.", named("name"))),
-            Rule::Modules(operation) => on_topic(operation, PLUGINS_TOPIC),
+            Rule::Modules(operation) => authorizer.check(caller, operation, Resource::Modules),
             Rule::TopicPlugins => [Operation::AlterConfigs, Operation::Read, Operation::Write]
                 .into_iter()
                 .try_for_each(|operation| on_topic(operation, named("topic"))),
@@ -115,7 +187,9 @@ impl Shared {
                 let found = ProcessorName::new(named("name"))
                     .ok()
                     .and_then(|name| self.plugins.processor(&name));
-                let mut inputs = found.iter().flat_map(|it| it.deployment.inputs());
+                let mut inputs = found
+                    .iter()
+                    .flat_map(|it| it.deployment.inputs().chain(it.deployment.lookup_topics()));
                 inputs.try_for_each(|topic| on_topic(Operation::Read, topic.as_str()))
             }
         }

@@ -1,7 +1,6 @@
 //! Middleware that takes a request to the node that runs its consumer, so that clients can use a load balancer.
 //!
-//! The entry node has checked `Host` and `Origin`. A forwarded request has no privileges: the receiver only refrains
-//! from forwarding it again.
+//! The entry node has checked `Host` and `Origin`. The receiver checks the caller's rights again, and does not forward the request.
 
 use std::fmt::Write;
 use std::hash::{BuildHasher, RandomState};
@@ -14,8 +13,10 @@ use axum::http::{self, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
+use client::CallContext;
 use model::BrokerId;
 
+use super::parameters::caller_of;
 use crate::bodies::SmallBody;
 use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
 use crate::gateway::{Gateway, Shared};
@@ -37,7 +38,7 @@ impl FromRequestParts<Gateway> for ConsumerId {
         } else {
             Api::RestProxy
         };
-        Ok(ConsumerId::new(api, &group, &name)?)
+        Ok(ConsumerId::new(caller_of(parts), api, &group, &name)?)
     }
 }
 
@@ -99,7 +100,7 @@ pub(super) async fn ask_owner(
             HeaderName::from_static(idempotency::HEADER),
         ],
     );
-    let Some(answer) = forward(gateway, id, copy).await? else {
+    let Some(answer) = forward(gateway, caller_of(head), id, copy).await? else {
         return Ok(None);
     };
     let mut response = answer.map(Body::from);
@@ -118,20 +119,21 @@ pub(super) async fn ask_owner(
 /// `None` if no other node runs the consumer.
 async fn forward(
     gateway: &Shared,
+    caller: &CallContext,
     id: &ConsumerId,
     request: http::Request<Bytes>,
 ) -> Result<Option<http::Response<Bytes>>, Problem> {
     let peers = &gateway.consumers.peers;
     let mut forwarded = Forwarded::NotThere;
     if let Some(broker) = peers.last_owner(id).or_else(|| named_node(&id.name)) {
-        forwarded = peers.forward(broker, request.clone()).await?;
+        forwarded = peers.forward(caller, broker, request.clone()).await?;
     }
     // A poll skips nothing if it runs twice, and it creates a consumer that replaces the unreachable one.
     let takes_over =
         id.api == Api::Native && request.method() == http::Method::POST && request.uri().path().ends_with("/poll");
     if matches!(forwarded, Forwarded::NotThere) {
-        forwarded = match search(gateway, id).await? {
-            Search::Found(broker) => peers.forward(broker, request).await?,
+        forwarded = match search(gateway, caller, id).await? {
+            Search::Found(broker) => peers.forward(caller, broker, request).await?,
             Search::Nowhere => Forwarded::NotThere,
             Search::Incomplete(problem) => Forwarded::Failed(problem),
         };
@@ -144,7 +146,7 @@ async fn forward(
 }
 
 /// Asks the other nodes whether they run the consumer.
-pub(super) async fn search(gateway: &Shared, id: &ConsumerId) -> Result<Search, Problem> {
+pub(super) async fn search(gateway: &Shared, caller: &CallContext, id: &ConsumerId) -> Result<Search, Problem> {
     let target = match id.api {
         Api::Native => path_of(id),
         Api::RestProxy => path_of(id) + "/subscription",
@@ -152,7 +154,7 @@ pub(super) async fn search(gateway: &Shared, id: &ConsumerId) -> Result<Search, 
     let probe = http::Request::get(target)
         .body(Bytes::new())
         .expect("the path is short and percent-encoded");
-    Ok(gateway.consumers.peers.search(id, &probe).await?)
+    Ok(gateway.consumers.peers.search(caller, id, &probe).await?)
 }
 
 pub(super) fn path_of(id: &ConsumerId) -> String {

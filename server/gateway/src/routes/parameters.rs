@@ -167,9 +167,13 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
-        let ends = parts.extensions.get::<ConnectionEnds>();
-        Ok(Caller(ends.expect("the server adds it to each request").caller.clone()))
+        Ok(Caller(caller_of(parts).clone()))
     }
+}
+
+pub(super) fn caller_of(head: &Parts) -> &CallContext {
+    let ends = head.extensions.get::<ConnectionEnds>();
+    &ends.expect("the server adds it to each request").caller
 }
 
 /// The value of the parameter `limit`.

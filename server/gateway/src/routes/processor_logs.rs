@@ -15,6 +15,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
+use client::CallContext;
 use futures_util::stream::try_unfold;
 use plugin::ProcessorName;
 use plugin::logs::KEPT_ENTRIES_MAX;
@@ -24,7 +25,7 @@ use utoipa::IntoParams;
 
 use super::consume::{last_event, wants_stream};
 use super::forwarding::misdirected;
-use super::parameters::{NamedProcessor, Parameters, checked_limit};
+use super::parameters::{Caller, NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
 use super::stream::{respond, write_event};
 use crate::consumers::FORWARDED_TO;
@@ -76,6 +77,7 @@ pub(crate) struct LogParameters {
 )]
 pub(crate) async fn logs(
     State(gateway): State<Gateway>,
+    Caller(caller): Caller,
     NamedProcessor(name): NamedProcessor,
     Parameters(wanted): Parameters<LogParameters>,
     headers: HeaderMap,
@@ -96,6 +98,7 @@ pub(crate) async fn logs(
         let resumed = last_event(&headers, |id| id.parse::<u64>().ok())?;
         let stream = Stream {
             open: StreamPermit::new(gateway)?,
+            caller,
             name,
             next: resumed.or(wanted.from).unwrap_or(0),
             next_ping: Instant::now(),
@@ -103,16 +106,22 @@ pub(crate) async fn logs(
         return Ok(respond(try_unfold(stream, Stream::next_piece)));
     }
     let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
-    Ok(Json(read(&gateway, &name, wanted.from, limit).await?).into_response())
+    Ok(Json(read(&gateway, &caller, &name, wanted.from, limit).await?).into_response())
 }
 
-async fn read(gateway: &Gateway, name: &ProcessorName, from: Option<u64>, limit: usize) -> Result<LogEntries, Problem> {
+async fn read(
+    gateway: &Gateway,
+    caller: &CallContext,
+    name: &ProcessorName,
+    from: Option<u64>,
+    limit: usize,
+) -> Result<LogEntries, Problem> {
     let own = gateway.plugins.logs(name).ok_or_else(|| unknown(name))?;
-    let (peers, own_id) = (&gateway.consumers.peers, gateway.node_id);
-    gateway.merged_logs.read(peers, own_id, name, &own, from, limit).await
+    gateway.merged_logs.read(gateway, caller, name, &own, from, limit).await
 }
 
 struct Stream {
+    caller: CallContext,
     open: StreamPermit,
     name: ProcessorName,
     next: u64,
@@ -128,7 +137,7 @@ impl Stream {
             let page = tokio::select! {
                 biased;
                 () = stopped(&mut stop) => return Ok(None),
-                page = read(&self.open.gateway, &self.name, Some(self.next), KEPT_ENTRIES_MAX) => page?,
+                page = read(&self.open.gateway, &self.caller, &self.name, Some(self.next), KEPT_ENTRIES_MAX) => page?,
             };
             self.next = page.next;
             let interval = page.broker.map_or(CLUSTER_POLL_INTERVAL, |_| POLL_INTERVAL);

@@ -8,16 +8,18 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
+use client::CallContext;
 use model::{BrokerId, PartitionIndex, Timestamp};
 use plugin::builtin::partition_for_key;
 use plugin::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
 use plugin::{ProcessorName, Window};
+use security::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
-use super::parameters::{NamedProcessor, Parameters, checked_limit};
+use super::parameters::{Caller, NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
 use crate::consumers::{FORWARDED_TO, Forwarded};
 use crate::format::{Format, Rendered};
@@ -137,11 +139,15 @@ impl ProcessorStore {
 )]
 pub(crate) async fn read(
     State(gateway): State<Gateway>,
+    Caller(caller): Caller,
     NamedProcessor(name): NamedProcessor,
     Parameters(wanted): Parameters<StateParameters>,
     OriginalUri(uri): OriginalUri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
+    gateway
+        .client
+        .authorize(&caller, Operation::Read, &name.changelog_topic())?;
     let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
     let query = wanted.query(&gateway, &status)?;
     let by_key = wanted.key.as_ref().and(u32::try_from(status.tasks.len()).ok());
@@ -167,6 +173,7 @@ pub(crate) async fn read(
         };
         Box::pin(ask(
             &gateway,
+            &caller,
             &name,
             task,
             query.clone(),
@@ -198,6 +205,7 @@ struct Answer {
 /// Queries one task. `target` is the request for the broker that runs it, if this one may forward.
 async fn ask(
     gateway: &Gateway,
+    caller: &CallContext,
     name: &ProcessorName,
     task: &TaskStatus,
     query: StateQuery,
@@ -208,7 +216,7 @@ async fn ask(
         return Err(Problem::conflict("task_failed", detail));
     }
     if let Some(target) = target.filter(|_| gateway.node_id.is_some_and(|own| own != task.broker)) {
-        return forward(gateway, task.broker, &target).await;
+        return forward(gateway, caller, task.broker, &target).await;
     }
     let store = query.store.clone();
     let page = gateway.plugins.query(name, task.partition, query).await;
@@ -285,11 +293,11 @@ impl StateParameters {
     }
 }
 
-async fn forward(gateway: &Gateway, broker: BrokerId, target: &str) -> Result<Answer, Problem> {
+async fn forward(gateway: &Gateway, caller: &CallContext, broker: BrokerId, target: &str) -> Result<Answer, Problem> {
     let request = Request::get(target)
         .body(Bytes::new())
         .expect("the target comes from a request");
-    match gateway.consumers.peers.forward(broker, request).await? {
+    match gateway.consumers.peers.forward(caller, broker, request).await? {
         Forwarded::Answered(answer) => {
             let content_type = answer.headers().get(CONTENT_TYPE).cloned();
             let headers = HeaderMap::from_iter(content_type.map(|value| (CONTENT_TYPE, value)));

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use client::CallContext;
 use plugin::deployment::Guarantee;
 use plugin::faults::Allowance;
 use plugin::operation::{EmitSpec, JoinSpec, Kind, RekeySpec, TableSpec};
@@ -95,6 +96,10 @@ pub(crate) struct Processor {
     allow: Vec<Allowance>,
     /// The configuration, without secret parameters.
     config: BTreeMap<String, String>,
+    /// The principal whose rights its tasks have. Absent if it was deployed without a login or ACLs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    owner: Option<String>,
     /// The topic for records that are rejected or that crash the plugin.
     dead_letter_topic: String,
     /// The topic that stores the processor's state.
@@ -153,14 +158,13 @@ pub(crate) struct DeleteParameters {
 struct Nothing {}
 
 impl Processor {
-    pub(super) fn show(gateway: &Gateway, name: &ProcessorName, deployment: &Deployment) -> Self {
+    pub(super) fn show(gateway: &Gateway, caller: &CallContext, name: &ProcessorName, deployment: &Deployment) -> Self {
         let module = deployment.module.map(|digest| gateway.plugins.module(&digest));
         let operation = deployment.operation.clone();
-        let tasks = gateway
-            .plugins
-            .status(name)
-            .map(|status| status.tasks)
-            .unwrap_or_default();
+        let tasks = gateway.plugins.status(name).map_or_else(Vec::new, |mut status| {
+            gateway.hide_reasons(caller, &mut status);
+            status.tasks
+        });
         Processor {
             name: name.to_string(),
             version: deployment.version,
@@ -196,6 +200,7 @@ impl Processor {
             max_future_ms: deployment.max_future_ms,
             allow: deployment.allow.clone(),
             config: without_pipeline_secrets(gateway, deployment, shown_config(&deployment.config, module)),
+            owner: deployment.owner.as_ref().map(|it| format!("{}:{}", it.kind, it.name)),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
             previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
@@ -252,7 +257,10 @@ pub(crate) async fn deploy(
         .plugins
         .deploy(&context, &name, spec.read()?, spec.omitted())
         .await?;
-    Ok((status_of(stored), Json(Processor::show(&gateway, &name, &deployment))))
+    Ok((
+        status_of(stored),
+        Json(Processor::show(&gateway, &context, &name, &deployment)),
+    ))
 }
 
 pub(super) fn status_of(stored: Stored) -> StatusCode {
@@ -273,7 +281,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
     deployed.retain(|it| gateway.allows(&context, Rule::Processor(Describe), it.name.as_str()));
     let shown = deployed
         .iter()
-        .map(|deployed| Processor::show(&gateway, &deployed.name, &deployed.deployment));
+        .map(|deployed| Processor::show(&gateway, &context, &deployed.name, &deployed.deployment));
     Json(Processors {
         processors: shown.collect(),
     })
@@ -287,10 +295,11 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<Processor>, Problem> {
     let deployed = gateway.plugins.find(&name)?;
-    Ok(Json(Processor::show(&gateway, &name, &deployed.deployment)))
+    Ok(Json(Processor::show(&gateway, &context, &name, &deployed.deployment)))
 }
 
 /// Delete a processor
@@ -323,10 +332,11 @@ pub(crate) async fn delete(
 )]
 pub(crate) async fn pause(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
-    set_paused(&gateway, &name, &body, true).await
+    set_paused(&gateway, &context, &name, &body, true).await
 }
 
 /// Resume a processor
@@ -340,21 +350,23 @@ pub(crate) async fn pause(
 )]
 pub(crate) async fn resume(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Processor>, Problem> {
-    set_paused(&gateway, &name, &body, false).await
+    set_paused(&gateway, &context, &name, &body, false).await
 }
 
 async fn set_paused(
     gateway: &Gateway,
+    caller: &CallContext,
     name: &ProcessorName,
     body: &SmallBody,
     paused: bool,
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(body)?;
     let deployment = gateway.plugins.set_paused(name, paused).await?;
-    Ok(Json(Processor::show(gateway, name, &deployment)))
+    Ok(Json(Processor::show(gateway, caller, name, &deployment)))
 }
 
 /// Accepts an empty body or `{}`.

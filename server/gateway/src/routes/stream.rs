@@ -87,7 +87,7 @@ pub(super) fn respond(pieces: impl futures_util::Stream<Item = Result<String, Pr
     (headers, Body::from_stream(texts)).into_response()
 }
 
-fn error_event(problem: Problem) -> String {
+pub(super) fn error_event(problem: Problem) -> String {
     let mut text = String::new();
     write_event(&mut text, None, "error", &problem.text());
     text

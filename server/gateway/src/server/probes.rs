@@ -1,17 +1,19 @@
 //! What a node answers without a broker: while it starts, and always if it is only a controller.
 
+use std::sync::Arc;
+
 use axum::Json;
-use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use security::{Authorizer, Operation, Resource};
 use serde_json::json;
 use tokio::sync::watch;
 
+use crate::authentication::{Authenticator, Logins};
 use crate::gateway::{Build, Figures, Limits, Readiness};
-use crate::guard::ConnectionEnds;
-use crate::guard::{next_request_id, the_host};
+use crate::guard::{ConnectionEnds, add_challenge, next_request_id, the_host};
 use crate::hosts::AllowedHosts;
 use crate::metrics::Metrics;
 use crate::problem::Problem;
@@ -28,10 +30,12 @@ pub struct ProbeParts {
     pub limits: Limits,
     pub allowed_hosts: AllowedHosts,
     pub authorizer: Authorizer,
+    pub logins: Logins,
 }
 
 pub(super) struct Probes {
     pub(super) parts: ProbeParts,
+    pub(super) authenticator: Arc<Authenticator>,
     metrics: Metrics,
 }
 
@@ -39,19 +43,20 @@ impl Probes {
     pub(super) fn new(parts: ProbeParts) -> Self {
         Probes {
             metrics: Metrics::new(&parts.build),
+            authenticator: Arc::new(Authenticator::new(parts.logins.clone())),
             parts,
         }
     }
 
     /// Returns `None` for a request that only the whole API serves.
-    pub(super) fn answer(&self, request: &Request, ends: &ConnectionEnds) -> Option<Response> {
+    pub(super) async fn answer(&self, request: &Parts, ends: &ConnectionEnds) -> Option<Response> {
         let health = |status: &str| Json(json!({ "status": status })).into_response();
-        let is_read = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
-        let answer = match request.uri().path() {
+        let is_read = matches!(request.method, Method::GET | Method::HEAD | Method::OPTIONS);
+        let answer = match request.uri.path() {
             "/health/live" if is_read => Ok(health("live")),
             "/health/ready" if is_read => self.check_ready().map(|()| health("ready")),
             path => match self.check_host(request, ends.local.port()) {
-                Ok(()) if is_read && path == "/metrics" => self.metrics_page(ends),
+                Ok(()) if is_read && path == "/metrics" => self.metrics_page(request, ends).await,
                 Ok(()) if self.parts.is_broker => return None,
                 Ok(()) => {
                     let detail = "this node is only a controller: it serves /health/live, /health/ready and /metrics";
@@ -76,11 +81,12 @@ impl Probes {
         check_ready(&self.parts.readiness.borrow())
     }
 
-    fn metrics_page(&self, ends: &ConnectionEnds) -> Result<Response, Problem> {
+    async fn metrics_page(&self, request: &Parts, ends: &ConnectionEnds) -> Result<Response, Problem> {
+        let (caller, _) = self.authenticator.identify(request, ends).await?;
         let allowed = self
             .parts
             .authorizer
-            .check(&ends.caller, Operation::Describe, Resource::Cluster);
+            .check(&caller, Operation::Describe, Resource::Cluster);
         allowed.map_err(client::Error::from)?;
         Ok((
             [(CONTENT_TYPE, PROMETHEUS_TEXT)],
@@ -89,9 +95,13 @@ impl Probes {
             .into_response())
     }
 
-    fn check_host(&self, request: &Request, local_port: u16) -> Result<(), Problem> {
+    fn check_host(&self, request: &Parts, local_port: u16) -> Result<(), Problem> {
         let hosts = &self.parts.allowed_hosts;
-        hosts.check(&the_host(request)?, request.headers(), Some(local_port))
+        hosts.check(
+            &the_host(&request.headers, &request.uri)?,
+            &request.headers,
+            Some(local_port),
+        )
     }
 }
 
@@ -109,5 +119,7 @@ fn not_ready(detail: String) -> Problem {
 }
 
 fn document(problem: Problem) -> Response {
-    problem.with_request_id(&next_request_id()).document()
+    let mut response = problem.with_request_id(&next_request_id()).document();
+    add_challenge(&mut response);
+    response
 }

@@ -5,6 +5,7 @@ use protocol::internal_records::metadata::{
     AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
 };
 
+use super::scram_credentials::credential_record;
 use super::{Controller, Outcome};
 use crate::image::{ConfigResource, FeaturesImage};
 
@@ -58,6 +59,8 @@ impl Controller {
         };
         let mut records = vec![MetadataRecord::from(begin)];
         records.extend(bootstrap.iter().cloned());
+        let users = self.options.first_users.iter();
+        records.extend(users.map(|(name, credential)| credential_record(name.as_str().into(), credential)));
         let has_elr = bootstrap.iter().any(|record| match record {
             MetadataRecord::FeatureLevel(level) => {
                 &*level.name == FeaturesImage::ELIGIBLE_LEADER_REPLICAS && level.feature_level > 0

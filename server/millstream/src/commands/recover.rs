@@ -33,7 +33,9 @@ pub(crate) struct RecoverArgs {
 }
 
 pub(crate) async fn run(args: RecoverArgs) -> anyhow::Result<()> {
-    let settings = NodeConfig::load(args.node)?.settings;
+    let NodeConfig {
+        settings, protection, ..
+    } = NodeConfig::load(args.node)?;
     let (id, path) = (settings.node_id, Path::new(&settings.log.metadata_directory));
     ensure!(
         settings.roles.controller,
@@ -62,7 +64,13 @@ pub(crate) async fn run(args: RecoverArgs) -> anyhow::Result<()> {
         host: endpoint.host.to_string(),
         port: endpoint.port,
     });
-    if let Some(leader) = find_leader(addresses, properties.cluster_id.as_deref().unwrap_or_default()).await {
+    if let Some(leader) = find_leader(
+        &protection.to_controllers,
+        addresses,
+        properties.cluster_id.as_deref().unwrap_or_default(),
+    )
+    .await
+    {
         bail!("the quorum works and needs no recovery: the active controller answers at {leader}");
     }
     let (image, removed) = (

@@ -11,7 +11,9 @@
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use config::{Configs, DEFAULT_LOG_DIRECTORY, KeySupport, Scope, Setting, decode_text, lookup};
+use config::{
+    Configs, DEFAULT_LOG_DIRECTORY, KeySupport, Scope, Setting, asks_for_security, decode_text, is_security_key, lookup,
+};
 use tracing::warn;
 
 use super::{holds_data, read_bounded, read_properties};
@@ -38,7 +40,10 @@ pub(super) fn resolve(values: &Configs) -> anyhow::Result<Vec<Setting>> {
             );
             continue;
         }
-        let is_used = lookup(Scope::Broker, name).is_some_and(|key| key.support == KeySupport::InEffect);
+        let is_used = match is_security_key(name) {
+            true => asks_for_security(values),
+            false => lookup(Scope::Broker, name).is_some_and(|key| key.support == KeySupport::InEffect),
+        };
         let expanded = match expand(value, values) {
             Ok(expanded) => expanded,
             // Release 0.1.0 accepted any text as a rack, and an upgrade must not stop such a node.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use config::{BrokerSettings, Scope, ServerProperties, Setting, all, hint, lookup};
+use config::{BrokerSettings, Scope, ServerProperties, Setting, all, asks_for_security, hint, lookup};
 use model::BrokerId;
 use quorum::exchange::LOG_FOLDER;
 
@@ -46,6 +46,10 @@ impl WorkerArgs {
         let properties = ServerProperties::single_node()
             .with_settings(inherited.filter(|it| it.name.starts_with(KEY_PREFIX)))
             .with_settings(self.settings.iter().cloned());
+        ensure!(
+            !asks_for_security(properties.values()),
+            "a worker's HTTP API has no TLS and no logins: keep it on loopback, behind a proxy that has them"
+        );
         Ok(BrokerSettings::resolve(&properties.load()?.configs)?)
     }
 }
@@ -62,7 +66,7 @@ fn check_key(name: &str) -> anyhow::Result<()> {
     let advice = match hint(Scope::Broker, name) {
         _ if name == "bootstrap.servers" => "use --bootstrap".to_owned(),
         _ if ["security.", "sasl.", "ssl."].iter().any(|it| name.starts_with(it)) => {
-            "it connects only to PLAINTEXT listeners".to_owned()
+            "put it into the file of --command-config".to_owned()
         }
         _ if lookup(Scope::Broker, name).is_some() => "that key configures a broker, and a worker runs none".to_owned(),
         Some(hint) if hint.contains(KEY_PREFIX) => hint,
@@ -143,7 +147,7 @@ mod tests {
             ("millstream.http.listener", "did you mean millstream.http.listeners?"),
             ("num.partitions", "configures a broker"),
             ("bootstrap.servers", "use --bootstrap"),
-            ("security.protocol", "PLAINTEXT"),
+            ("security.protocol", "--command-config"),
             ("colour", "is unknown"),
         ] {
             let refusal = check_key(key).unwrap_err().to_string();

@@ -21,6 +21,7 @@ use super::http::{self, Http};
 use super::running_listeners::RunningListeners;
 use crate::config::NodeConfig;
 use crate::controller_channel::QuorumChannel;
+use crate::dynamic_configs::DynamicConfigs;
 use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts};
 use crate::plugin_host::LazyHost;
 use crate::{connection_quotas, figures, telemetry};
@@ -58,10 +59,7 @@ impl BrokerRole {
     ) -> anyhow::Result<(RunningBroker, Prepared)> {
         let (config, clock, directories) = (&prepared.config, prepared.clock.clone(), prepared.directories.clone());
         tokio::spawn(connection_quotas::follow(
-            quorum.subscribe(),
-            config.settings.node_id,
-            config.static_configs.clone(),
-            config.command_line_keys.clone(),
+            DynamicConfigs::new(&quorum, config),
             prepared.listeners.broker.iter().map(Listener::admission).collect(),
         ));
         let counted = directories.clone();
@@ -87,6 +85,7 @@ impl BrokerRole {
             settings: config.settings.clone(),
             controller: ControllerClient::new(Arc::new(QuorumChannel::new(quorum))),
             authorizer: prepared.authorizer.clone(),
+            connector: config.protection.to_brokers.clone(),
             directories,
         };
         let broker = broker::start(parts, registration, updates).await?;
@@ -97,6 +96,7 @@ impl BrokerRole {
     pub(super) fn serve(broker: RunningBroker, prepared: Prepared, quorum: ControllerHandle, http: &mut Http) -> Self {
         let (settings, data_directory) = (prepared.config.settings, prepared.config.data_directory);
         let allowed_hosts = allowed_hosts(&settings, &prepared.advertised);
+        let protection = prepared.config.protection;
         let access_log = settings.http_access_log;
         let broker_dispatch = Arc::new(BrokerDispatch::new(broker.workers().clone(), telemetry::report()));
         let listener = settings.listeners.inter_broker_name.as_str().into();
@@ -105,6 +105,7 @@ impl BrokerRole {
             settings.node_id,
             client::Options {
                 listener,
+                connector: protection.to_brokers.clone(),
                 ..client::Options::default()
             },
         );
@@ -120,14 +121,20 @@ impl BrokerRole {
             data_directory,
         });
         let watched = Arc::downgrade(&processors.plugins());
-        let faults = move || watched.upgrade().map(|it| it.faults()).unwrap_or_default();
+        let (protected, id, clock) = (protection.clone(), settings.node_id, prepared.clock);
+        let faults = move || {
+            let mut found = watched.upgrade().map(|it| it.faults()).unwrap_or_default();
+            found.extend(protected.faults(id, clock.now()));
+            found
+        };
         broker
             .workers()
             .attach_plugins(processors.plugins().write_rules(), faults);
+        let of_node = figures::of(broker.workers(), quorum, http.kafka.clone());
         http.open(GatewayParts {
             client,
             plugins: processors.plugins(),
-            figures: figures::of(broker.workers(), quorum, http.kafka.clone()),
+            figures: Arc::new(move || of_node().into_iter().chain(protection.figures()).collect()),
             compaction: figures::compaction(broker.workers()),
             build: http::build(),
             readiness: http.readiness.subscribe(),
@@ -160,13 +167,19 @@ impl BrokerRole {
 }
 
 /// Returns the startup banner: the node's addresses and example HTTP commands to produce and read a record.
-pub(super) fn greeting(bootstrap: &str, http_url: Option<&str>) -> String {
+pub(super) fn greeting(bootstrap: &str, http_url: Option<&str>, needs_login: bool) -> String {
     let mut text = format!("Kafka clients: {bootstrap}");
     if let Some(url) = http_url {
+        text.push_str(&format!(
+            "\nHTTP: {url}, API reference at {url}/docs\nWeb UI: {url}/ui/"
+        ));
+    }
+    // The examples would fail without credentials and the certificate.
+    if let Some(url) = http_url.filter(|it| !needs_login && it.starts_with("http:")) {
         let topics = format!("{url}/api/v1/topics");
         let json = "-H 'content-type: application/json'";
         text.push_str(&format!(
-            "\nHTTP: {url}, API reference at {url}/docs\nWeb UI: {url}/ui/\n\n  \
+            "\n\n  \
              curl {json} -d '{{\"name\":\"hello\",\"partitions\":3}}' {topics}\n  \
              curl {json} -d '{{\"records\":[{{\"key\":\"a\",\"value\":{{\"n\":1}}}}]}}' {topics}/hello/records\n  \
              curl '{topics}/hello/records?from=earliest&limit=10'\n"

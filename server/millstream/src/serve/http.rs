@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use config::BrokerSettings;
-use gateway::{AllowedHosts, Build, GatewayParts, Limits, ProbeParts, Readiness, Server};
+use gateway::{AllowedHosts, Build, GatewayParts, Limits, Listener, ProbeParts, Readiness, Server};
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
 use security::Authorizer;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::figures;
+use crate::protection::Protection;
 
 /// How often a starting node checks what it waits for.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,22 +38,25 @@ pub(super) struct Http {
 impl Http {
     /// Begins to answer probes.
     pub(super) fn start(
-        listeners: Vec<TcpListener>,
+        listeners: Vec<Listener>,
         kafka: Vec<ListenerMetrics>,
         settings: &BrokerSettings,
         allowed_hosts: AllowedHosts,
         authorizer: Authorizer,
+        protection: Option<Arc<Protection>>,
     ) -> anyhow::Result<Self> {
         let readiness = watch::Sender::new(Readiness::Starting("reading the log directories".to_owned()));
         let (stop, quorum) = (watch::Sender::new(false), Arc::<OnceLock<ControllerHandle>>::default());
         let (source, counted) = (quorum.clone(), kafka.clone());
         let parts = ProbeParts {
+            logins: protection.as_ref().map(|it| it.http_logins.clone()).unwrap_or_default(),
             is_broker: settings.roles.broker,
             build: build(),
             readiness: readiness.subscribe(),
             figures: Arc::new(move || {
                 let mut all = source.get().map(figures::quorum).unwrap_or_default();
                 all.extend(counted.iter().flat_map(figures::of_listener));
+                all.extend(protection.iter().flat_map(|it| it.figures()));
                 all
             }),
             limits: limits(settings),

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use cli::options::ClusterArgs;
 use config::BrokerSettings;
 use gateway::{Figure, Figures, GatewayParts, Readiness};
 use processors::{Plugins, Worker, WorkerError, WorkerParts};
 use security::Authorizer;
-use tokio::net::TcpListener;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -33,29 +33,43 @@ use crate::telemetry;
 const READINESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs a worker until it receives a stop signal.
-pub(crate) fn run(bootstrap: Vec<String>, args: WorkerArgs) -> anyhow::Result<()> {
+pub(crate) fn run(cluster: &ClusterArgs, args: WorkerArgs) -> anyhow::Result<()> {
     telemetry::install();
-    block_on(serve(bootstrap, args.settings()?, &args.data_dir))
+    block_on(serve(cluster, args.settings()?, &args.data_dir))
 }
 
-async fn serve(bootstrap: Vec<String>, settings: BrokerSettings, directory: &Path) -> anyhow::Result<()> {
+async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path) -> anyhow::Result<()> {
     let (mut signals, id_file) = (StopSignals::install()?, IdFile::open(directory)?);
     let listeners = Listeners {
-        http: bind_http(&settings.http_listeners).await?,
+        http: bind_http(&settings.http_listeners, Arc::default).await?,
         ..Listeners::default()
     };
-    let addresses: Result<Vec<_>, _> = listeners.http.iter().map(TcpListener::local_addr).collect();
+    let addresses: Result<Vec<_>, _> = listeners.http.iter().map(|it| it.socket.local_addr()).collect();
     let (addresses, url) = (
         addresses.context("cannot read the address of a listener")?,
         listeners.http_url(),
     );
+    // The API lends the worker's login to every caller.
+    let exposed = addresses.iter().find(|it| !it.ip().is_loopback());
+    if let Some(address) = exposed.filter(|_| cluster.credentials.to_brokers().is_secure()) {
+        warn!(
+            "the HTTP API at {address} has no authentication: anyone who can connect to it has this worker's rights in Kafka"
+        );
+    }
     let unadvertised = AdvertisedEndpoints {
         broker: Vec::new(),
         controller: Vec::new(),
     };
     let hosts = allowed_hosts(&settings, &unadvertised);
-    let mut http = Http::start(listeners.http, Vec::new(), &settings, hosts.clone(), Authorizer::OPEN)?;
-    let Some(worker) = join(&bootstrap, &addresses, &id_file, &http, &mut signals).await? else {
+    let mut http = Http::start(
+        listeners.http,
+        Vec::new(),
+        &settings,
+        hosts.clone(),
+        Authorizer::OPEN,
+        None,
+    )?;
+    let Some(worker) = join(cluster, &addresses, &id_file, &http, &mut signals).await? else {
         return Ok(());
     };
 
@@ -74,7 +88,7 @@ async fn serve(bootstrap: Vec<String>, settings: BrokerSettings, directory: &Pat
         allowed_hosts: hosts,
         access_log: settings.http_access_log,
     });
-    announce(&greeting(&bootstrap, url.as_deref()));
+    announce(&greeting(&cluster.bootstrap, url.as_deref()));
     let failure = tokio::select! {
         () = signals.received() => None,
         failure = worker.failed() => Some(failure),
@@ -101,7 +115,7 @@ async fn serve(bootstrap: Vec<String>, settings: BrokerSettings, directory: &Pat
 
 /// Waits for Kafka as long as it takes. Returns `None` if a stop signal comes first.
 async fn join(
-    bootstrap: &[String],
+    cluster: &ClusterArgs,
     listeners: &[SocketAddr],
     id_file: &IdFile,
     http: &Http,
@@ -110,7 +124,8 @@ async fn join(
     let mut id = id_file.read()?;
     loop {
         let worker = Worker::start(WorkerParts {
-            bootstrap: bootstrap.to_vec(),
+            bootstrap: cluster.bootstrap.clone(),
+            connector: cluster.credentials.to_brokers(),
             id,
             process: draw()?.to_string(),
             listeners: listeners.to_vec(),

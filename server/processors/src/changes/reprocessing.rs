@@ -108,6 +108,22 @@ impl Plugins {
     ) -> Result<(Stored, Shadow), Error> {
         let mut writer = Writer::begin(self).await?;
         let primary = self.find_primary(name)?;
+        let is_other_module = changes.module.is_some() && changes.module != primary.module;
+        if is_other_module && changes.config.is_none() && self.client.authorizer().has_policy() {
+            let module = primary.module.and_then(|it| self.module(&it));
+            let is_public = |name: &String| {
+                module
+                    .iter()
+                    .flat_map(|it| &it.descriptor.parameters)
+                    .any(|it| it.name == *name && !it.secret)
+            };
+            if !primary.config.keys().all(is_public) {
+                return Err(Error::field(
+                    "config",
+                    "must be given, because another module does not inherit secret parameters",
+                ));
+            }
+        }
         let changed = Deployment {
             module: changes.module.or(primary.module),
             config: changes.config.unwrap_or_else(|| primary.config.clone()),

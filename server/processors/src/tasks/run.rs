@@ -17,6 +17,7 @@ use plugin::operation::WindowSpec;
 use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
+use security::Operation;
 use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -166,7 +167,10 @@ impl Job {
     /// Restores the task and runs it until it is interrupted.
     async fn go(&mut self, back_off: &mut BackOff) -> Halt {
         self.entry.set_phase(TaskPhase::Restoring);
-        let restored = self.restore().await;
+        let restored = match self.check_rights() {
+            Ok(()) => self.restore().await,
+            Err(halt) => Err(halt),
+        };
         self.entry.set_restored(None);
         let task = match restored {
             Ok(task) => task,
@@ -243,6 +247,24 @@ impl Job {
         }
     }
 
+    /// A task uses its tables and its changelog as the node, and a fetch may have waited since before a right was removed.
+    fn check_rights(&self) -> Result<(), Halt> {
+        let (client, changelog) = (&self.parts.client, &self.changelog.topic);
+        if client.authorizer().allows_all(&self.owner) {
+            return Ok(());
+        }
+        let read = self
+            .deployment
+            .inputs()
+            .chain(self.deployment.lookup_topics())
+            .chain([changelog]);
+        let mut rights = read
+            .map(|topic| (Operation::Read, topic))
+            .chain([(Operation::Write, changelog)]);
+        let allowed = rights.try_for_each(|(operation, topic)| client.authorize(&self.owner, operation, topic));
+        allowed.map_err(|error| Halt::Again(describe(&error)))
+    }
+
     async fn read_and_process(
         &mut self,
         mut task: Task,
@@ -254,7 +276,12 @@ impl Job {
         }
         let again_at = self.follow_upstream(&mut task);
         let deadline = again_at.into_iter().chain(task.deadline()).min();
-        let read = self.read(inputs, deadline, size).await?;
+        let read = self.read(inputs, deadline, size).await;
+        // A fetch may have waited since before the owner lost a right, and its error names neither.
+        if matches!(read, Ok(_) | Err(Halt::Again(_))) {
+            self.check_rights()?;
+        }
+        let read = read?;
         // A processor that was deployed meanwhile may have written these rows.
         self.follow_upstream(&mut task);
         self.input_epochs = inputs.epochs();

@@ -9,11 +9,11 @@ use model::{BrokerId, TopicPartition};
 /// One migration notice.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Notice {
-    #[error("{0} access control entries are kept but not enforced: any client that can connect has full access")]
+    #[error("{0} access control entries are kept, but only nodes with authorizer.class.name enforce them")]
     Acls(usize),
     #[error("quotas of {0} entities are kept but not applied")]
     ClientQuotas(usize),
-    #[error("{0} SCRAM credentials are kept but cannot be used to authenticate")]
+    #[error("{0} SCRAM credentials are kept, and work on listeners that have SASL")]
     ScramCredentials(usize),
     #[error("{0} delegation tokens are kept but cannot be used to authenticate")]
     DelegationTokens(usize),

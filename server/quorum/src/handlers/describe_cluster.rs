@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use metadata::Image;
 use metadata::image::ControllerRegistration;
 use model::{BrokerId, ErrorCode};
-use protocol::authorized_operations::CLUSTER_OPERATIONS;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
 
@@ -46,11 +45,6 @@ pub(crate) fn answer(
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         cluster_id: cluster_id.into(),
         controller_id: leader.map_or(-1, BrokerId::get),
-        cluster_authorized_operations: if request.include_cluster_authorized_operations {
-            CLUSTER_OPERATIONS
-        } else {
-            i32::MIN
-        },
         brokers: image
             .cluster
             .controllers

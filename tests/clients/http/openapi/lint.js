@@ -12,8 +12,6 @@ const config = await createConfig({
     "no-invalid-parameter-examples": "error",
     // Each node serves its own document, and does not know the address that clients use.
     "no-empty-servers": "off",
-    // The API has no authentication.
-    "security-defined": "off",
     // Errors are described by the `default` response.
     "operation-4xx-response": "off",
   },

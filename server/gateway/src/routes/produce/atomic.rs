@@ -143,7 +143,7 @@ pub(crate) async fn write(
         .map(|it| it.read(&gateway, &context))
         .transpose()?;
     let mut consumer = Ok(None);
-    if let Some(id) = wanted.consumer()? {
+    if let Some(id) = wanted.consumer(&context)? {
         let label = head.headers.get(FORWARDED_TO).cloned();
         let mut asked = Ok(None);
         if !runs_here(&gateway, &id, label).await? {
@@ -234,12 +234,12 @@ impl AtomicWrite<'_> {
         Ok(topics)
     }
 
-    fn consumer(&self) -> Result<Option<ConsumerId>, Problem> {
+    fn consumer(&self, caller: &CallContext) -> Result<Option<ConsumerId>, Problem> {
         let Some(commit) = &self.commit else { return Ok(None) };
         let id = commit
             .consumer
             .as_deref()
-            .map(|name| ConsumerId::new(Api::Native, &commit.group, name));
+            .map(|name| ConsumerId::new(caller, Api::Native, &commit.group, name));
         Ok(id.transpose()?)
     }
 }

@@ -49,5 +49,5 @@ pub(crate) async fn replay(
     let output = optional::<String>("output", wanted.output)?;
     let output = parsed("output", output.as_deref().map(TopicName::new).transpose())?;
     let next = gateway.plugins.replay(&context, &name, from, output).await?;
-    Ok(Json(Processor::show(&gateway, &name, &next)))
+    Ok(Json(Processor::show(&gateway, &context, &name, &next)))
 }

@@ -30,5 +30,5 @@ pub(crate) async fn roll_back(
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(&body)?;
     let next = gateway.plugins.roll_back(&context, &name).await?;
-    Ok(Json(Processor::show(&gateway, &name, &next)))
+    Ok(Json(Processor::show(&gateway, &context, &name, &next)))
 }

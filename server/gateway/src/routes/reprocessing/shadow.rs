@@ -63,7 +63,7 @@ pub(crate) async fn deploy(
 ) -> Result<(StatusCode, Json<Processor>), Problem> {
     let spec: ShadowSpec<'_> = body.parse()?;
     let (stored, wanted) = gateway.plugins.deploy_shadow(&context, &name, spec.read()?).await?;
-    let shown = Processor::show(&gateway, &wanted.name, &wanted.deployment);
+    let shown = Processor::show(&gateway, &context, &wanted.name, &wanted.deployment);
     Ok((status_of(stored), Json(shown)))
 }
 
@@ -75,10 +75,16 @@ pub(crate) async fn deploy(
 )]
 pub(crate) async fn describe(
     State(gateway): State<Gateway>,
+    Caller(context): Caller,
     NamedProcessor(name): NamedProcessor,
 ) -> Result<Json<Processor>, Problem> {
     let shadow = gateway.plugins.find_shadow(&name)?;
-    Ok(Json(Processor::show(&gateway, &shadow.name, &shadow.deployment)))
+    Ok(Json(Processor::show(
+        &gateway,
+        &context,
+        &shadow.name,
+        &shadow.deployment,
+    )))
 }
 
 /// Delete a processor's shadow
@@ -115,5 +121,5 @@ pub(crate) async fn promote(
 ) -> Result<Json<Processor>, Problem> {
     expect_nothing(&body)?;
     let next = gateway.plugins.promote_shadow(&context, &name).await?;
-    Ok(Json(Processor::show(&gateway, &name, &next)))
+    Ok(Json(Processor::show(&gateway, &context, &name, &next)))
 }

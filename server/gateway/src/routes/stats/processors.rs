@@ -76,7 +76,7 @@ pub(crate) async fn list(
         let output = stats.topics.by_name.get(deployed.deployment.output.as_str());
         let (rejected, late) = (total(&status, |task| task.rejected), total(&status, |task| task.late));
         ProcessorStats {
-            processor: Processor::show(&gateway, &deployed.name, &deployed.deployment),
+            processor: Processor::show(&gateway, &context, &deployed.name, &deployed.deployment),
             status: ProcessorStatus::show(&status),
             changed_at: deployed.since.millis(),
             lag: complete_sum(status.tasks.iter().map(lag)),

@@ -89,6 +89,12 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
             topics: vec![new!(describe_producers_request::TopicRequest { name: name(), partition_indexes: one() })]
         })),
         ApiKey::DescribeTransactions => Request::DescribeTransactions(new!(describe_transactions_request::DescribeTransactionsRequest { transactional_ids: one() })),
+        ApiKey::CreateAcls => Request::CreateAcls(new!(create_acls_request::CreateAclsRequest { creations: one() })),
+        ApiKey::DeleteAcls => Request::DeleteAcls(new!(delete_acls_request::DeleteAclsRequest { filters: one() })),
+        ApiKey::AlterUserScramCredentials => Request::AlterUserScramCredentials(new!(alter_user_scram_credentials_request::AlterUserScramCredentialsRequest { deletions: one() })),
+        ApiKey::DescribeAcls => Request::DescribeAcls(Default::default()),
+        ApiKey::DescribeUserScramCredentials => Request::DescribeUserScramCredentials(Default::default()),
+        ApiKey::DescribeClientQuotas => Request::DescribeClientQuotas(Default::default()),
         ApiKey::ListTransactions => Request::ListTransactions(Default::default()),
         ApiKey::AddOffsetsToTxn => Request::AddOffsetsToTxn(Default::default()),
         ApiKey::EndTxn => Request::EndTxn(Default::default()),
@@ -159,6 +165,9 @@ pub(super) async fn every_api_refuses_mallory(cluster: &Cluster) {
         };
         for row in served.api_keys {
             let api_key = ApiKey::from_code(row.api_key).unwrap();
+            if matches!(api_key, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
+                continue;
+            }
             for version in row.min_version.max(*api_key.versions().start())..=row.max_version {
                 let request = sample(api_key, version, topic_id);
                 assert!(security::has_rule(&request), "{api_key}");

@@ -159,12 +159,7 @@ pub(super) async fn a_processor_has_the_rights_of_its_owner(cluster: &Cluster) {
     let status = "GET /api/v1/processors/copy/status";
     for (key, operation, topic, reason) in [
         ("first", Operation::Write, "copies", "User:Ada lacks the right Write"),
-        (
-            "second",
-            Operation::Read,
-            SECRET,
-            "secret-0: TOPIC_AUTHORIZATION_FAILED",
-        ),
+        ("second", Operation::Read, SECRET, "User:Ada lacks the right Read"),
     ] {
         cluster.revoke(&[(operation, topic)]);
         let records = json!({"records": [{"key": key, "value": 3}]});

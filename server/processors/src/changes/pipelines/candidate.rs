@@ -12,6 +12,7 @@ use plugin::{Digest, ModuleInfo};
 use super::PipelineText;
 use crate::error::{Error, blocking};
 use crate::plugins::Plugins;
+use crate::previews::moves_secret;
 
 /// A pipeline as it would be if it were new.
 pub(super) struct Candidate {
@@ -54,6 +55,16 @@ impl Candidate {
             given.or_else(|| stored.as_ref()?.record.modules.get(written)?.parse().ok())
         };
         let info_of = |written: &str| -> Option<ModuleInfo> { module_info(plugins, digest_of(written)?, new_modules) };
+        let is_moved = |it: &StoredPipeline| moves_secret(name.as_str(), it, parsed, &digest_of);
+        if plugins.client.authorizer().has_policy() && stored.as_ref().is_some_and(|it| is_moved(&it.record)) {
+            return Err(vec![FileError {
+                line: 1,
+                column: 1,
+                message: "with ACLs, a hidden secret stays with the module that has it now; write the value itself"
+                    .to_owned(),
+                corrected_line: None,
+            }]);
+        }
         let (mut parsed, kept) = (parsed.clone(), stored.as_ref().map(|it| it.record.secrets.clone()));
         let secrets = parsed.separate_secrets(&kept.unwrap_or_default(), &info_of)?;
         let compiled = compile(&parsed, &info_of)?;

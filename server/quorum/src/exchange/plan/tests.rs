@@ -306,7 +306,7 @@ fn nothing_that_has_no_effect_here_goes_unsaid() {
     let begins = [
         "broker 6 is registered but is fenced",
         "gone-0 is not in the metadata",
-        "1 access control entries are kept but not enforced",
+        "1 access control entries are kept, but only",
         "quotas of 1 entities",
         "no.such.key of topic first is kept but has no effect",
         "interval.ms of client metrics subscription subscription",

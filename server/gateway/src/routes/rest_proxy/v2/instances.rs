@@ -42,8 +42,9 @@ pub(super) async fn create(call: Call, headers: HeaderMap, body: Body) -> Result
     let chosen = properties.take(&["id", "name"], |name| Some(name.to_owned()))?;
     let settings = properties.settings()?;
     let name = chosen.clone().unwrap_or_else(|| generated_name(gateway));
-    let id = ConsumerId::new(Api::RestProxy, call.parameter("group"), &name)?;
-    let is_elsewhere = || async { chosen.is_some() && matches!(search(gateway, &id).await, Ok(Search::Found(_))) };
+    let id = ConsumerId::new(&call.context, Api::RestProxy, call.parameter("group"), &name)?;
+    let is_elsewhere =
+        || async { chosen.is_some() && matches!(search(gateway, &call.context, &id).await, Ok(Search::Found(_))) };
     gateway.consumers.await_predecessor(&id).await;
     if is_elsewhere().await {
         return Err(id.exists().into());

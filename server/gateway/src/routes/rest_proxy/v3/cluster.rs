@@ -27,12 +27,12 @@ pub(super) async fn broker(scope: Scope) -> Answer {
     Ok(Json(broker_document(&scope, &scope.broker().await?)))
 }
 
-/// Kafka without an authorizer answers every ACL request with SECURITY_DISABLED.
+/// The code is that of Kafka without an authorizer.
 pub(super) async fn acls(_: Scope) -> Problem {
     Problem::new(
         StatusCode::BAD_REQUEST,
         "security_disabled",
-        "the cluster has no authorizer, so it has no ACLs",
+        "the REST Proxy API does not manage the ACLs of an authorizer; use `millstream acl` or `kafka-acls`",
     )
 }
 

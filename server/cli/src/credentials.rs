@@ -1,0 +1,84 @@
+//! How a command proves who it is, to brokers and to the HTTP API.
+
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::ensure;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use client::Connector;
+use config::security::ClientSecurity;
+use config::{ServerProperties, decode_text};
+use hyper::Uri;
+use tls::Tls;
+
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// The default has no TLS and no login.
+#[derive(Clone, Debug, Default)]
+pub struct Credentials {
+    security: ClientSecurity,
+    /// Set if `security.protocol` has TLS.
+    tls: Option<Arc<Tls>>,
+}
+
+impl Credentials {
+    /// Also returns the file's `bootstrap.servers`.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<(Self, Vec<String>)> {
+        let mut bytes = Vec::new();
+        std::fs::File::open(path)?
+            .take(FILE_BYTES_MAX + 1)
+            .read_to_end(&mut bytes)?;
+        ensure!(
+            bytes.len() as u64 <= FILE_BYTES_MAX,
+            "it is larger than {FILE_BYTES_MAX} bytes"
+        );
+        let properties = ServerProperties::from_file(&decode_text(&bytes)?)?;
+        let security = ClientSecurity::read(properties.values())?;
+        let tls = security
+            .has_tls
+            .then(|| Tls::load(&security.tls))
+            .transpose()?
+            .map(Arc::new);
+        let servers = properties
+            .values()
+            .get("bootstrap.servers")
+            .into_iter()
+            .flat_map(|it| it.split(','));
+        let servers = servers.map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned);
+        Ok((Credentials { security, tls }, servers.collect()))
+    }
+
+    #[must_use]
+    pub fn to_brokers(&self) -> Connector {
+        Connector::new(self.tls.clone(), self.security.login.clone())
+    }
+
+    /// The connector and the `Authorization` header for a URL.
+    pub(crate) fn to_http(&self, url: &Uri) -> anyhow::Result<(Connector, Option<String>)> {
+        let login = self.security.login.as_ref();
+        let basic = login.map(|it| {
+            format!(
+                "Basic {}",
+                STANDARD.encode(format!("{}:{}", it.user, it.password.expose()))
+            )
+        });
+        let tls = match (&self.tls, url.scheme_str() == Some("https")) {
+            (None, true) => Some(Arc::new(Tls::load(&self.security.tls)?)),
+            (tls, true) => tls.clone(),
+            (tls, false) => {
+                ensure!(
+                    tls.is_none() || basic.is_none() || is_loopback(url),
+                    "{url} would get the password unencrypted, although --command-config asks for TLS: use an https URL"
+                );
+                None
+            }
+        };
+        Ok((Connector::new(tls, None), basic))
+    }
+}
+
+fn is_loopback(url: &Uri) -> bool {
+    matches!(url.host(), Some("localhost" | "127.0.0.1" | "[::1]"))
+}

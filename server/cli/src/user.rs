@@ -1,0 +1,130 @@
+//! `user set|delete|list`: manages the users that log in with SCRAM, or over HTTP with a password.
+
+use std::io::{IsTerminal, Read};
+
+use anyhow::{Context, ensure};
+use clap::Subcommand;
+use model::Secret;
+use security::scram::Algorithm;
+use serde_json::json;
+
+use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
+use crate::output::{Table, joined, print_json, print_line, tell};
+use crate::security::new_password;
+
+const PASSWORD_BYTES_MAX: usize = 1024;
+
+const SET_EXAMPLES: &str = "\
+Examples:
+  millstream user set billing
+  millstream user set billing --password-stdin < password.txt";
+
+#[derive(Subcommand, Debug)]
+pub enum Verb {
+    /// Create a user, or replace its password. Prints a new random password.
+    ///
+    /// The password works with SCRAM-SHA-256, SCRAM-SHA-512 and HTTP Basic.
+    #[command(after_help = SET_EXAMPLES)]
+    Set {
+        /// User name, without `User:`.
+        #[arg(value_parser = user_name)]
+        name: String,
+        /// Read the password from standard input instead.
+        #[arg(long)]
+        password_stdin: bool,
+    },
+    /// Delete a user's passwords. Its ACLs stay, and so do its open Kafka connections.
+    Delete {
+        /// User name, without `User:`.
+        name: String,
+        #[command(flatten)]
+        confirm: ConfirmArgs,
+    },
+    /// List the users and their mechanisms.
+    List {
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+}
+
+fn user_name(text: &str) -> Result<String, String> {
+    match text.is_empty() || text == "*" || text.contains(|it: char| it == ':' || it.is_control()) {
+        true => Err("expected a name without a colon, such as billing".to_owned()),
+        false => Ok(text.to_owned()),
+    }
+}
+
+pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
+    let Session { client, context } = cluster.connect().await?;
+    match verb {
+        Verb::Set { name, password_stdin } => {
+            let password = if password_stdin {
+                read_password()?
+            } else {
+                new_password()
+            };
+            for algorithm in Algorithm::ALL {
+                client.set_password(&context, &name, algorithm, Some(&password)).await?;
+            }
+            tell(&format!("user {name} has its new password"));
+            if password_stdin {
+                Ok(())
+            } else {
+                print_line(password.expose())
+            }
+        }
+        Verb::Delete { name, confirm } => {
+            let found = client
+                .list_users(&context)
+                .await?
+                .into_iter()
+                .find(|it| it.name == name);
+            let user = found.with_context(|| format!("user {name} does not exist"))?;
+            confirm.confirm(&format!("deleting user {name}"))?;
+            for algorithm in user.algorithms {
+                client.set_password(&context, &name, algorithm, None).await?;
+            }
+            tell(&format!(
+                "deleted user {name}; remove its ACLs to end the access of its open connections"
+            ));
+            Ok(())
+        }
+        Verb::List { output } => {
+            let users = client.list_users(&context).await?.into_iter();
+            let rows = Vec::from_iter(
+                users.map(|it| (it.name, Vec::from_iter(it.algorithms.iter().map(|it| it.mechanism())))),
+            );
+            if output.is_json() {
+                return print_json(
+                    &rows
+                        .iter()
+                        .map(|(name, mechanisms)| json!({"name": name, "mechanisms": mechanisms}))
+                        .collect(),
+                );
+            }
+            Table::of(&rows)
+                .column("USER", |(name, _)| name)
+                .column("MECHANISMS", |(_, all)| joined(all, ", "))
+                .print()
+        }
+    }
+}
+
+/// A byte order mark and the last line ending belong to the file, not to the password.
+fn read_password() -> anyhow::Result<Secret> {
+    let (input, mut text) = (std::io::stdin(), String::new());
+    ensure!(
+        !input.is_terminal(),
+        "--password-stdin needs a file or a pipe, because a terminal would show the password"
+    );
+    input
+        .take(PASSWORD_BYTES_MAX as u64 + 1)
+        .read_to_string(&mut text)
+        .context("cannot read the password")?;
+    let password = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    ensure!(
+        !password.is_empty() && text.len() <= PASSWORD_BYTES_MAX && !password.contains(char::is_control),
+        "a password is one line of 1 to {PASSWORD_BYTES_MAX} bytes"
+    );
+    Ok(Secret::new(password))
+}

@@ -1,0 +1,73 @@
+//! Checks passwords against the SCRAM credentials. Hashing one takes milliseconds, so a correct one is remembered.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use security::Accounts;
+use security::scram::{Algorithm, Credential, is_equal};
+use tokio::sync::Semaphore;
+
+const REMEMBERED_MAX: usize = 10_000;
+/// Wrong passwords can keep this many threads busy.
+const HASHING_MAX: usize = 1;
+
+/// By user: a keyed hash of the password, and the credential that it has matched.
+type Remembered = HashMap<String, (Vec<u8>, Arc<Credential>)>;
+
+pub(super) struct Passwords {
+    accounts: Accounts,
+    key: [u8; 32],
+    remembered: Mutex<Remembered>,
+    hashing: Arc<Semaphore>,
+}
+
+impl Passwords {
+    pub(super) fn new(accounts: Accounts) -> Self {
+        Passwords {
+            accounts,
+            key: tls::random(),
+            remembered: Mutex::default(),
+            hashing: Arc::new(Semaphore::new(HASHING_MAX)),
+        }
+    }
+
+    /// The credential that the password matches. An unknown user takes as long as a wrong password.
+    pub(super) async fn check(&self, user: &str, password: &str) -> Option<Arc<Credential>> {
+        let digest = Algorithm::Sha256.sign(&self.key, password.as_bytes());
+        if let Some(credential) = self.recall(user, &digest) {
+            return Some(credential);
+        }
+        let permit = self.hashing.clone().acquire_owned().await.ok()?;
+        // A client's first requests come on many connections at once.
+        if let Some(credential) = self.recall(user, &digest) {
+            return Some(credential);
+        }
+        let (users, password) = (self.accounts.users(), password.to_owned());
+        let candidates = Algorithm::ALL.map(|it| users.credential_or_decoy(user, it));
+        let hashed = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            candidates.into_iter().find(|it| it.matches(password.as_bytes()))
+        });
+        let credential = hashed.await.ok()??;
+        let mut remembered = self.remembered();
+        if remembered.len() >= REMEMBERED_MAX {
+            remembered.clear();
+        }
+        remembered.insert(user.to_owned(), (digest, credential.clone()));
+        Some(credential)
+    }
+
+    pub(super) fn is_current(&self, user: &str, credential: &Arc<Credential>) -> bool {
+        self.accounts.users().credentials(user).any(|it| it == credential)
+    }
+
+    fn recall(&self, user: &str, digest: &[u8]) -> Option<Arc<Credential>> {
+        let remembered = self.remembered();
+        let (known, credential) = remembered.get(user)?;
+        (is_equal(known, digest) && self.is_current(user, credential)).then(|| credential.clone())
+    }
+
+    fn remembered(&self) -> MutexGuard<'_, Remembered> {
+        self.remembered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,250 @@
+//! Builds a node's TLS, logins and authorizer from its settings, and keeps them up to date.
+
+mod token_keys;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use anyhow::Context;
+use client::admin::{ClusterFault, FaultKind};
+use config::BrokerSettings;
+use config::security::{HTTP_LISTENER, ListenerSecurity, Login, OAuthSettings, SecuritySettings};
+use gateway::{Figure, Logins};
+use model::{BrokerId, Timestamp};
+use network::{Connector, Gate, TokenVerifier};
+use security::acl::Hosts;
+use security::scram::{Algorithm, Credential, salt_from};
+use security::{Accounts, Authorizer, Principal, PrincipalRules, StandardPolicy};
+use tls::Tls;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::dynamic_configs::DynamicConfigs;
+use token_keys::TokenKeys;
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+const HOUR_MS: i64 = 3_600_000;
+const ACLS_REMEDY: &str = "Set authorizer.class.name and super.users on that broker as on the others, and restart it. If the \
+    cluster is meant to be open, delete the ACLs while its nodes have an authorizer.";
+const CERTIFICATE_REMEDY: &str = "Replace the store's file with a valid one. The node loads it within 10 seconds. Do this \
+    before the node restarts.";
+
+pub(crate) struct Protection {
+    pub(crate) settings: SecuritySettings,
+    pub(crate) authorizer: Authorizer,
+    pub(crate) accounts: Accounts,
+    pub(crate) to_brokers: Connector,
+    pub(crate) to_controllers: Connector,
+    pub(crate) http_logins: Logins,
+    /// By listener name.
+    gates: BTreeMap<String, Arc<Gate>>,
+    token_keys: Vec<Arc<TokenKeys>>,
+    /// Why the last reload has kept earlier stores.
+    reload_failures: Mutex<Vec<String>>,
+}
+
+impl Protection {
+    /// Reads the stores, and fails if one cannot be used.
+    pub(crate) fn load(settings: SecuritySettings, node: &BrokerSettings) -> anyhow::Result<Self> {
+        let (accounts, mut token_keys, mut gates) = (Accounts::default(), Vec::new(), BTreeMap::new());
+        for (name, listener) in &settings.listeners {
+            let gate = load_gate(listener, &accounts, &mut token_keys).with_context(|| format!("listener {name}"))?;
+            gates.insert(name.clone(), Arc::new(gate));
+        }
+        let connector = |listener: &str, login: Option<Login>| {
+            Connector::new(gates.get(listener).and_then(|it| it.tls.clone()), login)
+        };
+        let controller = node.listeners.controller_names.first().map_or("", String::as_str);
+        let proxies = settings.http.trusted_proxies.iter().map(|it| {
+            Hosts::parse(it)
+                .with_context(|| format!("millstream.http.trusted.proxies: {it} is no IP address or CIDR block"))
+        });
+        // A node without HTTPS of its own can still verify the others with the certificates between brokers.
+        let between_brokers = &node.listeners.inter_broker_name;
+        let trusting = if gates.contains_key(HTTP_LISTENER) {
+            HTTP_LISTENER
+        } else {
+            between_brokers
+        };
+        let http_logins = Logins {
+            authentication: settings.http.authentication,
+            has_public_metrics: settings.http.has_public_metrics,
+            trusted_proxies: proxies.collect::<anyhow::Result<_>>()?,
+            accounts: accounts.clone(),
+            tokens: verifier(settings.http.oauth.as_ref(), &mut token_keys)?,
+            to_other_nodes: connector(trusting, None),
+        };
+        let authorizer = settings.acls.as_ref().map_or(Authorizer::OPEN, |acls| {
+            Authorizer::new(Arc::new(StandardPolicy {
+                accounts: accounts.clone(),
+                super_users: acls.super_users.iter().filter_map(|it| Principal::parse(it)).collect(),
+                allows_without_acls: acls.allows_without_acls,
+            }))
+        });
+        Ok(Protection {
+            to_brokers: connector(between_brokers, settings.broker_login.clone()),
+            to_controllers: connector(controller, settings.controller_login.clone()),
+            settings,
+            authorizer,
+            accounts,
+            http_logins,
+            gates,
+            token_keys,
+            reload_failures: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn gate(&self, listener: &str) -> Arc<Gate> {
+        self.gates[listener].clone()
+    }
+
+    /// The credentials of `millstream.bootstrap.scram`.
+    pub(crate) fn first_users(&self) -> Vec<(String, Credential)> {
+        let users = self.settings.first_users.iter().filter_map(|user| {
+            let (algorithm, salt) = (
+                Algorithm::from_mechanism(user.mechanism.name())?,
+                salt_from(&tls::random()),
+            );
+            let salted = algorithm.salt_password(user.password.expose().as_bytes(), &salt, user.iterations);
+            Some((
+                user.name.clone(),
+                Credential::new(algorithm, &salted, &salt, user.iterations),
+            ))
+        });
+        users.collect()
+    }
+
+    pub(crate) fn figures(&self) -> impl Iterator<Item = Figure> {
+        self.gates.iter().filter_map(|(name, gate)| {
+            let seconds = (gate.tls.as_ref()?.validity()?.end.millis() / 1000) as f64;
+            let help = "When the first certificate of a listener's chain expires.";
+            Some(Figure::gauge("millstream_certificate_expiry_timestamp_seconds", help, seconds).with("listener", name))
+        })
+    }
+
+    pub(crate) fn faults(&self, broker: BrokerId, now: Timestamp) -> Vec<ClusterFault> {
+        let fault = |kind, detail: String, remedy: &str| ClusterFault {
+            kind,
+            detail,
+            remedy: remedy.to_owned(),
+            nodes: vec![broker],
+            partitions: Vec::new(),
+        };
+        let mut faults = Vec::new();
+        if !self.authorizer.has_policy() && self.accounts.has_acls() {
+            let detail = format!("The cluster has ACLs, but broker {broker} has no authorizer and allows everything.");
+            faults.push(fault(FaultKind::UnenforcedAcls, detail, ACLS_REMEDY));
+        }
+        let ending = self.gates.iter().filter_map(|(name, gate)| {
+            let validity = gate.tls.as_ref()?.validity()?;
+            let state = match (validity.end.millis() - now.millis()) / HOUR_MS {
+                _ if now >= validity.end => "has expired".to_owned(),
+                _ if !validity.is_ending(now) => return None,
+                hours => format!("expires in less than {} hours", hours + 1),
+            };
+            Some(format!("the certificate of listener {name} {state}"))
+        });
+        let failures = self.reload_failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let causes = Vec::from_iter(failures.iter().cloned().chain(ending));
+        if !causes.is_empty() {
+            let detail = format!("On broker {broker}, {}.", causes.join("; "));
+            faults.push(fault(FaultKind::Certificate, detail, CERTIFICATE_REMEDY));
+        }
+        faults
+    }
+
+    pub(crate) fn fetch_token_keys(&self) {
+        for keys in &self.token_keys {
+            tokio::spawn(keys.clone().follow());
+        }
+    }
+
+    /// Applies changed files and dynamic values until the controller stops. What cannot be used changes nothing.
+    pub(crate) async fn follow(self: Arc<Self>, mut changes: DynamicConfigs, node: BrokerSettings) {
+        if self
+            .settings
+            .listeners
+            .values()
+            .all(|it| it.tls.is_none() && it.sasl.is_none())
+        {
+            return;
+        }
+        let mut wanted = Arc::new(self.settings.clone());
+        loop {
+            tokio::select! {
+                () = sleep(RELOAD_INTERVAL) => {}
+                changed = changes.next() => match changed.map(|it| SecuritySettings::resolve(&it, &node)) {
+                    Some(Ok(settings)) => wanted = Arc::new(settings),
+                    Some(Err(error)) => warn!(%error, "ignoring the dynamic security settings"),
+                    None => return,
+                },
+            }
+            let (protection, settings) = (self.clone(), wanted.clone());
+            let failed = tokio::task::spawn_blocking(move || protection.reload(&settings))
+                .await
+                .unwrap_or_default();
+            let mut failures = self.reload_failures.lock().unwrap_or_else(PoisonError::into_inner);
+            for failure in failed.iter().filter(|it| !failures.contains(*it)) {
+                warn!("{failure}");
+            }
+            *failures = failed;
+        }
+    }
+
+    /// Returns what has failed.
+    fn reload(&self, settings: &SecuritySettings) -> Vec<String> {
+        let mut failures = Vec::new();
+        for (name, gate) in &self.gates {
+            let Some(wanted) = settings.listeners.get(name) else {
+                continue;
+            };
+            if let Some(sasl) = &wanted.sasl {
+                gate.sasl.store(Some(Arc::new(sasl.clone())));
+            }
+            match gate.tls.as_ref().map(|it| it.reload(wanted.tls.as_ref())) {
+                Some(Ok(true)) => info!(listener = name, "loaded new TLS stores"),
+                Some(Err(error)) => failures.push(format!("listener {name} keeps its earlier certificates: {error}")),
+                _ => {}
+            }
+        }
+        failures
+    }
+}
+
+fn load_gate(
+    listener: &ListenerSecurity,
+    accounts: &Accounts,
+    token_keys: &mut Vec<Arc<TokenKeys>>,
+) -> anyhow::Result<Gate> {
+    let rules = PrincipalRules::parse(&listener.principal_rules).map_err(anyhow::Error::msg);
+    // With SASL, the login names the user.
+    let uses_rules = listener.tls.is_some() && listener.sasl.is_none();
+    Ok(Gate {
+        tls: listener.tls.as_ref().map(Tls::load).transpose()?.map(Arc::new),
+        principal_rules: uses_rules
+            .then_some(rules)
+            .transpose()
+            .context("ssl.principal.mapping.rules")?,
+        sasl: listener.sasl.clone().map(Arc::new).into(),
+        accounts: accounts.clone(),
+        tokens: verifier(listener.sasl.as_ref().and_then(|it| it.oauth.as_ref()), token_keys)?,
+    })
+}
+
+/// Listeners with the same settings share their keys.
+fn verifier(
+    settings: Option<&OAuthSettings>,
+    all: &mut Vec<Arc<TokenKeys>>,
+) -> anyhow::Result<Option<Arc<TokenVerifier>>> {
+    let Some(settings) = settings else { return Ok(None) };
+    if !all.iter().any(|it| it.settings == *settings) {
+        all.push(Arc::new(
+            TokenKeys::load(settings).context("sasl.oauthbearer.jwks.endpoint.url")?,
+        ));
+    }
+    Ok(all
+        .iter()
+        .find(|it| it.settings == *settings)
+        .map(|it| it.verifier.clone()))
+}

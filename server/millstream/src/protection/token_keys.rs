@@ -1,0 +1,126 @@
+//! Fetches the keys with which an identity provider signs its tokens (JWKS).
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, ensure};
+use bytes::Bytes;
+use client::http::Connection;
+use config::security::OAuthSettings;
+use http_body_util::{BodyExt, Limited};
+use hyper::header::{ACCEPT, HOST};
+use hyper::{Request, Uri};
+use network::{Connector, TokenVerifier};
+use security::jwt::KeySet;
+use tls::Tls;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use crate::config::read_bounded;
+
+const DOCUMENT_BYTES_MAX: usize = 1 << 20;
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Anybody can send a token with an unknown key id, and must not make the node flood its provider.
+const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
+/// For a file, and after a failure.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) struct TokenKeys {
+    pub(super) settings: OAuthSettings,
+    pub(super) verifier: Arc<TokenVerifier>,
+    source: Source,
+}
+
+enum Source {
+    File(String),
+    Provider(Uri, Connector),
+}
+
+impl TokenKeys {
+    /// A file must be valid now. A provider may be down, because that must not keep a broker from starting.
+    pub(super) fn load(settings: &OAuthSettings) -> anyhow::Result<Self> {
+        let verifier = Arc::new(TokenVerifier::new(settings));
+        let source = if let Some(path) = settings.keys_url.strip_prefix("file:") {
+            let path = path.strip_prefix("//").unwrap_or(path);
+            verifier.set_keys(Some(parse(&read_bounded(Path::new(path))?)?));
+            Source::File(path.to_owned())
+        } else {
+            // The settings allow `http` only on loopback.
+            let tls = settings
+                .keys_url
+                .starts_with("https:")
+                .then(|| Tls::load(&settings.keys_tls));
+            Source::Provider(
+                settings.keys_url.parse()?,
+                Connector::new(tls.transpose()?.map(Arc::new), None),
+            )
+        };
+        let settings = settings.clone();
+        Ok(TokenKeys {
+            settings,
+            verifier,
+            source,
+        })
+    }
+
+    /// Never returns. After a failure, the earlier keys stay.
+    pub(super) async fn follow(self: Arc<Self>) {
+        let mut has_failed = false;
+        loop {
+            let fetched = timeout(FETCH_WAIT_MAX, self.fetch()).await;
+            let fetched = fetched.unwrap_or_else(|_| Err(anyhow!("the provider does not answer")));
+            if let (Err(error), false) = (&fetched, has_failed) {
+                warn!(
+                    url = self.settings.keys_url,
+                    "cannot read the keys for tokens, and keeps trying: {error:#}"
+                );
+            }
+            has_failed = fetched.is_err();
+            self.verifier.set_keys(fetched.ok());
+            let polls = has_failed || matches!(self.source, Source::File(_));
+            let interval = if polls {
+                POLL_INTERVAL
+            } else {
+                self.settings.keys_refresh
+            };
+            drop(tokio::join!(
+                sleep(FETCH_INTERVAL_MIN),
+                timeout(interval, self.verifier.wanted())
+            ));
+        }
+    }
+
+    async fn fetch(&self) -> anyhow::Result<KeySet> {
+        let (url, connector) = match &self.source {
+            Source::Provider(url, connector) => (url, connector),
+            Source::File(path) => {
+                let path = path.clone();
+                return parse(&tokio::task::spawn_blocking(move || read_bounded(Path::new(&path))).await??);
+            }
+        };
+        let authority = url.authority().context("the URL has no host")?;
+        let default_port = if connector.is_secure() { 443 } else { 80 };
+        let (host, port) = (
+            authority.host().trim_matches(['[', ']']),
+            authority.port_u16().unwrap_or(default_port),
+        );
+        let mut connection = Connection::open(connector, (host, port), host).await?;
+        let request = Request::get(url.path_and_query().map_or("/", |it| it.as_str()));
+        let request = request
+            .header(HOST, authority.as_str())
+            .header(ACCEPT, "application/json");
+        let response = connection.send(request.body(Bytes::new())?).await?;
+        ensure!(
+            response.status().is_success(),
+            "the provider has answered {}",
+            response.status()
+        );
+        let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
+        parse(&body.map_err(|error| anyhow!(error))?.to_bytes())
+    }
+}
+
+fn parse(document: &[u8]) -> anyhow::Result<KeySet> {
+    KeySet::parse(document).context("the document is not a JSON Web Key Set")
+}

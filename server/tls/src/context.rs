@@ -1,0 +1,230 @@
+//! The TLS settings of a listener or a client, with their stores loaded. A reload affects only later connections.
+
+use std::io;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use config::security::{ClientAuth, TlsSettings};
+use model::Timestamp;
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::NoServerSessionStorage;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, ServerConfig};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::store::{self, Contents};
+use crate::trust::{Trust, parse};
+use crate::{Error, Socket};
+
+const CHAIN_LENGTH_MAX: usize = 8;
+
+pub struct Tls(ArcSwap<Loaded>);
+
+struct Loaded {
+    settings: TlsSettings,
+    /// What the key store and the trust store had.
+    bytes: [Vec<Vec<u8>>; 2],
+    client: Arc<ClientConfig>,
+    /// `None` without a key store.
+    server: Option<Arc<ServerConfig>>,
+    validity: Option<Validity>,
+}
+
+/// When a certificate is valid.
+#[derive(Clone, Copy, Debug)]
+pub struct Validity {
+    pub start: Timestamp,
+    pub end: Timestamp,
+}
+
+impl Validity {
+    const NOTICE_MS_MAX: i64 = 14 * 24 * 3_600_000;
+
+    /// Whether its renewal is overdue. A certificate that lasts only days is renewed by a program, and late in its life.
+    #[must_use]
+    pub fn is_ending(self, now: Timestamp) -> bool {
+        let notice_ms = ((self.end.millis() - self.start.millis()) / 10).min(Self::NOTICE_MS_MAX);
+        self.end.millis() - now.millis() < notice_ms
+    }
+}
+
+impl Tls {
+    /// Reads files.
+    ///
+    /// # Errors
+    /// If a store cannot be read, or lacks what it is for.
+    pub fn load(settings: &TlsSettings) -> Result<Self, Error> {
+        Ok(Tls(ArcSwap::from_pointee(Loaded::new(settings, read(settings)?)?)))
+    }
+
+    /// Reads the stores again, with new settings or the present ones. Returns whether anything has changed.
+    ///
+    /// # Errors
+    /// See [`Tls::load`]. Nothing changes then.
+    pub fn reload(&self, settings: Option<&TlsSettings>) -> Result<bool, Error> {
+        let current = self.0.load_full();
+        let settings = settings.unwrap_or(&current.settings);
+        let bytes = read(settings)?;
+        if (settings, &bytes) == (&current.settings, &current.bytes) {
+            return Ok(false);
+        }
+        self.0.store(Arc::new(Loaded::new(settings, bytes)?));
+        Ok(true)
+    }
+
+    /// That of the own certificate which expires first.
+    #[must_use]
+    pub fn validity(&self) -> Option<Validity> {
+        self.0.load().validity
+    }
+
+    /// # Errors
+    /// If the handshake fails.
+    pub async fn accept(&self, stream: TcpStream) -> io::Result<Socket> {
+        let config = self.0.load().server.clone();
+        let config = config.ok_or_else(|| io::Error::other("the listener has no key store"))?;
+        Ok(Socket::secure(TlsAcceptor::from(config).accept(stream).await?.into()))
+    }
+
+    /// `host` is the name or the address that the server's certificate must have.
+    ///
+    /// # Errors
+    /// If the handshake fails.
+    pub async fn connect(&self, stream: TcpStream, host: &str) -> io::Result<Socket> {
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
+        let connector = TlsConnector::from(self.0.load().client.clone());
+        let connected = connector.connect(name, stream).await;
+        let connected =
+            connected.map_err(|error| io::Error::new(error.kind(), format!("the TLS handshake failed: {error}")));
+        Ok(Socket::secure(connected?.into()))
+    }
+}
+
+impl std::fmt::Debug for Tls {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.load().settings.fmt(f)
+    }
+}
+
+fn read(settings: &TlsSettings) -> Result<[Vec<Vec<u8>>; 2], Error> {
+    let [keys, trusted] =
+        [&settings.key_store, &settings.trust_store].map(|it| it.as_ref().map(store::read).transpose());
+    Ok([keys?.unwrap_or_default(), trusted?.unwrap_or_default()])
+}
+
+impl Loaded {
+    fn new(settings: &TlsSettings, bytes: [Vec<Vec<u8>>; 2]) -> Result<Self, Error> {
+        let provider = Arc::new(provider(&settings.cipher_suites));
+        let own = settings
+            .key_store
+            .as_ref()
+            .map(|it| identity(&provider, store::decode(it, &bytes[0], true)?));
+        let own = own.transpose()?.map(Arc::new);
+        let trusted = match &settings.trust_store {
+            Some(trust_store) => store::decode(trust_store, &bytes[1], false)?.certificates,
+            None => rustls_native_certs::load_native_certs().certs,
+        };
+        let mut trust = Trust::new(provider.clone(), trusted);
+        if settings.trust_store.is_some() && trust.is_empty() {
+            return Err(Error("the trust store has no certificate".to_owned()));
+        }
+        trust.checks_host_name = settings.checks_host_name;
+        trust.needs_client_certificate = settings.client_auth == ClientAuth::Required;
+        let trust = Arc::new(trust);
+        let versions = [(&TLS13, settings.has_tls_13), (&TLS12, settings.has_tls_12)];
+        let has_suite = |version| provider.cipher_suites.iter().any(|suite| suite.version() == version);
+        let versions = versions
+            .into_iter()
+            .filter(|(version, is_enabled)| *is_enabled && has_suite(*version));
+        let versions = Vec::from_iter(versions.map(|(version, _)| version));
+        let no_suite =
+            |_| Error("ssl.cipher.suites has no suite with AES-GCM or ChaCha20 for ssl.enabled.protocols".to_owned());
+        let client = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions);
+        let client = client
+            .map_err(no_suite)?
+            .dangerous()
+            .with_custom_certificate_verifier(trust.clone());
+        let resolver = own.clone().map(|it| Arc::new(SingleCertAndKey::from(it)));
+        let mut client = match resolver.clone() {
+            Some(resolver) => client.with_client_cert_resolver(resolver),
+            None => client.with_no_client_auth(),
+        };
+        // A resumed session would skip the check of a certificate that has expired or is no longer trusted.
+        client.resumption = Resumption::disabled();
+        let server = ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions);
+        let server = match settings.client_auth {
+            ClientAuth::None => server.map_err(no_suite)?.with_no_client_auth(),
+            _ => server.map_err(no_suite)?.with_client_cert_verifier(trust),
+        };
+        let server = resolver.map(|resolver| {
+            let mut server = server.with_cert_resolver(resolver);
+            (server.session_storage, server.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+            Arc::new(server)
+        });
+        let validities = own.iter().flat_map(|it| &it.cert).filter_map(|it| {
+            let certificate = parse(it).ok()?;
+            let times = [certificate.validity().not_before, certificate.validity().not_after];
+            let [start, end] = times.map(|it| Timestamp::from_millis(it.timestamp().saturating_mul(1000)));
+            Some(Validity { start, end })
+        });
+        Ok(Loaded {
+            validity: validities.min_by_key(|it| it.end),
+            settings: settings.clone(),
+            bytes,
+            client: Arc::new(client),
+            server,
+        })
+    }
+}
+
+/// `names` are those of Java. rustls writes `TLS13_` where Java writes `TLS_`.
+fn provider(names: &[String]) -> CryptoProvider {
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum key exchange, but the other provider adds minutes to the build"
+    )]
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.cipher_suites.retain(|suite| {
+        let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
+        names.is_empty() || names.contains(&name)
+    });
+    provider
+}
+
+/// The first key that has a certificate, with the chain of that certificate. A store may have them in any order.
+fn identity(provider: &CryptoProvider, Contents { keys, certificates }: Contents) -> Result<CertifiedKey, Error> {
+    let mut cause = "the key store has no private key".to_owned();
+    for key in keys {
+        let Ok(key) = provider.key_provider.load_private_key(key) else {
+            "the private key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519"
+                .clone_into(&mut cause);
+            continue;
+        };
+        let public = key.public_key();
+        let is_own =
+            |it: &&CertificateDer<'_>| parse(it).is_ok_and(|it| public.as_deref() == Some(it.public_key().raw));
+        match certificates.iter().find(is_own) {
+            Some(leaf) => return Ok(CertifiedKey::new(chain(leaf, &certificates), key.clone())),
+            None => "the key store has no certificate for its private key".clone_into(&mut cause),
+        }
+    }
+    Err(Error(cause))
+}
+
+fn chain(leaf: &CertificateDer<'static>, all: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
+    let mut chain = vec![leaf.clone()];
+    while chain.len() < CHAIN_LENGTH_MAX {
+        let last = parse(&chain[chain.len() - 1]).ok();
+        let issuer = last.map(|it| it.issuer().as_raw().to_vec());
+        let is_next = |it: &&CertificateDer<'_>| {
+            !chain.contains(it) && parse(it).is_ok_and(|it| Some(it.subject().as_raw()) == issuer.as_deref())
+        };
+        let Some(next) = all.iter().find(is_next) else { break };
+        chain.push(next.clone());
+    }
+    chain
+}

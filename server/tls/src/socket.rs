@@ -1,0 +1,93 @@
+//! A TCP connection, with or without TLS.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsStream;
+
+use crate::subject::rfc_2253;
+use crate::trust::parse;
+
+/// What is written may wait in a buffer until the socket is flushed.
+pub struct Socket(Kind);
+
+enum Kind {
+    Plain(TcpStream),
+    Secure(Box<TlsStream<TcpStream>>),
+}
+
+/// Calls a method of either kind of stream.
+macro_rules! either {
+    ($socket:expr, $method:ident($($argument:expr),*)) => {
+        match &mut $socket.get_mut().0 {
+            Kind::Plain(stream) => Pin::new(stream).$method($($argument),*),
+            Kind::Secure(stream) => Pin::new(&mut **stream).$method($($argument),*),
+        }
+    };
+}
+
+impl Socket {
+    #[must_use]
+    pub fn plain(stream: TcpStream) -> Self {
+        Socket(Kind::Plain(stream))
+    }
+
+    pub(crate) fn secure(stream: TlsStream<TcpStream>) -> Self {
+        Socket(Kind::Secure(Box::new(stream)))
+    }
+
+    #[must_use]
+    pub fn tcp(&self) -> &TcpStream {
+        match &self.0 {
+            Kind::Plain(stream) => stream,
+            Kind::Secure(stream) => stream.get_ref().0,
+        }
+    }
+
+    /// The subject of the other side's certificate, which the handshake has verified.
+    #[must_use]
+    pub fn peer_subject(&self) -> Option<String> {
+        let Kind::Secure(stream) = &self.0 else { return None };
+        let leaf = stream.get_ref().1.peer_certificates()?.first()?;
+        Some(rfc_2253(parse(leaf).ok()?.subject()))
+    }
+}
+
+impl AsyncRead for Socket {
+    /// Many clients close without TLS's last message. Frames and HTTP messages have lengths, so a cut still shows.
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        match either!(self, poll_read(context, buffer)) {
+            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
+            polled => polled,
+        }
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        either!(self, poll_write(context, bytes))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        either!(self, poll_write_vectored(context, slices))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(self, poll_flush(context))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(self, poll_shutdown(context))
+    }
+}

@@ -1,0 +1,128 @@
+//! Handshakes with certificates of our own authority. `tests/cluster/security` tries the stores of keytool and OpenSSL.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use config::security::{ClientAuth, Source, Store, TlsSettings};
+use model::{Secret, Timestamp};
+use proptest::prelude::*;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::authority::Authority;
+use crate::{Tls, jks, store};
+
+fn days_ago(days: i64) -> Timestamp {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    Timestamp::from_millis(now.as_millis() as i64 - days * 86_400_000)
+}
+
+fn inline(text: &str) -> Option<Store> {
+    Some(Store {
+        sources: vec![("key", Source::Text(Secret::new(text)))],
+        ..Store::default()
+    })
+}
+
+fn settings(own: &Secret, trusted: &str) -> TlsSettings {
+    TlsSettings {
+        key_store: inline(own.expose()),
+        trust_store: inline(trusted),
+        client_auth: ClientAuth::Required,
+        ..TlsSettings::default()
+    }
+}
+
+fn issue(authority: &Authority, name: &str, age_days: i64) -> Secret {
+    authority
+        .issue(name, &["localhost".to_owned()], days_ago(age_days))
+        .unwrap()
+}
+
+/// The subject that the server sees, or the errors of both sides.
+async fn handshake(server: &Tls, client: &TlsSettings, host: &str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (client, accepted) = (Tls::load(client).unwrap(), listener.accept().await.unwrap().0);
+    match tokio::join!(server.accept(accepted), client.connect(stream, host)) {
+        (Ok(socket), Ok(_)) => socket.peer_subject().unwrap(),
+        (accepted, connected) => format!("{:?} {:?}", accepted.err(), connected.err()),
+    }
+}
+
+#[tokio::test]
+async fn both_sides_check_the_issuer_and_the_time_and_the_client_checks_the_host() {
+    let [ours, other] = ["ours", "other"].map(|name| Authority::new(name, days_ago(0)).unwrap());
+    let ours = Authority::open(ours.certificate(), &ours.key()).unwrap();
+    let server = Tls::load(&settings(&issue(&ours, "node", 0), ours.certificate())).unwrap();
+    for has_tls_13 in [true, false] {
+        for (own, trusted, host, expected) in [
+            (issue(&ours, " a,b", 0), &ours, "localhost", r"CN=\ a\,b"),
+            (issue(&ours, "ada", 0), &ours, "node", "not valid for name"),
+            (issue(&ours, "ada", 0), &other, "localhost", "UnknownIssuer"),
+            (issue(&other, "ada", 0), &ours, "localhost", "UnknownIssuer"),
+            (issue(&ours, "ada", 731), &ours, "localhost", "Expired"),
+        ] {
+            let client = TlsSettings {
+                has_tls_13,
+                ..settings(&own, trusted.certificate())
+            };
+            let outcome = handshake(&server, &client, host).await;
+            assert!(outcome.contains(expected), "{outcome}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_bad_store_changes_nothing() {
+    let authority = Authority::new("ours", days_ago(0)).unwrap();
+    let [old, new] = [10, 0].map(|age| settings(&issue(&authority, "node", age), authority.certificate()));
+    let server = Tls::load(&old).unwrap();
+    let (expiry, mut bad) = (end_of(&server), old.clone());
+    bad.key_store = inline(&format!(
+        "{}{}",
+        Authority::new("x", days_ago(0)).unwrap().key().expose(),
+        authority.certificate()
+    ));
+    assert!(
+        server
+            .reload(Some(&bad))
+            .unwrap_err()
+            .to_string()
+            .contains("no certificate for its private key")
+    );
+    assert_eq!((server.reload(None), end_of(&server)), (Ok(false), expiry));
+    assert_eq!(handshake(&server, &old, "localhost").await, "CN=node");
+    assert!(server.reload(Some(&new)).unwrap() && end_of(&server) > expiry);
+}
+
+proptest! {
+    #[test]
+    fn no_store_causes_a_panic(
+        start in prop::sample::select(vec![jks::MAGIC.to_vec(), b"\x30\x82".to_vec(), b"-----BEGIN ENCRYPTED PRIVATE KEY-----".to_vec()]),
+        rest in prop::collection::vec(prop_oneof![0..3_u8, any::<u8>()], 0..80),
+    ) {
+        let decoded = store::decode(&inline("").unwrap(), &[[&start[..], &rest, b"-----END "].concat()], true);
+        prop_assert!(decoded.is_err() || decoded.is_ok_and(|it| it.keys.is_empty()));
+    }
+}
+
+fn end_of(tls: &Tls) -> Timestamp {
+    tls.validity().unwrap().end
+}
+
+#[test]
+fn a_certificate_is_ending_in_its_last_tenth_but_at_most_14_days_early() {
+    let day = |number: i64| Timestamp::from_millis(number * 24 * 3_600_000);
+    for (life, age, is_ending) in [
+        (730, 715, false),
+        (730, 717, true),
+        (20, 17, false),
+        (20, 19, true),
+        (20, 21, true),
+    ] {
+        let validity = crate::Validity {
+            start: day(0),
+            end: day(life),
+        };
+        assert_eq!(validity.is_ending(day(age)), is_ending, "day {age} of {life}");
+    }
+}

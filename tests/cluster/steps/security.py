@@ -1,0 +1,250 @@
+"""Nodes with TLS and logins, their users, and the certificates and tokens that clients present."""
+
+import base64
+import contextlib
+import dataclasses
+import http.client
+import json
+import random
+import secrets
+import ssl
+import subprocess
+import time
+
+import server as harness
+from cluster import COMBINED, WAIT_SECONDS, Node, until, until_equal
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+from steps.load import client_config
+from steps.scenario import equal
+
+KAFKA_PORT, HTTP_PORT = 9092, 8080
+STORE_PASSWORD, KEY_PASSWORD = "store-secret", "key-secret"
+ISSUER, AUDIENCE = "https://issuer.invalid", "millstream"
+
+
+def run(*command, text="", directory=None):
+    """Runs a command that must succeed and returns its output."""
+    words = list(map(str, command))
+    result = subprocess.run(words, input=text, cwd=directory, capture_output=True, text=True, timeout=3 * WAIT_SECONDS)
+    equal(0, result.returncode, f"the exit code of {words}, which printed {result.stderr[-2000:]}")
+    return result.stdout
+
+
+def in_base64(data):
+    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+
+@dataclasses.dataclass
+class User:
+    name: str
+    password: str = dataclasses.field(default_factory=lambda: secrets.token_hex(12))
+
+    @property
+    def headers(self):
+        return {"authorization": "Basic " + base64.b64encode(f"{self.name}:{self.password}".encode()).decode()}
+
+    def sasl(self, mechanism):
+        return {"sasl.mechanism": mechanism, "sasl.username": self.name, "sasl.password": self.password}
+
+
+@dataclasses.dataclass
+class Https:
+    """A node's HTTP API, as one caller sees it. A relative path is below /api/v1."""
+
+    host: str
+    port: int
+    context: ssl.SSLContext
+    headers: dict
+
+    @contextlib.contextmanager
+    def open(self, method, path, body=None, headers=None):
+        kind = "application/wasm" if isinstance(body, bytes) else "application/json"
+        body = json.dumps(body) if isinstance(body, dict) else body
+        connection = http.client.HTTPSConnection(self.host, self.port, timeout=WAIT_SECONDS, context=self.context)
+        with contextlib.closing(connection):
+            headers = {"content-type": kind, **self.headers, **(headers or {})}
+            connection.request(method, path if path.startswith("/") else f"/api/v1/{path}", body, headers)
+            yield connection.getresponse()
+
+    def request(self, *arguments, **options):
+        with self.open(*arguments, **options) as response:
+            return response.status, response.read().decode()
+
+    def status(self, *arguments, **options):
+        with self.open(*arguments, **options) as response:
+            return response.status
+
+    def api(self, method, path, body=None):
+        status, text = self.request(method, path, body)
+        assert status in (200, 201, 204), f"{method} {path} on {self.host} returned {status}: {text}"
+        return json.loads(text) if text else None
+
+
+class InitializedNode(Node):
+    """Runs the file that `security init` wrote for `host`."""
+
+    log_filter = "info"
+
+    def __init__(self, cluster, node_id, folder):
+        super().__init__(cluster.directory / str(node_id), node_id, COMBINED)
+        self.host, self.folder, self.settings = folder.name, folder, dict(cluster.settings)
+
+    def command(self):
+        settings = [f"--set={key}={value}" for key, value in self.settings.items()]
+        serve = [harness.binary(), "serve", self.folder / "server.properties", *settings]
+        return ["env", f"MILLSTREAM_LOG={self.log_filter}", *serve]
+
+    def https(self, user=None):
+        context = ssl.create_default_context(cafile=self.folder / "ca.pem")
+        return Https(self.host, HTTP_PORT, context, user.headers if user else {})
+
+    def certificate(self, port):
+        return ssl.get_server_certificate((self.host, port), timeout=WAIT_SECONDS)
+
+
+class Secured:
+    """A cluster from `security init`. Its ports are fixed, so each node has a loopback address of its own."""
+
+    def __init__(self, cluster, size, log_filter="info"):
+        network = f"127.{random.SystemRandom().randint(1, 254)}.{random.SystemRandom().randint(0, 255)}"
+        self.directory = cluster.directory / "secure"
+        self.hosts = [f"{network}.{number}" for number in range(1, size + 1)]
+        self.bootstrap = ",".join(f"{host}:{KAFKA_PORT}" for host in self.hosts)
+        self.initialize()
+        self.admin = User("admin", (self.directory / "admin.password").read_text().strip())
+        self.admin_file = self.directory / "admin.properties"
+        self.nodes = [InitializedNode(cluster, n, self.directory / host) for n, host in enumerate(self.hosts, start=1)]
+        cluster.nodes += self.nodes
+        for node in self.nodes:
+            node.log_filter = log_filter
+        self.start()
+
+    def initialize(self):
+        run(harness.binary(), "security", "init", self.directory, *(f"--node={host}" for host in self.hosts))
+
+    def start(self):
+        """Starts the nodes that are down."""
+        for node in self.nodes:
+            if not node.is_up:
+                node.launch()
+        for node in self.nodes:
+            node.wait_ready()
+        for node in self.nodes:
+            api = node.https(self.admin)
+            until_equal(200, lambda: api.status("GET", "cluster"), f"the status of a request to {node}")
+            until_equal(len(self.nodes), lambda: len(api.api("GET", "cluster")["brokers"]), "the number of brokers")
+
+    def run(self, words, text=""):
+        """Runs a command as the super user."""
+        options = ["--bootstrap", self.bootstrap, "--command-config", self.admin_file]
+        return run(harness.binary(), *options, *words.split(), text=text)
+
+    def add_user(self, name, *rights):
+        user = User(name, self.run(f"user set {name}").strip())
+        for words in rights:
+            self.run(f"acl allow {name} {words}")
+        return user
+
+    def settle(self):
+        """Waits until all nodes know the changes so far. They apply changes in order, so one more shows it."""
+        marker = self.add_user("marker")
+        for node in self.nodes:
+            until_equal(200, lambda: node.https(marker).status("GET", "topics"), f"the status of a login at {node}")
+
+    def client(self, user, mechanism="SCRAM-SHA-512"):
+        tls = {"security.protocol": "SASL_SSL", "ssl.ca.location": str(self.directory / "ca.pem")}
+        return client_config(self.bootstrap, tls | user.sasl(mechanism))
+
+
+def send(producer, topic, value):
+    """Returns the name of the error, or None."""
+    reports = []
+    producer.produce(topic, value, on_delivery=lambda error, _message: reports.append(error and error.name()))
+    equal(0, producer.flush(WAIT_SECONDS), f"the number of records for {topic} without a report")
+    return reports[0]
+
+
+def produce(config, topic, value):
+    return send(Producer(config), topic, value)
+
+
+def consume(config, topic, count, group="reader", is_member=False):
+    """Returns the first values, and the name of an error in place of a value. Only a member joins the group."""
+    settings = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    with contextlib.closing(Consumer(config | settings)) as consumer:
+        if is_member:
+            consumer.subscribe([topic])
+        else:
+            consumer.assign([TopicPartition(topic, 0, 0)])
+        messages = consumer.consume(count, WAIT_SECONDS)
+        return [it.error().name() if it.error() else it.value().decode() for it in messages]
+
+
+def refusal(config, codes=(KafkaError._AUTHENTICATION,)):
+    """Connects, waits until that fails with one of the codes, and returns the message."""
+    errors = []
+    producer = Producer(config | {"error_cb": errors.append})
+
+    def poll():
+        producer.poll(0.01)
+        return errors
+
+    until(poll, "the client is refused", lambda found: any(it.code() in codes for it in found))
+    return next(it.str() for it in errors if it.code() in codes)
+
+
+class Authority:
+    """Issues certificates with openssl. The files of NAME are NAME.key and NAME.pem."""
+
+    NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+
+    def __init__(self, directory):
+        self.directory = directory
+        directory.mkdir()
+        self.openssl(f"req -x509 {self.NEW_KEY} -subj /CN={directory.name} -keyout ca.key -out ca.pem")
+
+    def __getitem__(self, name):
+        return str(self.directory / name)
+
+    def openssl(self, words):
+        return run("openssl", *words.split(), directory=self.directory)
+
+    def issue(self, name, extensions="subjectAltName=IP:127.0.0.1"):
+        """Without extensions, the certificate has version 1."""
+        self.openssl(f"req -new {self.NEW_KEY} -subj /O=Shop/CN={name} -keyout {name}.key -out {name}.csr")
+        (self.directory / "extensions").write_text(extensions)
+        option = "-extfile extensions" if extensions else ""
+        self.openssl(f"x509 -req -in {name}.csr -CA ca.pem -CAkey ca.key -out {name}.pem {option}")
+
+    def pkcs12(self, name):
+        self.openssl(f"pkcs12 -export -name {name} -in {name}.pem -inkey {name}.key -out {name}.p12 -passout pass:{STORE_PASSWORD}")
+        return self[f"{name}.p12"]
+
+    def client(self, name):
+        return {"ssl.certificate.location": self[f"{name}.pem"], "ssl.key.location": self[f"{name}.key"]}
+
+    def context(self, name=None):
+        context = ssl.create_default_context(cafile=self["ca.pem"])
+        if name:
+            context.load_cert_chain(self[f"{name}.pem"], self[f"{name}.key"])
+        return context
+
+
+class Issuer:
+    """Signs tokens with RS256. All issuers use the same key id."""
+
+    def __init__(self, path):
+        self.key, self.keys_file = path.with_suffix(".key"), path.with_suffix(".json")
+        run("openssl", "genrsa", "-out", self.key, 2048)
+        modulus = bytes.fromhex(run("openssl", "rsa", "-in", self.key, "-noout", "-modulus").split("=")[1])
+        key = {"kty": "RSA", "kid": "first", "use": "sig", "alg": "RS256", "n": in_base64(modulus), "e": "AQAB"}
+        self.keys_file.write_text(json.dumps({"keys": [key]}))
+
+    def token(self, user, algorithm="RS256", **claims):
+        claims = {"sub": user, "iss": ISSUER, "aud": AUDIENCE, "exp": int(time.time()) + 3600, **claims}
+        text = ".".join(in_base64(json.dumps(it).encode()) for it in ({"alg": algorithm, "kid": "first"}, claims))
+        if algorithm == "none":
+            return f"{text}."
+        signature = run("openssl", "dgst", "-sha256", "-hex", "-sign", self.key, text=text).split()[-1]
+        return f"{text}.{in_base64(bytes.fromhex(signature))}"
