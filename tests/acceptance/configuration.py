@@ -130,7 +130,11 @@ def case_log_dir_does_not_abandon_existing_data():
 
 def case_security_settings_refuse_the_start():
     assert "super.users" in refusal([], {"MILLSTREAM_SUPER_USERS": "User:admin"})
-    assert "SASL_SSL" in refusal(["--set", "listeners=SASL_SSL://:9092"])
+    secured = ["--set", "listeners=SASL_PLAINTEXT://:9092"]
+    assert "listener CONTROLLER" in refusal(secured)
+    protocols = "listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
+    assert "GSSAPI" in refusal([*secured, "--set", protocols])
+    assert "did you mean authorizer.class.name" in refusal(config("super.users=User:a\nauthorizer.clas.name=x\n"))
     hidden = config("config.providers=env\nauthorizer.class.name=${env:CLASS}\n")
     assert "authorizer.class.name" in refusal(hidden, {"CLASS": "x.Authorizer"})
     assert os.listdir() == ["server.properties"]

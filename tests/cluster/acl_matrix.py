@@ -34,6 +34,17 @@ OPERATIONS = (
 FIRST_OPERATION, ANY, DENY, ALLOW, LITERAL, PREFIXED = 3, 1, 2, 3, 3, 4
 TOPIC_CONFIG, BROKER_CONFIG, GROUP_CONFIG = 2, 4, 32
 TRANSACTION_KEY, SCRAM_SHA_256, UNKNOWN_NODE = 1, 1, 7
+# All but the first two are invalid.
+QUOTAS = [
+    ("user", "a", "producer_byte_rate", 1.0),
+    ("ip", "127.0.0.9", "connection_creation_rate", 1.0),
+    ("user", "b", "producer_byte_rate", 0.5),
+    ("user", "c", "request_percentage", 0.0),
+    ("user", "d", "connection_creation_rate", 1.0),
+    ("client-id", "e", "colour", 1.0),
+    ("client-id", "", "producer_byte_rate", 1.0),
+    ("colour", "f", "producer_byte_rate", 1.0),
+]
 EXISTING = ["open", "shut"]
 ALLOWED, MIXED = ["open"], ["open", "open-missing", "shut", "shut-missing"]
 DENIAL = re.compile(r"'(Partition)?ErrorCode': (29|30|31|53)\b")
@@ -396,6 +407,10 @@ ROWS = [
     Row("alter_user_scram_credentials", "Alter Cluster",
         {"Upsertions": [credential("bob")], "Deletions": named(["missing"], Mechanism=SCRAM_SHA_256)}),
     Row("describe_client_quotas", "DescribeConfigs Cluster", {}),
+    Row("alter_client_quotas", "AlterConfigs Cluster", {"ValidateOnly": True, "Entries": [
+        {"Entity": [{"EntityType": kind, "EntityName": name}], "Ops": [{"Key": key, "Value": value, "Remove": False}]}
+        for kind, name, key, value in QUOTAS
+    ]}),
 
     Row("alter_replica_log_dirs", "Alter Cluster",
         {"Dirs": [{"Path": "/missing", "Topics": named(ALLOWED, Partitions=[0])}]}),
@@ -509,6 +524,10 @@ COMMANDS = [
     ("admin", "configs", f"--describe {ADA}"),
     ("admin", "configs", f"--alter {ADA} --delete-config SCRAM-SHA-256"),
     ("admin", "configs", "--describe --entity-type users"),
+    ("admin", "configs", f"--alter {ADA} --entity-type clients --entity-default --add-config request_percentage=50"),
+    ("admin", "configs", "--alter --entity-type ips --entity-name 127.0.0.9 --add-config connection_creation_rate=9"),
+    ("admin", "configs", "--describe --entity-type users --entity-type clients"),
+    ("admin", "configs", "--describe --entity-type ips"),
 ]
 
 
@@ -528,7 +547,7 @@ def printed(peer, file, tool, words):
 
 
 @extended_scenario
-def kafkas_tools_print_the_same_acls_and_users(cluster, _admin):
+def kafkas_tools_print_the_same_acls_users_and_quotas(cluster, _admin):
     files = {user: cluster.directory / f"{user}.properties" for user in ("admin", "ada")}
     for user, file in files.items():
         login = f'{PLAIN_MODULE} username="{user}" password="{PASSWORD}";'

@@ -155,7 +155,7 @@ FORWARDED_APIS = {
 }  # fmt: skip
 MISSING_APIS = {
     "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken",
-    "AlterConfigs", "AlterClientQuotas", "UnregisterController",
+    "AlterConfigs", "UnregisterController",
 }  # fmt: skip
 
 

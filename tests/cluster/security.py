@@ -131,6 +131,8 @@ def every_route_is_open_by_design_or_needs_a_login(cluster, _admin):
         for method in {"get", "post", "put", "patch", "delete"} & set(methods):
             status = stranger.status(method.upper(), re.sub(r"\{.*?\}", "1", route))
             equal(not OPEN_ROUTE.fullmatch(route), status == 401, f"whether {method} {route} needs a login ({status})")
+    # This client reads no response before it has sent the whole body.
+    equal(401, stranger.status("POST", "modules", bytes(6_000_000)), "the status for a large body")
 
 
 def next_event(stream):

@@ -12,7 +12,7 @@ import struct
 from server import ROOT
 
 SCHEMAS = ROOT / "server" / "protocol" / "schemas" / "messages"
-FORMATS = {"bool": "?", "int8": "b", "int16": ">h", "uint16": ">H", "int32": ">i", "int64": ">q", "uuid": "16s"}
+FORMATS = {"bool": "?", "int8": "b", "int16": ">h", "uint16": ">H", "int32": ">i", "int64": ">q", "float64": ">d", "uuid": "16s"}
 EMPTY = {"string": "", "bytes": b"", "records": b"", "uuid": bytes(16)}
 LITERALS = {"null": None, "true": True, "false": False}
 

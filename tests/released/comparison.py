@@ -39,7 +39,8 @@ def openapi_differences(old, new):
     operations = [operation for route in old["paths"].values() for operation in route.values()]
     inputs = _referenced([[each.get("requestBody"), each.get("parameters")] for each in operations], schemas, set())
     outputs = _referenced([each["responses"] for each in operations], schemas, set())
-    yield from differences(old.get("security"), new.get("security"), "security")
+    # The empty requirement admits a client without a login.
+    yield from missing(old.get("security", [{}]), new.get("security", [{}]), "security")
     yield from _compare(_inline_enums(old["paths"], schemas), _inline_enums(new["paths"], new_schemas), "paths", True)
     yield from missing(schemas, new_schemas, "schemas")
     for name in sorted(schemas.keys() & new_schemas.keys()):

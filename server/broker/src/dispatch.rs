@@ -9,16 +9,18 @@ use client::admin::NodeReport;
 use coordinator::TopicLookup;
 use model::Uuid;
 use network::dispatch::{LOGIN_APIS, authorized, produce_each};
+use network::quotas::Quotas;
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
-use security::Authorizer;
+use security::{Authorizer, Operation, Resource, Verdict};
 
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
     list_offsets, metadata, offset_for_leader_epoch, produce, transactions, txn_offset_commit, write_txn_markers,
 };
+use crate::refusals;
 use crate::workers::Workers;
 
 /// Dispatches client requests to the broker's handlers.
@@ -79,6 +81,29 @@ impl Dispatch for BrokerDispatch {
 
     fn authorizer(&self) -> &Authorizer {
         self.workers.broker.authorizer()
+    }
+
+    fn judge(&self, context: &RequestContext, request: &mut Request) -> Verdict {
+        let (authorizer, names) = (self.authorizer(), |id| self.topic_name(id));
+        let mut verdict = authorizer.judge(&context.caller, request, context.api_version, &names);
+        if let Verdict::Partly(refusal) | Verdict::Refused(Some(refusal)) = &mut verdict {
+            refusals::complete(&self.workers.broker, &context.caller, refusal);
+        }
+        verdict
+    }
+
+    fn quotas(&self) -> Option<&Quotas> {
+        Some(&self.workers.broker.quotas).filter(|it| !it.is_empty())
+    }
+
+    fn is_from_node(&self, context: &RequestContext) -> bool {
+        let client_id = context.client_id.as_deref().unwrap_or_default();
+        let broker_id = client_id.strip_prefix("broker-").and_then(|it| it.split_once('-'));
+        (client_id == client::NODE_CLIENT_ID || broker_id.is_some_and(|(id, _)| id.parse::<u32>().is_ok()))
+            && *context.listener == self.workers.broker.settings().listeners.inter_broker_name
+            && self
+                .authorizer()
+                .grants(&context.caller, Operation::ClusterAction, Resource::Cluster)
     }
 
     fn topic_name(&self, id: Uuid) -> Option<String> {

@@ -34,6 +34,7 @@ mod partitions;
 mod peers;
 mod placement;
 mod producer_ids;
+mod refusals;
 mod repairer;
 mod replica_fetchers;
 mod running;

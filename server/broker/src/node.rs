@@ -10,6 +10,7 @@ use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
 use metadata::image::{ConfigResource, Image, texts};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
 use network::Connector;
+use network::quotas::Quotas;
 use security::Authorizer;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -51,6 +52,7 @@ pub struct Broker {
     settings: ArcSwap<BrokerSettings>,
     controller: ControllerClient,
     authorizer: Authorizer,
+    pub(crate) quotas: Quotas,
     pub(crate) connector: Connector,
     /// See [`security::ForwardingKeys`].
     pub(crate) forwarding_secret: [u8; 32],
@@ -74,6 +76,7 @@ impl Broker {
             controller: parts.controller,
             authorizer: parts.authorizer,
             connector: parts.connector,
+            quotas: Quotas::default(),
             forwarding_secret: tls::random(),
             directories: parts.directories,
             partitions: Partitions::default(),
@@ -225,6 +228,9 @@ impl Broker {
     }
 
     pub(crate) fn set_view(&self, view: View) {
+        if !Arc::ptr_eq(&self.view.borrow().image.client_quotas, &view.image.client_quotas) {
+            self.quotas.set_table(view.image.client_quotas.table());
+        }
         self.view.send_replace(view);
     }
 

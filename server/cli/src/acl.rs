@@ -1,4 +1,6 @@
-//! `acl allow|deny|remove|list`: manages the same entries as `kafka-acls`.
+//! `acl allow|deny|remove|list|suggest`: manages the same entries as `kafka-acls`.
+
+mod suggest;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
@@ -7,10 +9,10 @@ use security::acl::{
     ALLOW, Acl, CLUSTER, CLUSTER_NAME, DENY, Filter, GROUP, Hosts, LITERAL, OPERATIONS, PREFIXED, RESOURCE_TYPES,
     TOPIC, TRANSACTIONAL_ID, WILDCARD, name_of,
 };
-use serde_json::json;
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
 use crate::output::{Table, cell, counted, print_json, tell};
+use crate::time::time_argument;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,6 +42,12 @@ pub enum Verb {
         user: Option<String>,
         #[command(flatten)]
         output: OutputArgs,
+    },
+    /// Print the commands that grant what only millstream.authorizer.mode=audit has allowed.
+    Suggest {
+        /// Use only the audit events from this time on.
+        #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time_argument)]
+        since: Option<i64>,
     },
 }
 
@@ -159,11 +167,15 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             let wanted = rights.acls(if deny { DENY } else { ALLOW })?;
             let mut found = client.list_acls(&context, &Filter::EVERYTHING).await?;
             found.retain(|it| wanted.contains(it));
-            ensure!(!found.is_empty(), "no such ACL exists; see `millstream acl list`");
+            ensure!(
+                !found.is_empty(),
+                "no such ACL exists; see `millstream acl list`, or override a wider one with `millstream acl deny`"
+            );
             client.delete_acls(&context, &found).await?;
             tell(&format!("removed {}", counted(found.len(), "ACL")));
             return table(&found);
         }
+        Verb::Suggest { since } => return suggest::run(&Session { client, context }, since).await,
         Verb::List { user, output } => {
             let filter = Filter {
                 principal: user.map(Into::into),
@@ -171,7 +183,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             };
             let found = client.list_acls(&context, &filter).await?;
             return if output.is_json() {
-                print_json(&found.iter().map(document).collect())
+                print_json(&found.iter().map(Acl::document).collect())
             } else {
                 table(&found)
             };
@@ -181,26 +193,10 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
     table(&added)
 }
 
-fn permission(acl: &Acl) -> &'static str {
-    if acl.permission == ALLOW { "allow" } else { "deny" }
-}
-
-fn document(acl: &Acl) -> serde_json::Value {
-    json!({
-        "principal": &*acl.principal,
-        "permission": permission(acl),
-        "operation": name_of(&OPERATIONS, acl.operation),
-        "resource_type": name_of(&RESOURCE_TYPES, acl.resource_type),
-        "name": &*acl.name,
-        "prefix": acl.pattern_type == PREFIXED,
-        "host": &*acl.host,
-    })
-}
-
 fn table(acls: &[Acl]) -> anyhow::Result<()> {
     Table::of(acls)
         .column("PRINCIPAL", |it| &it.principal)
-        .column("PERMISSION", permission)
+        .column("PERMISSION", Acl::permission_name)
         .column("OPERATION", |it| cell(name_of(&OPERATIONS, it.operation)))
         .column("RESOURCE", |it| cell(name_of(&RESOURCE_TYPES, it.resource_type)))
         .column("NAME", |it| {

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{acl, cluster, config, group, health, pipeline, topic, transaction, user, wasm};
+use crate::{acl, cluster, config, group, health, pipeline, quota, topic, transaction, user, wasm};
 
 /// A parsed command.
 #[derive(Debug)]
@@ -16,6 +16,7 @@ pub enum Command {
     Health(health::HealthArgs),
     Pipeline(pipeline::PipelineArgs),
     Plan(pipeline::PlanArgs),
+    Quota(quota::Verb),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
     User(user::Verb),
@@ -34,6 +35,7 @@ impl Command {
             Command::Health(args) => Box::pin(health::run(options, args)),
             Command::Pipeline(args) => Box::pin(pipeline::run(options, args)),
             Command::Plan(args) => Box::pin(pipeline::plan(options, args)),
+            Command::Quota(verb) => Box::pin(quota::run(options, verb)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),
             Command::User(verb) => Box::pin(user::run(options, verb)),

@@ -65,10 +65,20 @@ async fn url_of(Session { client, context }: &Session, bootstrap: &[String]) -> 
     )
 }
 
+/// A failed TLS handshake is invalid data.
+fn advice(cause: &std::io::Error) -> &'static str {
+    match cause.kind() {
+        std::io::ErrorKind::InvalidData => {
+            "name its certificate authority with ssl.ca.location in the file of --command-config"
+        }
+        _ => "choose a node with --http or MILLSTREAM_URL",
+    }
+}
+
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    #[error("{url} cannot be reached (choose a node with --http or MILLSTREAM_URL)")]
+    #[error("{url} cannot be reached ({})", advice(cause))]
     Connect {
         url: String,
         #[source]

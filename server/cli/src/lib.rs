@@ -20,6 +20,7 @@ pub mod offset_argument;
 pub mod options;
 pub mod output;
 pub mod pipeline;
+pub mod quota;
 pub mod security;
 mod size;
 pub mod stop;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
-use client::{CallContext, Client, Isolation, Options};
+use client::{CallContext, CallError, Client, Isolation, Options};
 
 use crate::credentials::Credentials;
 use crate::duration::duration_ms;
@@ -79,11 +79,29 @@ impl ClusterArgs {
         };
         let client = Client::connect(&self.bootstrap, options)
             .await
+            .map_err(explain)
             .context("connecting to the cluster")?;
         Ok(Session {
             client,
             context: CallContext::anonymous(),
         })
+    }
+}
+
+/// A broker that refuses a login has been reached. One that expects TLS or SASL just closes the connection.
+fn explain(error: client::Error) -> anyhow::Error {
+    match error {
+        client::Error::NoBroker {
+            source: Some(cause @ CallError::Login { .. }),
+            ..
+        } => cause.into(),
+        client::Error::NoBroker {
+            source: Some(CallError::Disconnected { .. }),
+            ..
+        } => {
+            anyhow::Error::from(error).context("if the listener needs TLS or a login, give them with --command-config")
+        }
+        _ => error.into(),
     }
 }
 

@@ -33,7 +33,7 @@ pub enum Verb {
         #[arg(long)]
         password_stdin: bool,
     },
-    /// Delete a user's passwords. Its ACLs stay, and so do its open Kafka connections.
+    /// Delete a user's passwords. Its ACLs stay, and so do its open Kafka connections and its processors.
     Delete {
         /// User name, without `User:`.
         name: String,
@@ -85,7 +85,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
                 client.set_password(&context, &name, algorithm, None).await?;
             }
             tell(&format!(
-                "deleted user {name}; remove its ACLs to end the access of its open connections"
+                "deleted user {name}; remove its ACLs to end the access of its open connections, processors and pipelines"
             ));
             Ok(())
         }

@@ -21,6 +21,7 @@ mod open_transactions;
 mod plan;
 mod probe;
 mod producers;
+mod quotas;
 mod reported_faults;
 mod sample;
 mod state;
@@ -51,6 +52,7 @@ pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use open_transactions::{OpenTransaction, OpenTransactions, StableEnds, TransactionStatus};
 pub use plan::{Destination, Move};
 pub use producers::ActiveProducer;
+pub use quotas::QuotaEntity;
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,

@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use model::{BrokerId, GroupId, TopicId, TopicName, TopicPartition};
+use network::quotas::Quotas;
 use network::{Answer, CallError, Connector, Dispatch, Lane, Pool, RequestContext};
 use protocol::{ApiKey, Request, Response, Text};
 use security::{Authorizer, CallContext, Operation, Resource};
@@ -181,6 +182,12 @@ impl Client {
         }
     }
 
+    /// Those of the node in which this client runs. `None` while the cluster has none.
+    #[must_use]
+    pub fn quotas(&self) -> Option<&Quotas> {
+        self.inner.local.as_ref()?.node.quotas()
+    }
+
     /// # Errors
     /// If the caller lacks this right on the topic.
     pub fn authorize(&self, context: &CallContext, operation: Operation, topic: &TopicName) -> Result<(), Error> {
@@ -192,9 +199,10 @@ impl Client {
     /// Checks a request that is about to leave this node.
     pub(crate) fn check_outgoing(&self, context: &CallContext, request: &Request) -> Result<(), Error> {
         let version = version_max(request.api_key());
-        Ok(self
-            .authorizer()
-            .check_request(context, request, version, &|id| self.topic_name(id))?)
+        let (authorizer, names) = (self.authorizer(), |id| self.topic_name(id));
+        authorizer.check_request(context, request, version, &names)?;
+        authorizer.record_changes(context, request, &names);
+        Ok(())
     }
 
     pub(crate) fn filter_incoming(&self, context: &CallContext, response: &mut Response) {

@@ -250,7 +250,8 @@ impl Error {
         )
     }
 
-    pub(crate) fn is_unknown_topic(&self) -> bool {
+    #[must_use]
+    pub fn is_unknown_topic(&self) -> bool {
         matches!(
             self.code(),
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId

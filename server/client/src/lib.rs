@@ -25,7 +25,8 @@ pub use call::{Client, Options, Target};
 pub use error::Error;
 pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, OutOfRange, Start, Tail, TailOptions};
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
-pub use network::Connector;
+pub use network::quotas::Budget;
+pub use network::{CallError, Connector};
 pub use producer::{
     Acknowledged, BatchOutcome, EncodedBatch, Filled, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError,
     RecordSlot, TransactionError, TransactionalProducer,
@@ -38,3 +39,5 @@ pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The `client.id` of the requests that a node makes for its HTTP API and its processors.
 pub const NODE_CLIENT_ID: &str = "millstream";
+/// The client id under which HTTP requests count for quotas.
+pub const HTTP_CLIENT_ID: &str = "http";

@@ -10,6 +10,7 @@ use crate::listeners::SecurityProtocol;
 use crate::names::{broker_key, without_listener};
 
 pub(crate) const AUTHORIZER: &str = "authorizer.class.name";
+pub(crate) const AUTHORIZER_MODE: &str = "millstream.authorizer.mode";
 pub(crate) const SUPER_USERS: &str = "super.users";
 pub(crate) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -27,7 +28,7 @@ pub(crate) fn check(values: &Configs) -> Result<(), ConfigError> {
     if !["", STANDARD_AUTHORIZER].contains(&authorizer) {
         found.push(format!("{AUTHORIZER} can only be {STANDARD_AUTHORIZER}"));
     }
-    for (key, harmless) in [(SUPER_USERS, ""), (ALLOW_EVERYONE, "true")] {
+    for (key, harmless) in [(SUPER_USERS, ""), (ALLOW_EVERYONE, "true"), (AUTHORIZER_MODE, "")] {
         if authorizer.is_empty()
             && !["", harmless]
                 .iter()
@@ -122,6 +123,19 @@ pub fn asks_for_security(values: &Configs) -> bool {
 pub fn is_security_key(name: &str) -> bool {
     let name = without_listener(name).map_or(name, |(_, key)| key);
     name.starts_with("ssl.") || name.starts_with("sasl.") || name == "connections.max.reauth.ms" || name == SUPER_USERS
+}
+
+/// Whether a security key has the prefix of a listener that no key names. Its operator may believe that it protects another.
+pub(crate) fn is_for_unknown_listener(values: &Configs, name: &str) -> bool {
+    let Some((listener, _)) = without_listener(name).filter(|_| is_security_key(name)) else {
+        return false;
+    };
+    let lists = ["listeners", "controller.listener.names", PROTOCOL_MAP].map(|key| value(values, key));
+    let names = lists
+        .iter()
+        .flat_map(|it| it.split(','))
+        .filter_map(|it| it.trim().split(':').next());
+    !names.chain(["http"]).any(|it| it.eq_ignore_ascii_case(listener))
 }
 
 /// Whether a dynamic value of a security key counts. One that names a class or a URL never does.

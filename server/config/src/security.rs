@@ -22,7 +22,7 @@ use crate::broker_settings::BrokerSettings;
 use crate::error::ConfigError;
 use crate::layers::{BrokerConfigs, Configs};
 use crate::listeners::SecurityProtocol;
-use crate::protection::{ALLOW_EVERYONE, AUTHORIZER, SUPER_USERS, is_dynamic, is_security_key};
+use crate::protection::{ALLOW_EVERYONE, AUTHORIZER, AUTHORIZER_MODE, SUPER_USERS, is_dynamic, is_security_key};
 use lookup::Lookup;
 
 /// The name under which the HTTPS listeners have their keys.
@@ -56,6 +56,8 @@ pub struct AclSettings {
     /// Each is `TYPE:NAME`.
     pub super_users: Vec<String>,
     pub allows_without_acls: bool,
+    /// False with `millstream.authorizer.mode=audit`.
+    pub is_enforced: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -229,6 +231,7 @@ impl AclSettings {
         Ok(Some(AclSettings {
             super_users,
             allows_without_acls,
+            is_enforced: value(AUTHORIZER_MODE) != "audit",
         }))
     }
 }

@@ -162,7 +162,8 @@ impl ServerProperties {
     /// # Errors
     /// If a key is misspelt, or asks for protection that the node cannot enforce.
     pub fn load(mut self) -> Result<Loaded, ConfigError> {
-        protection::check(&self.values)?;
+        // A misspelt key is reported first, because it may be the one that is missing here.
+        let is_enforceable = protection::check(&self.values);
         let has_file = self.file_keys.is_some();
         let names_controllers = single_node::names_controllers(&self.values);
         let is_zookeeper_mode = has_file && !self.values.contains_key("process.roles");
@@ -178,6 +179,9 @@ impl ServerProperties {
                 Ok(None) if !is_secured && protection::is_security_key(name) => {
                     notices.push(Notice::Ignored(name.clone(), "no listener uses TLS or SASL"));
                 }
+                Ok(None) if protection::is_for_unknown_listener(&self.values, name) => {
+                    notices.push(Notice::Ignored(name.clone(), "no listener has this name"));
+                }
                 // The node checks the classes that it needs, and has Kafka's own built in.
                 Ok(_) if is_secured && name.ends_with(".class") && value.starts_with(KAFKA_CLASSES) => {}
                 Ok(notice) => notices.extend(notice),
@@ -187,6 +191,7 @@ impl ServerProperties {
                 Err(error) => return Err(error),
             }
         }
+        is_enforceable?;
         if !self.ignored_variables.is_empty() {
             notices.push(Notice::IgnoredVariables(self.ignored_variables));
         }

@@ -17,7 +17,7 @@ use config::security::HttpAuthentication;
 use network::{Connector, TokenVerifier};
 use security::acl::Hosts;
 use security::scram::Credential;
-use security::{Accounts, Principal};
+use security::{Accounts, Authorizer, Interface, Principal};
 use tokio::time::{Instant, sleep};
 
 use crate::consumers::FORWARDED_TO;
@@ -37,6 +37,8 @@ pub struct Logins {
     /// The proxies whose `X-Forwarded-For` counts.
     pub trusted_proxies: Vec<Hosts>,
     pub accounts: Accounts,
+    /// It records the logins that fail.
+    pub authorizer: Authorizer,
     pub tokens: Option<Arc<TokenVerifier>>,
     /// For requests that are forwarded to an HTTPS listener.
     pub to_other_nodes: Connector,
@@ -80,16 +82,23 @@ impl Authenticator {
             return Ok((CallContext::node(), None));
         }
         let address = self.address(&head.headers, ends.caller.address);
-        let as_user = |principal: &Principal| CallContext::new(principal.clone(), address);
+        let as_user = |principal: &Principal| CallContext::new(principal.clone(), address).via(Interface::Http);
         let is_open = (is_read || head.method == Method::OPTIONS) && is_open(path);
         if is_open || self.logins.authentication == HttpAuthentication::None {
             return Ok((as_user(&ends.caller.principal), None));
         }
         if let Some(header) = head.headers.get(AUTHORIZATION) {
-            return match self.check(header.to_str().unwrap_or_default()).await {
+            let header = header.to_str().unwrap_or_default();
+            return match self.check(header).await {
                 Ok((user, proof)) => Ok((as_user(&Principal::user(&user)), Some(proof))),
                 Err(cause) => {
                     tracing::info!(%address, cause, "an HTTP login has failed");
+                    let user = basic_credentials(header)
+                        .map(|(user, _)| user)
+                        .filter(|it| self.logins.accounts.has_user(it));
+                    self.logins
+                        .authorizer
+                        .record_failed_login(Interface::Http, address.ip(), user.as_deref(), &cause);
                     sleep(FAILURE_DELAY).await;
                     Err(unauthenticated(cause))
                 }
@@ -126,15 +135,11 @@ impl Authenticator {
     async fn check(&self, header: &str) -> Result<(String, Proof), String> {
         let (scheme, rest) = header.split_once(' ').unwrap_or_default();
         if scheme.eq_ignore_ascii_case("basic") {
-            let text = STANDARD
-                .decode(rest.trim())
-                .ok()
-                .and_then(|it| String::from_utf8(it).ok());
-            let pair = text.as_deref().and_then(|it| it.split_once(':'));
-            let (user, password) = pair.ok_or("the Basic credentials are not `user:password` in UTF-8 and base64")?;
-            let credential = self.passwords.check(user, password).await;
+            let (user, password) =
+                basic_credentials(header).ok_or("the Basic credentials are not `user:password` in UTF-8 and base64")?;
+            let credential = self.passwords.check(&user, &password).await;
             Ok((
-                user.to_owned(),
+                user,
                 Proof::Password(credential.ok_or("the user name or the password is wrong")?),
             ))
         } else if scheme.eq_ignore_ascii_case("bearer") {
@@ -165,6 +170,13 @@ impl Authenticator {
         }
         address
     }
+}
+
+/// The user and the password.
+fn basic_credentials(header: &str) -> Option<(String, String)> {
+    let text = String::from_utf8(STANDARD.decode(header.split_once(' ')?.1.trim()).ok()?).ok()?;
+    text.split_once(':')
+        .map(|(user, password)| (user.to_owned(), password.to_owned()))
 }
 
 /// These paths serve files of the binary and the node's readiness.

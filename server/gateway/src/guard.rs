@@ -172,7 +172,7 @@ pub(crate) fn add_challenge(response: &mut Response) {
 }
 
 /// Whether the request or the response has records, which pass through their topic's plugins.
-fn has_records(route: &str, method: &Method, rest_proxy: Option<Version>) -> bool {
+pub(crate) fn has_records(route: &str, method: &Method, rest_proxy: Option<Version>) -> bool {
     match rest_proxy {
         Some(_) => route.contains("/records") || (method == Method::POST && route.starts_with("/topics/")),
         None => RECORDS_ROUTES.contains(&route),

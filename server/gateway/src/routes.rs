@@ -24,6 +24,7 @@ mod processor_status;
 mod processor_trial;
 mod processors;
 mod produce;
+mod quotas;
 mod record;
 mod rejections;
 mod replicas;

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use network::{Gate, Refusal};
+use security::Interface;
 use tls::Socket;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -45,7 +46,7 @@ const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
 /// How long a request waits for a starting broker. A single node usually needs less.
 const START_WAIT_MAX: Duration = Duration::from_secs(2);
-/// How long a response with a [`Receipt`] waits for the client to close its side.
+/// How long a connection that closes waits for the client to close its side.
 const LINGER_MAX: Duration = Duration::from_secs(5);
 const BACKGROUND_STOP_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -240,18 +241,21 @@ async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut s
         Ok(Ok(opened)) => opened,
         Ok(Err(Refusal::Plaintext(stream))) => return drop(timeout(LINGER_MAX, ask_for_tls(stream)).await),
         Ok(Err(Refusal::Closed)) | Err(_) => return,
-        Ok(Err(refusal)) => return tracing::info!(%remote, "refused an HTTP connection: {refusal}"),
+        Ok(Err(refusal)) => {
+            refusal.record(&front.probes.parts.authorizer, Interface::Http, remote.ip());
+            return tracing::info!(%remote, "refused an HTTP connection: {refusal}");
+        }
     };
     let has_tls = gate.tls.is_some();
     let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
     let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
     let (front, requests) = (&*front, &AtomicU64::new(0));
     let ends = &ConnectionEnds {
-        caller: front.probes.parts.authorizer.identify(remote),
+        caller: front.probes.parts.authorizer.identify(remote).via(Interface::Http),
         certified,
         local,
     };
-    let receipt = &Mutex::new(None::<Receipt>);
+    let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -264,7 +268,10 @@ async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut s
         replace_receipt(None);
         Box::pin(async move {
             let answer = front.answer(request.map(Body::new), ends.clone()).await;
-            answer.inspect(|response| drop(replace_receipt(response.extensions().get().cloned())))
+            answer.inspect(|response| {
+                was_turned_away.store(matches!(response.status().as_u16(), 401 | 403 | 429), Ordering::Relaxed);
+                replace_receipt(response.extensions().get().cloned());
+            })
         })
     });
     let mut serving = http1::Builder::new()
@@ -304,9 +311,12 @@ async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut s
             .filter(|_| error.is_incomplete_message())
             .for_each(Receipt::mark_broken);
     }
+    let unread_bytes_max = was_turned_away
+        .load(Ordering::Relaxed)
+        .then(|| front.limits().body_bytes_max);
     tokio::select! {
         biased;
-        () = close(serving.into_parts().io.into_inner(), receipt) => {}
+        () = close(serving.into_parts().io.into_inner(), receipt, unread_bytes_max) => {}
         () = stopped(&mut stop) => {}
     }
 }
@@ -319,10 +329,15 @@ async fn ask_for_tls(mut stream: TcpStream) -> io::Result<u64> {
 }
 
 /// A client that closes its socket with unread data resets the connection. After `Connection: close`, that is yet to come.
-async fn close(mut stream: Socket, receipt: Option<Receipt>) {
+async fn close(mut stream: Socket, receipt: Option<Receipt>, unread_bytes_max: Option<usize>) {
     let was_reset = receipt.is_some() && stream.tcp().peer_addr().is_err();
     // With TLS this writes, and a client may have stopped reading.
     let _ = timeout(LINGER_MAX, stream.shutdown()).await;
+    // A request is turned away before its body is read, and many clients read no response until they have sent all of it.
+    if let Some(bytes_max) = unread_bytes_max {
+        let (mut body, mut nowhere) = ((&mut stream).take(bytes_max as u64), tokio::io::sink());
+        let _ = timeout(LINGER_MAX, tokio::io::copy(&mut body, &mut nowhere)).await;
+    }
     let is_reset = |error: &io::Error| error.kind() != io::ErrorKind::UnexpectedEof;
     if let Some(receipt) = receipt
         && (was_reset || matches!(timeout(LINGER_MAX, stream.read(&mut [0])).await, Ok(Err(error)) if is_reset(&error)))

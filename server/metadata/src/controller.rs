@@ -22,6 +22,7 @@ mod broker_fencing;
 mod broker_heartbeat;
 mod broker_registration;
 mod broker_sessions;
+mod client_quotas;
 mod config_layers;
 mod configs;
 mod controller_registration;

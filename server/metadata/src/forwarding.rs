@@ -11,6 +11,7 @@ pub const FORWARDED_APIS: &[(ApiKey, RangeInclusive<i16>)] = &[
     (ApiKey::CreateAcls, 1..=3),
     (ApiKey::DeleteAcls, 1..=3),
     (ApiKey::AlterUserScramCredentials, 0..=0),
+    (ApiKey::AlterClientQuotas, 0..=1),
     (ApiKey::CreatePartitions, 0..=3),
     (ApiKey::ElectLeaders, 0..=2),
     (ApiKey::IncrementalAlterConfigs, 0..=1),

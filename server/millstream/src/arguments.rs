@@ -80,6 +80,9 @@ pub(crate) enum Verb {
     /// Grant, deny and list rights.
     #[command(subcommand)]
     Acl(cli::acl::Verb),
+    /// Limit the traffic of users, clients and addresses.
+    #[command(subcommand)]
+    Quota(cli::quota::Verb),
     /// Inspect log files, rebuild indexes, and import or export Apache Kafka data. Needs no running node.
     #[command(subcommand)]
     Log(commands::log::Verb),

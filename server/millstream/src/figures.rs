@@ -272,3 +272,10 @@ fn shown(progress: broker::CompactionProgress) -> PartitionCompaction {
         }),
     }
 }
+
+pub(crate) fn quotas(client: &client::Client) -> impl Iterator<Item = Figure> {
+    let help = "Requests, connections and steps of tasks after which their caller was over a quota.";
+    let counts = client.quotas().into_iter().flat_map(|it| it.throttled());
+    counts
+        .map(|(kind, count)| Figure::counter("millstream_quota_throttled_total", help, count).with("quota", kind.key()))
+}

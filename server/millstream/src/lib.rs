@@ -3,6 +3,7 @@
 //! It is a library because cargo starts a binary only when all other crates are compiled, and a library beside them.
 
 mod arguments;
+mod audit;
 mod commands;
 mod config;
 mod connection_quotas;

@@ -14,6 +14,7 @@ use gateway::{Figure, Logins};
 use model::{BrokerId, Timestamp};
 use network::{Connector, Gate, TokenVerifier};
 use security::acl::Hosts;
+use security::audit::Audit;
 use security::scram::{Algorithm, Credential, salt_from};
 use security::{Accounts, Authorizer, Principal, PrincipalRules, StandardPolicy};
 use tls::Tls;
@@ -67,7 +68,22 @@ impl Protection {
         } else {
             between_brokers
         };
+        let authorizer = settings.acls.as_ref().map_or(Authorizer::OPEN, |acls| {
+            if !acls.is_enforced {
+                warn!(
+                    "millstream.authorizer.mode=audit: every caller may do everything, and denials are only recorded"
+                );
+            }
+            let policy = StandardPolicy {
+                accounts: accounts.clone(),
+                super_users: acls.super_users.iter().filter_map(|it| Principal::parse(it)).collect(),
+                allows_without_acls: acls.allows_without_acls,
+            };
+            let audit = Audit::new(node.node_id, tls::random(), client::clock::now);
+            Authorizer::audited(Arc::new(policy), Arc::new(audit), acls.is_enforced)
+        });
         let http_logins = Logins {
+            authorizer: authorizer.clone(),
             authentication: settings.http.authentication,
             has_public_metrics: settings.http.has_public_metrics,
             trusted_proxies: proxies.collect::<anyhow::Result<_>>()?,
@@ -75,13 +91,6 @@ impl Protection {
             tokens: verifier(settings.http.oauth.as_ref(), &mut token_keys)?,
             to_other_nodes: connector(trusting, None),
         };
-        let authorizer = settings.acls.as_ref().map_or(Authorizer::OPEN, |acls| {
-            Authorizer::new(Arc::new(StandardPolicy {
-                accounts: accounts.clone(),
-                super_users: acls.super_users.iter().filter_map(|it| Principal::parse(it)).collect(),
-                allows_without_acls: acls.allows_without_acls,
-            }))
-        });
         Ok(Protection {
             to_brokers: connector(between_brokers, settings.broker_login.clone()),
             to_controllers: connector(controller, settings.controller_login.clone()),
@@ -116,11 +125,16 @@ impl Protection {
     }
 
     pub(crate) fn figures(&self) -> impl Iterator<Item = Figure> {
-        self.gates.iter().filter_map(|(name, gate)| {
+        let dropped = self.authorizer.audit().map(|audit| {
+            let help = "Audit events that were not recorded, because there were too many.";
+            Figure::counter("millstream_audit_events_dropped_total", help, audit.dropped())
+        });
+        let expiries = self.gates.iter().filter_map(|(name, gate)| {
             let seconds = (gate.tls.as_ref()?.validity()?.end.millis() / 1000) as f64;
             let help = "When the first certificate of a listener's chain expires.";
             Some(Figure::gauge("millstream_certificate_expiry_timestamp_seconds", help, seconds).with("listener", name))
-        })
+        });
+        expiries.chain(dropped)
     }
 
     pub(crate) fn faults(&self, broker: BrokerId, now: Timestamp) -> Vec<ClusterFault> {

@@ -25,6 +25,7 @@ use security::Authorizer;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::info;
 
+use crate::audit::AuditWriter;
 use crate::config::{NodeConfig, ServeArgs, controller_port, warn_about_min_in_sync, warn_about_replication};
 use crate::directories::{Directories, draw, stored_cluster_id};
 use crate::dynamic_configs::DynamicConfigs;
@@ -98,7 +99,14 @@ async fn serve(
             quorum.cluster_id()
         ));
         on_ready(None);
+        let audit = prepared
+            .authorizer
+            .audit()
+            .map(|it| AuditWriter::start(it.clone(), None));
         node.run_until(pending::<()>(), || awaited(&quorum, None)).await?;
+        if let Some(writer) = audit {
+            writer.stop().await;
+        }
         return node.stop(None).await;
     }
     if status.is_leader && status.voter_count == 1 && quorum.image().cluster.brokers.len() <= 1 {

@@ -9,6 +9,7 @@
 //! producer would resend its unacknowledged batches, which might no longer be recognised as duplicates.
 
 mod login;
+mod throttling;
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,7 +24,7 @@ use protocol::header::{HeaderError, decode_request_header};
 use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, DecodeError, Reader, Request};
-use security::CallContext;
+use security::{CallContext, Interface};
 use tls::Socket;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -125,6 +126,8 @@ pub(crate) struct Connection<N> {
     idle_timer: IdleTimer,
     limits: ConnectionLimits,
     answers: Answers,
+    /// No request is read until then, because the client is over a quota.
+    muted_until: Option<tokio::time::Instant>,
     /// Resolves when no more requests may start. Must not be polled after that.
     stop: Pin<Box<dyn Future<Output = ()> + Send>>,
     is_stopping: bool,
@@ -145,6 +148,12 @@ impl<N: Dispatch> Connection<N> {
             ACCEPTED.fetch_add(1, Ordering::Relaxed) + 1,
             listener.connection(client_address),
         );
+        if let Some(quotas) = node.quotas()
+            && !Box::pin(throttling::admit(quotas, client_address.ip())).await
+        {
+            metrics.refused_connection(&Refusal::TooFrequent);
+            return None;
+        }
         let opened = tokio::select! {
             biased;
             opened = timeout(limits.first_request_wait_max, gate.open(stream)) => opened.ok()?,
@@ -154,6 +163,7 @@ impl<N: Dispatch> Connection<N> {
             Ok(opened) => opened,
             Err(Refusal::Closed) => return None,
             Err(refusal) => {
+                refusal.record(node.authorizer(), Interface::Kafka, client_address.ip());
                 metrics.refused_connection(&refusal);
                 return None;
             }
@@ -175,6 +185,7 @@ impl<N: Dispatch> Connection<N> {
             idle_timer,
             limits,
             answers: Answers::default(),
+            muted_until: None,
             stop,
             is_stopping: false,
         })
@@ -238,6 +249,11 @@ impl<N: Dispatch> Connection<N> {
 
     /// Returns false if the connection must close.
     async fn serve_request(&mut self, wait: Duration) -> Result<bool, ConnectionError> {
+        if let Some(until) = self.muted_until.take()
+            && !Box::pin(self.stay_muted(until)).await?
+        {
+            return Ok(false);
+        }
         let Some(frame) = self.next_frame(wait).await? else {
             return Ok(false);
         };
@@ -324,11 +340,14 @@ impl<N: Dispatch> Connection<N> {
                 return Ok(true);
             }
         };
-        if let Request::Produce(request) = request {
-            return self.start_produce(asked, context, request).await;
-        }
         if matches!(request, Request::SaslHandshake(_) | Request::SaslAuthenticate(_)) {
             return Box::pin(self.start_login(asked, request)).await.map(|()| true);
+        }
+        if let Some(budgets) = self.budgets(&context, &request) {
+            return Box::pin(self.start_within(budgets, asked, context, request)).await;
+        }
+        if let Request::Produce(request) = request {
+            return self.start_produce(asked, context, request).await;
         }
         let started = self.node.clone().dispatch(context, request);
         let Some(answer) = self.first_half(started, true).await? else {

@@ -4,11 +4,14 @@ use std::future::Future;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::Uuid;
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
 use security::{Authorizer, CallContext, Verdict};
+
+use crate::quotas::Quotas;
 
 /// The information about a request other than its body.
 #[derive(Clone, Debug)]
@@ -38,6 +41,22 @@ pub enum Answer {
 impl Answer {
     pub fn now(response: impl Into<Response>) -> Self {
         Answer::Response(Box::new(response.into()))
+    }
+
+    /// Tells the client how long it must wait.
+    #[must_use]
+    pub fn throttled(self, version: i16, delay: Duration) -> Self {
+        match self {
+            Answer::Response(mut response) => {
+                if let Some(millis) = response.throttle_time_ms_mut(version) {
+                    let wanted = i32::try_from(delay.as_micros().div_ceil(1000)).unwrap_or(i32::MAX);
+                    *millis = wanted.max(*millis);
+                }
+                Answer::Response(response)
+            }
+            Answer::Later(later) => Answer::Later(Box::pin(async move { later.await.throttled(version, delay) })),
+            other => other,
+        }
     }
 
     /// Adds the entries of the request that were denied.
@@ -87,6 +106,16 @@ pub trait Dispatch: Send + Sync + 'static {
         const { &Authorizer::OPEN }
     }
 
+    /// `None` while the cluster has none.
+    fn quotas(&self) -> Option<&Quotas> {
+        None
+    }
+
+    /// Whether another node has sent the request. It has charged its own caller, so no quota applies.
+    fn is_from_node(&self, _context: &RequestContext) -> bool {
+        false
+    }
+
     /// For the authorizer, which judges topics by their names.
     fn topic_name(&self, _id: Uuid) -> Option<String> {
         None
@@ -126,7 +155,12 @@ pub fn authorized<N: Dispatch>(
     mut request: Request,
     handle: impl FnOnce(Arc<N>, RequestContext, Request) -> DispatchFuture,
 ) -> DispatchFuture {
-    match node.judge(&context, &mut request) {
+    let verdict = node.judge(&context, &mut request);
+    if !matches!(verdict, Verdict::Refused(_)) {
+        let names = |id| node.topic_name(id);
+        node.authorizer().record_changes(&context.caller, &request, &names);
+    }
+    match verdict {
         Verdict::Allowed => handle(node, context, request),
         Verdict::Partly(refusals) => {
             let started = handle(node, context, request);

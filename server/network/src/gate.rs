@@ -1,6 +1,7 @@
 //! What a caller must pass at one listener: the TLS handshake, and the settings of its SASL login.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use arc_swap::ArcSwapOption;
 use config::security::{Mechanism, SaslSettings};
 use security::sasl::{self, Failure};
 use security::scram::{self, Algorithm};
-use security::{Accounts, Principal, PrincipalRules};
+use security::{Accounts, Authorizer, Interface, Principal, PrincipalRules};
 use tls::{Socket, Tls};
 use tokio::net::TcpStream;
 
@@ -40,6 +41,17 @@ pub enum Refusal {
     Handshake(io::Error),
     #[error("no rule of ssl.principal.mapping.rules matches the certificate of {0:?}")]
     Unmapped(String),
+    #[error("the address is over its quota connection_creation_rate")]
+    TooFrequent,
+}
+
+impl Refusal {
+    /// Records a failed handshake as a failed login, because it may be that of a client certificate.
+    pub fn record(&self, authorizer: &Authorizer, interface: Interface, address: IpAddr) {
+        if matches!(self, Refusal::Handshake(_) | Refusal::Unmapped(_)) {
+            authorizer.record_failed_login(interface, address, None, &self.to_string());
+        }
+    }
 }
 
 /// The server's side of a SASL exchange.
@@ -80,6 +92,19 @@ impl Gate {
         };
         let user = rules.user_of(&subject).filter(|it| !it.is_empty());
         Ok((socket, Some(Principal::user(&user.ok_or(Refusal::Unmapped(subject))?))))
+    }
+
+    /// The user that a client claims to be with this message, if that user exists.
+    pub(crate) fn claimed_user(&self, settings: &SaslSettings, exchange: &Exchange, message: &[u8]) -> Option<String> {
+        let user = match exchange {
+            Exchange::Scram(server) => Some(server.user()).filter(|it| self.accounts.has_user(it)),
+            Exchange::First(Mechanism::Plain) => {
+                let user = std::str::from_utf8(message).ok()?.split('\0').nth(1);
+                user.filter(|it| settings.plain_users.contains_key(*it))
+            }
+            Exchange::First(_) => None,
+        };
+        user.map(str::to_owned)
     }
 
     /// Returns the reply to a client's message.

@@ -17,6 +17,7 @@ pub mod metrics;
 pub mod peer;
 mod pool;
 mod process_watch;
+pub mod quotas;
 mod token_verifier;
 
 pub use admission::{Admission, ConnectionQuotas};

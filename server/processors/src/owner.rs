@@ -5,7 +5,7 @@ use model::TopicName;
 use plugin::deployment::Owner;
 use plugin::{Deployment, ProcessorName};
 use security::Operation::{Create, Read, Write};
-use security::Principal;
+use security::{Interface, Principal, Resource};
 
 use crate::error::Error;
 
@@ -33,16 +33,20 @@ pub(crate) async fn adopt(
     let written: Vec<&TopicName> = deployment.written_topics().map(|(_, topic)| topic).collect();
     for topic in written.into_iter().chain([&changelog, &dead_letters]) {
         client.authorize(caller, Write, topic)?;
-        if let Err(denied) = client.authorize(caller, Create, topic) {
-            client.topic(&CallContext::node(), topic).await.or(Err(denied))?;
+        let may_create = client
+            .authorizer()
+            .grants(caller, Create, Resource::Topic(topic.as_str()));
+        if !may_create && client.topic(&CallContext::node(), topic).await.is_err() {
+            client.authorize(caller, Create, topic)?;
         }
     }
     Ok(())
 }
 
 pub(crate) fn of(deployment: &Deployment) -> CallContext {
-    deployment.owner.as_ref().map_or_else(CallContext::anonymous, |it| {
+    let owner = deployment.owner.as_ref().map_or_else(CallContext::anonymous, |it| {
         let (kind, name) = (it.kind.as_str().into(), it.name.as_str().into());
         CallContext::new(Principal { kind, name }, (it.address, 0).into())
-    })
+    });
+    owner.via(Interface::Processor)
 }

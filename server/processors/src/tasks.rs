@@ -22,6 +22,7 @@ mod inputs;
 mod local_store;
 mod on_worker;
 mod queries;
+mod quotas;
 mod restore;
 mod rows;
 mod run;

@@ -81,6 +81,9 @@ impl MessageEnum<'_> {
             rows.iter()
                 .map(|(v, path, _)| format!("Self::{v}(_) => {path}::versions(),")),
         );
+        if *name == "Response" {
+            self.emit_throttle_time(out);
+        }
         if !is_api {
             out.line("/// The message as JSON, for people; as Apache Kafka's tools show it.");
             out.line("#[must_use]");
@@ -99,6 +102,19 @@ impl MessageEnum<'_> {
             out.line("}");
             out.line("}");
         }
+    }
+
+    fn emit_throttle_time(&self, out: &mut Source) {
+        out.line("/// `None` if this version of the response has no throttle time.");
+        out.line("pub fn throttle_time_ms_mut(&mut self, version: i16) -> Option<&mut i32> {");
+        let arms = self.messages.iter().filter_map(|message| {
+            let field = message.fields.iter().find(|it| it.name == "ThrottleTimeMs")?;
+            let (variant, first) = (self.row(message, true).0, field.versions?.first);
+            Some(format!(
+                "Self::{variant}(message) if version >= {first} => Some(&mut message.throttle_time_ms),"
+            ))
+        });
+        self.emit_match(out, arms.chain(["_ => None,".to_owned()]));
     }
 
     /// Ends a method with a match on `self`.

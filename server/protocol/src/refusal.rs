@@ -10,9 +10,9 @@ use model::{ErrorCode, Uuid};
 use crate::messages::{
     add_offsets_to_txn_response::*, add_partitions_to_txn_request::AddPartitionsToTxnTopic,
     add_partitions_to_txn_response::*, add_raft_voter_response::*, allocate_producer_ids_response::*,
-    alter_partition_reassignments_response::*, alter_partition_response::AlterPartitionResponse,
-    alter_replica_log_dirs_response::*, alter_user_scram_credentials_response::*,
-    assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
+    alter_client_quotas_response as altered_quotas, alter_partition_reassignments_response::*,
+    alter_partition_response::AlterPartitionResponse, alter_replica_log_dirs_response::*,
+    alter_user_scram_credentials_response::*, assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
     begin_quorum_epoch_response::BeginQuorumEpochResponse, broker_heartbeat_response::*,
     broker_registration_response::*, controller_registration_response::*, create_acls_response::*,
     create_partitions_response::*, create_topics_response::*, delete_acls_response::*, delete_groups_response::*,
@@ -20,7 +20,7 @@ use crate::messages::{
     describe_client_quotas_response::DescribeClientQuotasResponse, describe_configs_response::*,
     describe_groups_response::*, describe_log_dirs_response::*, describe_producers_response,
     describe_quorum_response::DescribeQuorumResponse, describe_transactions_response::*,
-    describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse, elect_leaders_response::*,
+    describe_user_scram_credentials_response::*, elect_leaders_response::*,
     end_quorum_epoch_response::EndQuorumEpochResponse, end_txn_response::*, envelope_response::*, fetch_response,
     fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*, heartbeat_response::*,
     incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
@@ -64,7 +64,6 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::AddRaftVoter(_) => new!(AddRaftVoterResponse { error_code, error_message }).into(),
         Request::AllocateProducerIds(_) => new!(AllocateProducerIdsResponse { error_code }).into(),
         Request::AlterPartition(_) => new!(AlterPartitionResponse { error_code }).into(),
-        Request::AlterPartitionReassignments(_) => new!(AlterPartitionReassignmentsResponse { error_code, error_message }).into(),
         Request::AssignReplicasToDirs(_) => new!(AssignReplicasToDirsResponse { error_code }).into(),
         Request::BeginQuorumEpoch(_) => new!(BeginQuorumEpochResponse { error_code }).into(),
         Request::BrokerHeartbeat(_) => new!(BrokerHeartbeatResponse { error_code }).into(),
@@ -72,7 +71,6 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::ControllerRegistration(_) => new!(ControllerRegistrationResponse { error_code, error_message }).into(),
         Request::DescribeAcls(_) => new!(DescribeAclsResponse { error_code, error_message }).into(),
         Request::DescribeClientQuotas(_) => new!(DescribeClientQuotasResponse { error_code, error_message, entries: None }).into(),
-        Request::DescribeUserScramCredentials(_) => new!(DescribeUserScramCredentialsResponse { error_code, error_message }).into(),
         Request::DescribeLogDirs(_) => new!(DescribeLogDirsResponse { error_code }).into(),
         Request::DescribeQuorum(_) => new!(DescribeQuorumResponse { error_code, error_message }).into(),
         Request::EndQuorumEpoch(_) => new!(EndQuorumEpochResponse { error_code }).into(),
@@ -87,7 +85,6 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         }
         Request::LeaveGroup(_) => new!(LeaveGroupResponse { error_code }).into(),
         Request::ListGroups(_) => new!(ListGroupsResponse { error_code }).into(),
-        Request::ListPartitionReassignments(_) => new!(ListPartitionReassignmentsResponse { error_code, error_message }).into(),
         Request::ListTransactions(_) => new!(ListTransactionsResponse { error_code }).into(),
         Request::OffsetDelete(_) if error_code != ErrorCode::TopicAuthorizationFailed.code() => new!(OffsetDeleteResponse { error_code }).into(),
         Request::RemoveRaftVoter(_) => new!(RemoveRaftVoterResponse { error_code, error_message }).into(),
@@ -141,6 +138,16 @@ fn by_partition(request: &Request, version: i16, error_code: i16, message: &Opti
         Request::AlterReplicaLogDirs(it) => new!(AlterReplicaLogDirsResponse { results: each(it.dirs.iter().flat_map(|it| &it.topics), |topic| {
             let partitions = each(&topic.partitions, |it| new!(AlterReplicaLogDirPartitionResult { partition_index: *it, error_code }));
             new!(AlterReplicaLogDirTopicResult { topic_name: topic.name.clone(), partitions })
+        })}).into(),
+        Request::AlterPartitionReassignments(it) => new!(AlterPartitionReassignmentsResponse { error_code, error_message, responses: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(ReassignablePartitionResponse { partition_index: it.partition_index, error_code, error_message })
+            });
+            new!(ReassignableTopicResponse { name: topic.name.clone(), partitions })
+        })}).into(),
+        Request::ListPartitionReassignments(it) => new!(ListPartitionReassignmentsResponse { error_code, error_message, topics: each(it.topics.iter().flatten(), |topic| {
+            let partitions = each(&topic.partition_indexes, |it| new!(OngoingPartitionReassignment { partition_index: *it }));
+            new!(OngoingTopicReassignment { name: topic.name.clone(), partitions })
         })}).into(),
         Request::ElectLeaders(it) => new!(ElectLeadersResponse {
             // Version 0 has no code for the whole request.
@@ -241,6 +248,15 @@ fn by_name(request: &Request, version: i16, error_code: i16, message: &Option<Te
             let results = each(users, |user| new!(AlterUserScramCredentialsResult { user: user.clone(), error_code, error_message }));
             new!(AlterUserScramCredentialsResponse { results }).into()
         }
+        Request::DescribeUserScramCredentials(it) => new!(DescribeUserScramCredentialsResponse { error_code, error_message,
+            results: each(it.users.iter().flatten(), |_| new!(DescribeUserScramCredentialsResult { error_code, error_message }))
+        }).into(),
+        Request::AlterClientQuotas(it) => new!(altered_quotas::AlterClientQuotasResponse { entries: each(&it.entries, |entry| {
+            let entity = each(&entry.entity, |it| {
+                new!(altered_quotas::EntityData { entity_type: it.entity_type.clone(), entity_name: it.entity_name.clone() })
+            });
+            new!(altered_quotas::EntryData { error_code, error_message, entity })
+        })}).into(),
         Request::DescribeGroups(it) => new!(DescribeGroupsResponse {
             groups: each(&it.groups, |it| new!(DescribedGroup { group_id: it.clone(), error_code }))
         }).into(),

@@ -33,6 +33,11 @@ impl Accounts {
     }
 
     #[must_use]
+    pub fn has_user(&self, name: &str) -> bool {
+        self.users().credentials(name).next().is_some()
+    }
+
+    #[must_use]
     pub fn has_acls(&self) -> bool {
         self.with_acls(|acls| acls.iter().next().is_some()) == Some(true)
     }

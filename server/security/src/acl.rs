@@ -88,6 +88,25 @@ pub struct Filter {
 }
 
 impl Acl {
+    #[must_use]
+    pub fn permission_name(&self) -> &'static str {
+        if self.permission == ALLOW { "allow" } else { "deny" }
+    }
+
+    /// The entry as `acl list` and audit events show it.
+    #[must_use]
+    pub fn document(&self) -> serde_json::Value {
+        serde_json::json!({
+            "principal": &*self.principal,
+            "permission": self.permission_name(),
+            "operation": name_of(&OPERATIONS, self.operation),
+            "resource_type": name_of(&RESOURCE_TYPES, self.resource_type),
+            "name": &*self.name,
+            "prefix": self.pattern_type == PREFIXED,
+            "host": &*self.host,
+        })
+    }
+
     /// # Errors
     /// Why it cannot be stored, in Kafka's words.
     pub fn check(&self) -> Result<(), String> {
@@ -268,8 +287,24 @@ impl Acls {
     }
 
     pub(crate) fn find(&self, caller: &CallContext, operation: Operation, resource_type: i8, name: &str) -> Finding {
-        let mut finding = Finding::NoEntries;
-        let mut consider = |grants: &Grants| finding = finding.max(judge(grants, caller, operation));
+        self.decide(caller, operation, resource_type, name).0
+    }
+
+    /// Also returns the entry that allows or denies.
+    pub(crate) fn decide<'a>(
+        &'a self,
+        caller: &CallContext,
+        operation: Operation,
+        resource_type: i8,
+        name: &str,
+    ) -> (Finding, Option<&'a Acl>) {
+        let mut decision = (Finding::NoEntries, None);
+        let mut consider = |grants: &'a Grants| {
+            let judged = judge(grants, caller, operation);
+            if judged.0 > decision.0 {
+                decision = judged;
+            }
+        };
         if let Some(literals) = self.patterns.get(&(resource_type, LITERAL)) {
             literals
                 .get(name)
@@ -280,14 +315,14 @@ impl Acls {
         if let Some(prefixes) = self.patterns.get(&(resource_type, PREFIXED)) {
             each_prefix(prefixes, name, consider);
         }
-        finding
+        decision
     }
 
     /// Whether an entry allows the operation on some resource of this type, and no other denies it there.
     pub(crate) fn allows_on_any(&self, caller: &CallContext, operation: Operation, resource_type: i8) -> bool {
         [LITERAL, PREFIXED].into_iter().any(|pattern_type| {
             let patterns = self.patterns.get(&(resource_type, pattern_type)).into_iter().flatten();
-            let mut allowed = patterns.filter(|(_, grants)| judge(grants, caller, operation) == Finding::Allowed);
+            let mut allowed = patterns.filter(|(_, grants)| judge(grants, caller, operation).0 == Finding::Allowed);
             allowed.any(|(name, _)| {
                 // A name that the prefix covers, and that no other entry spells out.
                 let example = if pattern_type == PREFIXED {
@@ -306,7 +341,7 @@ fn user_of(acl: &Acl) -> &str {
 }
 
 /// Visits the keys that `name` begins with. Each lookup shortens the name, so there are no more of them than it has bytes.
-fn each_prefix(prefixes: &BTreeMap<String, Grants>, mut name: &str, mut visit: impl FnMut(&Grants)) {
+fn each_prefix<'a>(prefixes: &'a BTreeMap<String, Grants>, mut name: &str, mut visit: impl FnMut(&'a Grants)) {
     while let Some((key, grants)) = prefixes
         .range::<str, _>((Bound::Unbounded, Bound::Included(name)))
         .next_back()
@@ -325,18 +360,20 @@ fn each_prefix(prefixes: &BTreeMap<String, Grants>, mut name: &str, mut visit: i
     }
 }
 
-fn judge(grants: &Grants, caller: &CallContext, operation: Operation) -> Finding {
+fn judge<'a>(grants: &'a Grants, caller: &CallContext, operation: Operation) -> (Finding, Option<&'a Acl>) {
     let principal = &caller.principal;
     let own = grants.get(&*principal.name).map(|it| (it, &*principal.kind));
-    let mut finding = Finding::NotAllowed;
+    let mut finding = (Finding::NotAllowed, None);
     for (grants, kind) in own.into_iter().chain(grants.get(WILDCARD).map(|it| (it, "User"))) {
         for Grant { acl, hosts } in grants {
             let applies = acl.principal.split_once(':').is_some_and(|(it, _)| it == kind)
                 && hosts.is_some_and(|it| it.contains(caller.address.ip()));
             let is_named = acl.operation == ALL_OPERATIONS || acl.operation == operation.code();
             match acl.permission {
-                DENY if applies && is_named => return Finding::Denied,
-                ALLOW if applies && (is_named || implies(acl.operation, operation)) => finding = Finding::Allowed,
+                DENY if applies && is_named => return (Finding::Denied, Some(acl)),
+                ALLOW if applies && (is_named || implies(acl.operation, operation)) => {
+                    finding = (Finding::Allowed, Some(acl))
+                }
                 _ => {}
             }
         }

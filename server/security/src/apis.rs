@@ -11,6 +11,7 @@ use crate::authorizer::Operation::{self, *};
 use crate::authorizer::Resource::{self, Cluster, Group, Topic, TransactionalId};
 use crate::authorizer::{Authorizer, Denial};
 use crate::caller::CallContext;
+use crate::standard_policy::is_reserved;
 
 /// The resource types of DescribeConfigs, and the key type of FindCoordinator.
 const TOPIC_CONFIG: i8 = 2;
@@ -58,8 +59,9 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
             needs.right(Write, TransactionalId(&it.v3_and_below_transactional_id));
             it.v3_and_below_topics.iter().for_each(|it| needs.right(Write, Topic(&it.name)));
         }
-        Request::WriteTxnMarkers(_) if needs.has(Alter, Cluster) => {}
-        Request::AddPartitionsToTxn(_) | Request::WriteTxnMarkers(_) => needs.right(ClusterAction, Cluster),
+        Request::AddPartitionsToTxn(_) => needs.right(ClusterAction, Cluster),
+        Request::WriteTxnMarkers(_) if needs.has(ClusterAction, Cluster) => {}
+        Request::WriteTxnMarkers(_) => needs.right(Alter, Cluster),
         Request::AddOffsetsToTxn(it) => {
             needs.right(Write, TransactionalId(&it.transactional_id));
             needs.right(Read, Group(&it.group_id));
@@ -76,11 +78,11 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         Request::CreateTopics(it) => it.topics.iter().for_each(|it| needs.right(Create, Topic(&it.name))),
         Request::CreatePartitions(it) => it.topics.iter().for_each(|it| needs.right(Alter, Topic(&it.name))),
         Request::DeleteTopics(it) => {
-            it.topic_names.iter().for_each(|name| needs.right(Delete, Topic(name)));
-            it.topics.iter().for_each(|it| needs.topic(Delete, it.name.as_deref().unwrap_or_default(), it.topic_id));
+            it.topic_names.iter().for_each(|name| needs.deletion(name, Uuid::ZERO));
+            it.topics.iter().for_each(|it| needs.deletion(it.name.as_deref().unwrap_or_default(), it.topic_id));
         }
-        Request::DescribeConfigs(it) => it.resources.iter().for_each(|it| needs.config(DescribeConfigs, it.resource_type, &it.resource_name)),
-        Request::IncrementalAlterConfigs(it) => it.resources.iter().for_each(|it| needs.config(AlterConfigs, it.resource_type, &it.resource_name)),
+        Request::DescribeConfigs(it) => it.resources.iter().for_each(|it| needs.right(DescribeConfigs, config_resource(it.resource_type, &it.resource_name))),
+        Request::IncrementalAlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
 
         Request::FindCoordinator(it) => {
             for key in it.coordinator_keys.iter().chain((version < 4).then_some(&it.key)) {
@@ -111,6 +113,7 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) => needs.right(Describe, Cluster),
         Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_) => needs.right(Alter, Cluster),
         Request::DescribeClientQuotas(_) => needs.right(DescribeConfigs, Cluster),
+        Request::AlterClientQuotas(_) => needs.right(AlterConfigs, Cluster),
 
         Request::DescribeLogDirs(_) | Request::DescribeQuorum(_) | Request::ListPartitionReassignments(_) => needs.right(Describe, Cluster),
         Request::AlterReplicaLogDirs(_) | Request::AlterPartitionReassignments(_) | Request::ElectLeaders(_)
@@ -145,7 +148,7 @@ impl<'a> Needs<'a> {
     }
 
     fn has(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.authorizer.allows(self.caller, operation, resource)
+        self.authorizer.grants(self.caller, operation, resource)
     }
 
     fn right(&mut self, operation: Operation, resource: Resource<'_>) {
@@ -172,7 +175,9 @@ impl<'a> Needs<'a> {
         }
         match (!id.is_zero()).then(|| (self.names)(id)) {
             // The reason must not reveal the name of a topic that the caller knows only by its id.
-            Some(Some(name)) if self.verdict.is_ok() && !self.has(operation, Topic(&name)) => {
+            Some(Some(name))
+                if self.verdict.is_ok() && self.authorizer.check(self.caller, operation, Topic(&name)).is_err() =>
+            {
                 let shown = if self.has(Describe, Topic(&name)) {
                     name
                 } else {
@@ -192,13 +197,21 @@ impl<'a> Needs<'a> {
         }
     }
 
-    fn config(&mut self, operation: Operation, resource_type: i8, name: &str) {
-        let resource = match resource_type {
-            TOPIC_CONFIG => Topic(name),
-            GROUP_CONFIG => Group(name),
-            _ => Cluster,
-        };
-        self.right(operation, resource);
+    /// As in Kafka, Delete on the cluster also deletes topics.
+    fn deletion(&mut self, name: &str, id: Uuid) {
+        let is_ordinary = |name: &str| !is_reserved(Delete, Topic(name));
+        let is_covered = is_ordinary(name) && (id.is_zero() || (self.names)(id).is_some_and(|it| is_ordinary(&it)));
+        if !(is_covered && self.has(Delete, Cluster)) {
+            self.topic(Delete, name, id);
+        }
+    }
+}
+
+pub(crate) fn config_resource(resource_type: i8, name: &str) -> Resource<'_> {
+    match resource_type {
+        TOPIC_CONFIG => Topic(name),
+        GROUP_CONFIG => Group(name),
+        _ => Cluster,
     }
 }
 
@@ -254,8 +267,8 @@ impl Authorizer {
             return;
         }
         let is_hidden = |name: &Text, id: Uuid| match name.is_empty() {
-            true => names(id).is_some_and(|name| !self.allows(caller, Describe, Topic(&name))),
-            false => !self.allows(caller, Describe, Topic(name)),
+            true => names(id).is_some_and(|name| self.check(caller, Describe, Topic(&name)).is_err()),
+            false => self.check(caller, Describe, Topic(name)).is_err(),
         };
         macro_rules! refuse {
             ($topic:expr) => {
@@ -307,7 +320,8 @@ impl Authorizer {
                     .for_each(|it| it.topics.retain(|it| shows(&it.topic, Uuid::ZERO)));
             }
             Response::OffsetFetch(it) => {
-                let is_refusal = |code: i16| code == ErrorCode::TopicAuthorizationFailed.code();
+                let refusals = [ErrorCode::TopicAuthorizationFailed, ErrorCode::UnknownTopicId].map(ErrorCode::code);
+                let is_refusal = |code: i16| refusals.contains(&code);
                 it.topics.retain(|it| {
                     shows(&it.name, Uuid::ZERO) || it.partitions.iter().any(|it| is_refusal(it.error_code))
                 });

@@ -1,13 +1,17 @@
 //! The one place that allows or denies an operation, for Kafka requests, HTTP routes and processors.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use model::ErrorCode;
+use protocol::Request;
 use protocol::authorized_operations::{CLUSTER_OPERATIONS, GROUP_OPERATIONS, TOPIC_OPERATIONS};
 
-use crate::caller::{CallContext, Principal};
+use crate::acl;
+use crate::apis::TopicNames;
+use crate::audit::{Audit, Reason, changes};
+use crate::caller::{CallContext, Interface, Principal};
 use crate::standard_policy::is_reserved;
 
 /// Kafka's ACL operations, with their codes.
@@ -46,7 +50,7 @@ impl Operation {
 }
 
 /// The topic that stands for the WebAssembly modules in ACLs.
-pub(crate) const MODULES_TOPIC: &str = "__millstream_plugins";
+const MODULES_TOPIC: &str = "__millstream_plugins";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resource<'a> {
@@ -60,6 +64,21 @@ pub enum Resource<'a> {
     Modules,
 }
 
+impl<'a> Resource<'a> {
+    /// The resource type and the name that ACLs have for it.
+    pub(crate) fn parts(self) -> (i8, &'a str) {
+        match self {
+            Resource::Cluster => (acl::CLUSTER, acl::CLUSTER_NAME),
+            Resource::Topic(name) => (acl::TOPIC, name),
+            // No pattern but the wildcard covers the empty name.
+            Resource::AnyTopic => (acl::TOPIC, ""),
+            Resource::Modules => (acl::TOPIC, MODULES_TOPIC),
+            Resource::Group(name) => (acl::GROUP, name),
+            Resource::TransactionalId(name) => (acl::TRANSACTIONAL_ID, name),
+        }
+    }
+}
+
 /// The users and their rights.
 pub trait Policy: Send + Sync {
     /// Who has opened a connection from this address, until they log in.
@@ -68,11 +87,20 @@ pub trait Policy: Send + Sync {
     }
 
     fn allows(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool;
+
+    fn explain(&self, _caller: &CallContext, _operation: Operation, _resource: Resource<'_>) -> Reason {
+        Reason::NoAcl
+    }
 }
 
 /// Without a policy, every caller may do everything.
 #[derive(Clone, Default)]
-pub struct Authorizer(Option<Arc<dyn Policy>>);
+pub struct Authorizer {
+    policy: Option<Arc<dyn Policy>>,
+    audit: Option<Arc<Audit>>,
+    /// In this mode, a denial is only recorded.
+    only_audits: bool,
+}
 
 /// A missing right.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -83,34 +111,63 @@ pub struct Denial {
 }
 
 impl Authorizer {
-    pub const OPEN: Authorizer = Authorizer(None);
+    pub const OPEN: Authorizer = Authorizer {
+        policy: None,
+        audit: None,
+        only_audits: false,
+    };
 
     #[must_use]
     pub fn new(policy: Arc<dyn Policy>) -> Self {
-        Authorizer(Some(policy))
+        Authorizer {
+            policy: Some(policy),
+            audit: None,
+            only_audits: false,
+        }
+    }
+
+    #[must_use]
+    pub fn audited(policy: Arc<dyn Policy>, audit: Arc<Audit>, is_enforced: bool) -> Self {
+        Authorizer {
+            policy: Some(policy),
+            audit: Some(audit),
+            only_audits: !is_enforced,
+        }
+    }
+
+    #[must_use]
+    pub fn audit(&self) -> Option<&Arc<Audit>> {
+        self.audit.as_ref()
     }
 
     #[must_use]
     pub fn has_policy(&self) -> bool {
-        self.0.is_some()
+        self.policy.is_some()
     }
 
     /// The caller of a new connection.
     #[must_use]
     pub fn identify(&self, address: SocketAddr) -> CallContext {
-        let principal = self.0.as_ref().map(|it| it.identify(address));
+        let principal = self.policy.as_ref().map(|it| it.identify(address));
         CallContext::new(principal.unwrap_or_else(Principal::anonymous), address)
     }
 
     /// Whether no check of this caller can fail, so that a request need not be examined.
     #[must_use]
     pub fn allows_all(&self, caller: &CallContext) -> bool {
-        self.0.is_none() || caller.is_node
+        self.policy.is_none() || caller.is_node
     }
 
+    /// Whether a list shows the resource. Nothing is recorded, because the caller has not asked for it.
     #[must_use]
     pub fn allows(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
-        let Some(policy) = self.0.as_ref().filter(|_| !caller.is_node) else {
+        self.only_audits || self.grants(caller, operation, resource)
+    }
+
+    /// Whether the caller has the right, also in the audit mode.
+    #[must_use]
+    pub fn grants(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
+        let Some(policy) = self.policy.as_ref().filter(|_| !caller.is_node) else {
             return true;
         };
         policy.allows(caller, operation, resource)
@@ -131,7 +188,7 @@ impl Authorizer {
             Resource::Group(_) => GROUP_OPERATIONS,
             _ => TOPIC_OPERATIONS,
         };
-        match self.0.as_ref().filter(|_| !caller.is_node) {
+        match self.policy.as_ref().filter(|_| !caller.is_node && !self.only_audits) {
             None => possible,
             Some(policy) if resource == Resource::Cluster && !policy.allows(caller, Operation::Describe, resource) => 0,
             Some(policy) => {
@@ -145,10 +202,22 @@ impl Authorizer {
         }
     }
 
+    /// Decides on an access, and records it.
+    ///
     /// # Errors
     /// If the caller lacks the right.
     pub fn check(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> Result<(), Denial> {
-        if self.allows(caller, operation, resource) {
+        let is_granted = self.grants(caller, operation, resource);
+        if let Some((audit, policy)) = self
+            .audit
+            .as_ref()
+            .zip(self.policy.as_ref())
+            .filter(|_| !caller.is_node)
+        {
+            let explain = || policy.explain(caller, operation, resource);
+            audit.access(caller, (operation, resource), (is_granted, !self.only_audits), explain);
+        }
+        if is_granted || self.only_audits {
             return Ok(());
         }
         let code = match resource {
@@ -163,12 +232,42 @@ impl Authorizer {
         }
         Err(Denial { code, reason })
     }
+
+    /// Records what an administrative request is about to change.
+    pub fn record_changes(&self, caller: &CallContext, request: &Request, names: TopicNames<'_>) {
+        if self.audit.is_some() {
+            changes(request, names, &mut |resource, detail| {
+                self.record_change(caller, &request.api_key().to_string(), resource, detail);
+            });
+        }
+    }
+
+    pub fn record_change(
+        &self,
+        caller: &CallContext,
+        operation: &str,
+        resource: Resource<'_>,
+        detail: serde_json::Value,
+    ) {
+        if let Some(audit) = self.audit.as_ref().filter(|_| !caller.is_node) {
+            audit.change(caller, operation, resource, detail);
+        }
+    }
+
+    /// `user` is only for a name that exists, and `cause` must quote nothing that the client has sent.
+    pub fn record_failed_login(&self, interface: Interface, address: IpAddr, user: Option<&str>, cause: &str) {
+        if let Some(audit) = &self.audit {
+            audit.failed_login(interface, address, user, cause);
+        }
+    }
 }
 
 impl fmt::Display for Resource<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Resource::Cluster => f.write_str("the cluster"),
+            // Such a name stands for a pipeline, and its dot would look like the end of a sentence.
+            Resource::Topic(name) if name.ends_with('.') => write!(f, "the topics {name}*"),
             Resource::Topic(name) => write!(f, "topic {name}"),
             Resource::AnyTopic => f.write_str("any topic"),
             Resource::Modules => write!(f, "topic {MODULES_TOPIC}"),

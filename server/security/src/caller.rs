@@ -48,11 +48,31 @@ impl fmt::Display for Principal {
     }
 }
 
+/// How a caller has reached the node.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Interface {
+    Kafka,
+    Http,
+    /// A task, on behalf of its owner.
+    Processor,
+}
+
+impl Interface {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Interface::Kafka => "kafka",
+            Interface::Http => "http",
+            Interface::Processor => "processor",
+        }
+    }
+}
+
 /// A caller.
 #[derive(Clone, Debug)]
 pub struct CallContext {
     pub principal: Principal,
     pub address: SocketAddr,
+    pub interface: Interface,
     pub(crate) is_node: bool,
 }
 
@@ -62,8 +82,14 @@ impl CallContext {
         CallContext {
             principal,
             address,
+            interface: Interface::Kafka,
             is_node: false,
         }
+    }
+
+    #[must_use]
+    pub fn via(self, interface: Interface) -> Self {
+        CallContext { interface, ..self }
     }
 
     /// An unauthenticated caller on this machine.

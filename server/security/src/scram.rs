@@ -174,6 +174,12 @@ pub struct Server {
 }
 
 impl Server {
+    /// The user that the client claims to be.
+    #[must_use]
+    pub fn user(&self) -> &str {
+        &self.user
+    }
+
     /// Returns the server's first message.
     ///
     /// # Errors

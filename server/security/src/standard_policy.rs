@@ -2,8 +2,9 @@
 //! resource without entries.
 
 use crate::accounts::Accounts;
-use crate::acl::{self, Finding};
-use crate::authorizer::{MODULES_TOPIC, Operation, Policy, Resource};
+use crate::acl::{self, Acls, Finding};
+use crate::audit::{AUDIT_TOPIC, Reason};
+use crate::authorizer::{Operation, Policy, Resource};
 use crate::caller::{CallContext, Principal};
 
 const OWN_TOPIC_PREFIX: &str = "__millstream_";
@@ -28,28 +29,36 @@ impl Policy for StandardPolicy {
                 Finding::NoEntries => self.allows_without_acls,
                 finding => finding == Finding::Allowed,
             };
-            let is_allowed = match resource {
-                Resource::Cluster => allows(operation, acl::CLUSTER, acl::CLUSTER_NAME),
-                Resource::Topic(name) => allows(operation, acl::TOPIC, name),
-                Resource::Modules => allows(operation, acl::TOPIC, MODULES_TOPIC),
-                // No pattern but the wildcard covers the empty name.
-                Resource::AnyTopic => {
-                    allows(operation, acl::TOPIC, "") || acls.allows_on_any(caller, operation, acl::TOPIC)
-                }
-                Resource::Group(name) => allows(operation, acl::GROUP, name),
-                Resource::TransactionalId(name) => allows(operation, acl::TRANSACTIONAL_ID, name),
-            };
+            let (resource_type, name) = resource.parts();
+            let is_allowed = allows(operation, resource_type, name)
+                || (resource == Resource::AnyTopic && acls.allows_on_any(caller, operation, acl::TOPIC));
             is_allowed
                 && (!is_reserved(operation, resource)
                     || allows(Operation::ClusterAction, acl::CLUSTER, acl::CLUSTER_NAME))
         });
         allowed.unwrap_or(false)
     }
+
+    fn explain(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> Reason {
+        if self.super_users.contains(&caller.principal) {
+            return Reason::SuperUser;
+        }
+        if is_reserved(operation, resource) && !self.allows(caller, Operation::ClusterAction, Resource::Cluster) {
+            return Reason::Reserved;
+        }
+        let (resource_type, name) = resource.parts();
+        let deciding = |acls: &Acls| acls.decide(caller, operation, resource_type, name).1.cloned();
+        self.accounts
+            .with_acls(deciding)
+            .flatten()
+            .map_or(Reason::NoAcl, Reason::Acl)
+    }
 }
 
 /// Whether only nodes may do this. An ACL for `*` could otherwise forge deployments, read their secrets or fence a task.
 pub(crate) fn is_reserved(operation: Operation, resource: Resource<'_>) -> bool {
     match resource {
+        Resource::Topic(AUDIT_TOPIC) => !matches!(operation, Operation::Read | Operation::Describe),
         // Kafka takes `.` and `_` for the same, so a topic with dots would keep the real one from being created.
         Resource::Topic(name) => name.as_bytes().get(..OWN_TOPIC_PREFIX.len()).is_some_and(|start| {
             let mut pairs = start.iter().zip(OWN_TOPIC_PREFIX.bytes());
@@ -70,7 +79,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::acl::{ALLOW, Acl, Acls, DENY, LITERAL, PREFIXED, TOPIC, TRANSACTIONAL_ID};
+    use crate::acl::{ALLOW, Acl, DENY, LITERAL, PREFIXED, TOPIC, TRANSACTIONAL_ID};
     use crate::authorizer::Operation::{Read, Write};
 
     /// Each entry gives Ada all operations, or denies them.
@@ -148,6 +157,7 @@ mod tests {
         for (resource, is_allowed) in [
             (Resource::Topic("__millstream_deployments"), false),
             (Resource::Topic("_.millstream.requests"), false),
+            (Resource::Topic(AUDIT_TOPIC), false),
             (Resource::TransactionalId("count.task-0"), false),
             (Resource::TransactionalId("millstream-http-1-0"), false),
             (Resource::TransactionalId("my.task-list"), true),

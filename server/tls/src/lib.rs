@@ -15,7 +15,7 @@ mod tests;
 mod trust;
 
 // It turns on Triple DES, with which `openssl req` encrypts keys.
-use pkcs5 as _;
+extern crate pkcs5 as _;
 
 pub use context::{Tls, Validity};
 pub use error::Error;

@@ -135,10 +135,10 @@ class Secured:
             until_equal(200, lambda: api.status("GET", "cluster"), f"the status of a request to {node}")
             until_equal(len(self.nodes), lambda: len(api.api("GET", "cluster")["brokers"]), "the number of brokers")
 
-    def run(self, words, text=""):
-        """Runs a command as the super user."""
-        options = ["--bootstrap", self.bootstrap, "--command-config", self.admin_file]
-        return run(harness.binary(), *options, *words.split(), text=text)
+    def run(self, words, text="", file=None):
+        """Runs a command, by default as the super user."""
+        options = ["--bootstrap", self.bootstrap, "--command-config", file or self.admin_file]
+        return run(harness.binary(), *options, *(words.split() if isinstance(words, str) else words), text=text)
 
     def add_user(self, name, *rights):
         user = User(name, self.run(f"user set {name}").strip())

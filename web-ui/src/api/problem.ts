@@ -13,6 +13,11 @@ export class ProblemError extends Error {
   }
 }
 
+/** Whether the user lacks a right. */
+export function isForbidden(error: unknown): boolean {
+  return error instanceof ProblemError && error.problem.status === 403;
+}
+
 function isProblem(value: unknown): value is Problem {
   return typeof value === "object" && value !== null && "code" in value && "detail" in value;
 }

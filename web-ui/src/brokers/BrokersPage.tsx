@@ -1,5 +1,6 @@
 // The brokers page. The cluster status supplies all its sections; the overview adds rates and forecasts.
 import { useQuery } from "@tanstack/react-query";
+import { isForbidden } from "../api/problem";
 import { PageHead } from "../parts/Head";
 import { Note, QueryState } from "../parts/Notice";
 import { BrokerTable } from "./BrokerTable";
@@ -19,7 +20,9 @@ export function BrokersPage() {
     <>
       <PageHead title="Brokers" summary={<span role="status">{status.isSuccess && headline(status.data)}</span>} />
       <QueryState query={status} what="the cluster status" />
-      {status.isError && <Note>This page keeps trying. If this node is down, open the UI of another broker.</Note>}
+      {status.isError && !isForbidden(status.error) && (
+        <Note>This page keeps trying. If this node is down, open the UI of another broker.</Note>
+      )}
       {status.data !== undefined && <Sections status={status.data} overview={overview} />}
     </>
   );

@@ -21,7 +21,8 @@ export function useIsWorker(): boolean {
 /** The address of a broker, for commands that the user copies. */
 export function useBootstrap(): string {
   const broker = useQuery(clusterQuery).data?.brokers[0];
-  if (broker === undefined) return "HOST:PORT";
+  // The API names the listener between brokers. In a secured cluster, clients have another.
+  if (broker === undefined || location.protocol === "https:") return "HOST:PORT";
   return `${broker.host.includes(":") ? `[${broker.host}]` : broker.host}:${broker.port}`;
 }
 

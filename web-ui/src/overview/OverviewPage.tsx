@@ -1,6 +1,7 @@
 // The cluster overview: faults, recent warnings, throughput and brokers.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
+import { isForbidden } from "../api/problem";
 import { api, responseBody } from "../api/client";
 import { type Overview, overviewQuery } from "../brokers/queries";
 import { formatQuantity } from "../format";
@@ -42,8 +43,8 @@ export function OverviewPage() {
             summary={overview !== undefined && inventory(overview)}
           />
           <QueryState query={query} what="the overview">
-            <Link to="/brokers" className="button">
-              Show brokers
+            <Link to={isForbidden(query.error) ? "/topics" : "/brokers"} className="button">
+              {isForbidden(query.error) ? "Show topics" : "Show brokers"}
             </Link>
           </QueryState>
           <Todo items={faults} />

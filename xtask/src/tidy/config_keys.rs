@@ -11,13 +11,15 @@ use crate::root;
 
 const PARSERS: &str = "server/config/src";
 const TABLE: &str = "server/config/src/keys";
-const USERS: [&str; 6] = [
+const USERS: [&str; 8] = [
     "server/broker/src",
     "server/config/src",
     "server/quorum/src",
     "server/replication/src",
     "server/millstream/src",
     "server/metadata/src",
+    "server/network/src",
+    "server/tls/src",
 ];
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {

@@ -62,7 +62,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, context: &RequestContext, request: &D
         ..Default::default()
     };
     if request.unknown_tagged_fields.get(FORWARDING_KEY_TAG).is_some()
-        && authorizer.allows(caller, Operation::ClusterAction, Resource::Cluster)
+        && authorizer.grants(caller, Operation::ClusterAction, Resource::Cluster)
     {
         let keys = ForwardingKeys::derive(&broker.forwarding_secret, broker.clock().monotonic().since_start());
         response

@@ -30,12 +30,14 @@ pub(crate) fn handle(
     request: &DescribeTopicPartitionsRequest,
 ) -> Answer {
     let view = broker.view();
-    let is_visible = |name: &str| {
-        broker
-            .authorizer()
-            .allows(&context.caller, Operation::Describe, Resource::Topic(name))
+    let (authorizer, caller) = (broker.authorizer(), &context.caller);
+    let is_visible = |name: &str| match request.topics.is_empty() {
+        true => authorizer.allows(caller, Operation::Describe, Resource::Topic(name)),
+        false => authorizer
+            .check(caller, Operation::Describe, Resource::Topic(name))
+            .is_ok(),
     };
-    let operations = |name: &str| broker.authorizer().operations(&context.caller, Resource::Topic(name));
+    let operations = |name: &str| authorizer.operations(caller, Resource::Topic(name));
     let names: BTreeSet<Text> = if request.topics.is_empty() {
         view.image
             .topics

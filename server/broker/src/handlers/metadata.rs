@@ -54,17 +54,14 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     let mut missing = Vec::new();
     let may_create = version < FIRST_WITH_AUTO_CREATION_FLAG || request.allow_auto_topic_creation;
     let creates = may_create && broker.settings().auto_create_topics;
-    let may = |operation, name: &str| {
-        broker
-            .authorizer()
-            .allows(&context.caller, operation, Resource::Topic(name))
-    };
+    let (authorizer, caller) = (broker.authorizer(), &context.caller);
+    let may = |operation, name: &str| authorizer.check(caller, operation, Resource::Topic(name)).is_ok();
     if all {
         let visible = view
             .image
             .topics
             .iter()
-            .filter(|it| may(Operation::Describe, it.name.as_str()));
+            .filter(|it| authorizer.allows(caller, Operation::Describe, Resource::Topic(it.name.as_str())));
         topics.extend(visible.map(|topic| render_topic(&view, context, topic)));
     } else {
         let mut seen = BTreeSet::new();

@@ -1,12 +1,14 @@
 //! Sends one Fetch request to a leader and splits the response by partition.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
-use model::{Arrivals, LeaderEpoch, Offset, TopicName, TopicPartition};
+use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, PartitionData};
 use protocol::{Request, Text};
+use tokio::time::sleep;
 
 use super::{FetchLimits, Isolation};
 use crate::admin::answer_of;
@@ -18,6 +20,8 @@ const NO_REPLICA: i32 = -1;
 /// A fetch outside any session (KIP-227).
 const NO_SESSION_ID: i32 = 0;
 const NO_SESSION_EPOCH: i32 = -1;
+/// Others who share the quota may use it up each time.
+const THROTTLED_ATTEMPTS_MAX: usize = 100;
 
 /// The fetch parameters for one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,10 +75,23 @@ impl Client {
         if limits.wants_arrivals {
             request.unknown_tagged_fields.push(Arrivals::TAG, Bytes::new());
         }
-        let response = self.call(context, target, Request::from(request)).await?;
-        let response = answer_of!(response, Fetch);
-        Error::check(response.error_code, None, || "fetching".to_owned())?;
-        Ok(answers(response, &topics, limits.isolation))
+        // A broker leaves out all partitions while the caller is over its quota. That says nothing about their records.
+        for _ in 0..THROTTLED_ATTEMPTS_MAX {
+            let response = self
+                .call(context, target.clone(), Request::from(request.clone()))
+                .await?;
+            let response = answer_of!(response, Fetch);
+            Error::check(response.error_code, None, || "fetching".to_owned())?;
+            match u64::try_from(response.throttle_time_ms) {
+                Ok(millis @ 1..) if response.responses.is_empty() => sleep(Duration::from_millis(millis)).await,
+                _ => return Ok(answers(response, &topics, limits.isolation)),
+            }
+        }
+        Err(Error::refused(
+            ErrorCode::ThrottlingQuotaExceeded.code(),
+            None,
+            "fetching",
+        ))
     }
 }
 

@@ -18,6 +18,11 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
             "When a record is acknowledged: after every in-sync replica has synced it to disk (fsync), or has it in \
              memory (replicated).",
         ),
+    string("millstream.authorizer.mode")
+        .default("enforce")
+        .check(Check::OneOf(&["enforce", "audit"]))
+        .in_effect()
+        .doc("What the authorizer does with a request that the ACLs do not allow: refuse it (enforce), or record and allow it (audit)."),
     password("millstream.bootstrap.scram").in_effect().doc(
         "The first users of a new cluster, such as SCRAM-SHA-512=[name=admin,password=SECRET]. Separate users with a \
          semicolon. It applies only when the cluster is founded.",

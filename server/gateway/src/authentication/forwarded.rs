@@ -8,8 +8,8 @@ use axum::http::{HeaderName, HeaderValue};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use client::CallContext;
-use security::Principal;
 use security::scram::{Algorithm, is_equal};
+use security::{Interface, Principal};
 
 /// `CLAIM.SIGNATURE`, both in base64. The claim is the body's length and digest, an address and a principal, with spaces between.
 pub(crate) const CALLER: HeaderName = HeaderName::from_static("x-millstream-caller");
@@ -50,7 +50,7 @@ pub(crate) fn verify(key: &[u8], head: &Parts) -> Option<Claim> {
     let mut words = text.splitn(4, ' ');
     let (body_bytes, digest, address) = (words.next()?, words.next()?, words.next()?);
     Some(Claim {
-        caller: CallContext::new(Principal::parse(words.next()?)?, address.parse().ok()?),
+        caller: CallContext::new(Principal::parse(words.next()?)?, address.parse().ok()?).via(Interface::Http),
         body_bytes: body_bytes.parse().ok()?,
         digest: digest.to_owned(),
     })

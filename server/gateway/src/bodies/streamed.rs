@@ -4,8 +4,9 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use bytes::BytesMut;
+use client::Budget;
 use http_body_util::BodyExt;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::encoding::{ContentEncoding, utf8_text};
 use super::{BodyMemory, timed_out, unsupported};
@@ -26,6 +27,8 @@ pub(crate) struct StreamedBody {
     memory: BodyMemory,
     /// When the record that is arriving must be complete.
     deadline: Option<Instant>,
+    /// The quota that the body is charged to.
+    budget: Option<Budget>,
 }
 
 impl StreamedBody {
@@ -36,6 +39,7 @@ impl StreamedBody {
         }
         let mut streamed = StreamedBody {
             bytes: BytesMut::new(),
+            budget: request.extensions().get().cloned(),
             body: request.into_body(),
             end: None,
             gateway: gateway.clone(),
@@ -71,6 +75,9 @@ impl StreamedBody {
         if let Some(end) = &self.end {
             return end.clone();
         }
+        if self.deadline.is_none() {
+            self.await_quota().await;
+        }
         let limits = &self.gateway.limits;
         if self.bytes.len() > limits.body_bytes_max {
             let detail = format!("a record is larger than the limit of {} bytes", limits.body_bytes_max);
@@ -92,6 +99,7 @@ impl StreamedBody {
     /// Fills the buffer. Cancel safe.
     pub(crate) async fn read_ahead(&mut self) {
         while self.end.is_none() && self.bytes.len() < READ_AHEAD_BYTES {
+            self.await_quota().await;
             self.read_piece().await;
         }
     }
@@ -99,6 +107,12 @@ impl StreamedBody {
     pub(crate) async fn discard(mut self) {
         drop((self.bytes, self.memory));
         while self.end.is_none() && matches!(self.body.frame().await, Some(Ok(_))) {}
+    }
+
+    async fn await_quota(&mut self) {
+        if let Some(delay) = self.budget.as_ref().map(Budget::delay).filter(|it| !it.is_zero()) {
+            sleep(delay).await;
+        }
     }
 
     async fn read_piece(&mut self) {

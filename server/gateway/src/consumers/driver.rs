@@ -287,8 +287,12 @@ impl Driver<'_> {
     async fn matching(&self, pattern: &Pattern, counts: &PartitionCounts) -> BTreeSet<TopicName> {
         let (pattern, counts) = (pattern.clone(), counts.clone());
         let (client, context) = (self.consumer.client.clone(), self.consumer.context.clone());
-        let is_wanted =
-            move |it: &&TopicName| pattern.matches(it) && client.authorize(&context, Operation::Describe, it).is_ok();
+        let is_wanted = move |it: &&TopicName| {
+            pattern.matches(it)
+                && client
+                    .authorizer()
+                    .allows(&context, Operation::Describe, security::Resource::Topic(it.as_str()))
+        };
         let select = move || counts.keys().filter(is_wanted).cloned().gather();
         tokio::task::spawn_blocking(select).await.unwrap_or_default()
     }

@@ -53,7 +53,7 @@ pub(crate) struct Peers {
     cluster_id: Arc<OnceCell<String>>,
     with_tls: Connector,
     /// Whether the receiver must know who has called.
-    names_callers: bool,
+    pub(crate) names_callers: bool,
     cache: Arc<Mutex<Cache>>,
 }
 

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::extract::{FromRequestParts, MatchedPath, RawPathParams, Request, State};
 use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -17,12 +18,17 @@ use futures_util::stream::unfold;
 use plugin::ProcessorName;
 use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::running::ProcessorStatus;
-use security::{Denial, Operation, Resource};
+use security::{Operation, Resource};
+use serde_json::json;
 use tokio::time::timeout;
 
+use super::forwarding::names_consumer;
 use super::parameters::Caller;
+use super::quotas;
 use super::stream::error_event;
 use crate::authentication::Proof;
+use crate::authentication::forwarded::CALLER;
+use crate::consumers::FORWARDED_TO;
 use crate::gateway::{Gateway, Shared};
 use crate::guard;
 use crate::problem::Problem;
@@ -67,12 +73,13 @@ pub(super) async fn admit(
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
         let path = path.map_err(|rejection| Problem::invalid(format!("invalid path: {}", rejection.body_text())))?;
         let checked = pass.insert(Arc::new(Pass {
-            caller,
+            caller: caller.clone(),
             proof,
             rule,
             path,
         }));
         checked.check(&gateway)?;
+        record_change(&gateway, &caller, rule, &head);
         let body = match body.is_end_stream() {
             true => body,
             false => checked.clone().guard_pieces(gateway.clone(), body),
@@ -88,7 +95,14 @@ pub(super) async fn admit(
         let detail = "this node is a worker, which does not manage the cluster beside it; use Apache Kafka's own tools";
         return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, "not_a_broker", detail));
     }
-    let response = next.run(request).await;
+    let response = match gateway
+        .client
+        .quotas()
+        .filter(|_| rule != Rule::Open && !gateway.is_forwarded(&request))
+    {
+        Some(quotas) => Box::pin(quotas::run_within(quotas, &caller, request, next)).await,
+        None => next.run(request).await,
+    };
     let Some(pass) = pass else { return Ok(response) };
     let kind = response.headers().get(CONTENT_TYPE);
     Ok(if kind.is_some_and(|it| it == "text/event-stream") {
@@ -98,6 +112,23 @@ pub(super) async fn admit(
     } else {
         response
     })
+}
+
+/// Records a change of a processor, a pipeline or a module. Other changes are recorded as the Kafka requests behind them.
+fn record_change(gateway: &Shared, caller: &CallContext, rule: Rule, head: &Parts) {
+    let is_own = matches!(
+        rule,
+        Rule::Processor(_) | Rule::Pipeline(_) | Rule::Modules(_) | Rule::TopicPlugins
+    );
+    let is_trial = head.method == Method::POST && head.uri.path().ends_with("/test");
+    if is_own && !head.method.is_safe() && !is_trial {
+        let (operation, query) = (format!("{} {}", head.method, head.uri.path()), head.uri.query());
+        let detail = query.map(|query| json!({ "query": query })).into();
+        gateway
+            .client
+            .authorizer()
+            .record_change(caller, &operation, Resource::Cluster, detail);
+    }
 }
 
 /// What has admitted a request.
@@ -119,9 +150,9 @@ impl Pass {
                 .find(|(name, _)| *name == wanted)
                 .map_or("", |(_, value)| value)
         };
-        Ok(gateway
-            .check(&self.caller, self.rule, &named)
-            .map_err(client::Error::from)?)
+        let check =
+            |operation, resource: Resource<'_>| gateway.client.authorizer().check(&self.caller, operation, resource);
+        Ok(gateway.judge(self.rule, &named, &check).map_err(client::Error::from)?)
     }
 
     /// Breaks off an upload or a download when the caller's right or login ends.
@@ -154,7 +185,19 @@ impl Pass {
 impl Shared {
     /// Whether the caller passes `rule` for the resource of this name.
     pub(super) fn allows(&self, caller: &CallContext, rule: Rule, name: &str) -> bool {
-        self.client.authorizer().allows_all(caller) || self.check(caller, rule, &|_| name).is_ok()
+        let authorizer = self.client.authorizer();
+        let allows =
+            |operation, resource: Resource<'_>| authorizer.allows(caller, operation, resource).then_some(()).ok_or(());
+        authorizer.allows_all(caller) || self.judge(rule, &|_| name, &allows).is_ok()
+    }
+
+    /// Whether another node has charged the request already. Without logins, nodes sign nothing.
+    fn is_forwarded(&self, request: &Request) -> bool {
+        let (headers, route) = (request.headers(), request.extensions().get::<MatchedPath>());
+        match self.consumers.peers.names_callers {
+            true => headers.contains_key(CALLER),
+            false => headers.contains_key(FORWARDED_TO) && route.is_some_and(|it| names_consumer(it.as_str())),
+        }
     }
 
     /// The reasons in a status can quote records.
@@ -164,26 +207,28 @@ impl Shared {
         }
     }
 
-    /// `named` returns a parameter of the path.
-    fn check<'a>(&self, caller: &CallContext, rule: Rule, named: &dyn Fn(&str) -> &'a str) -> Result<(), Denial> {
-        let authorizer = self.client.authorizer();
-        let on_topic = |operation, name: &str| authorizer.check(caller, operation, Resource::Topic(name));
+    /// Calls `check` for each right that the rule needs. `named` returns a parameter of the path.
+    fn judge<'a, E>(
+        &self,
+        rule: Rule,
+        named: &dyn Fn(&str) -> &'a str,
+        check: &dyn Fn(Operation, Resource<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let on_topic = |operation, name: &str| check(operation, Resource::Topic(name));
         match rule {
             Rule::Open | Rule::Filtered | Rule::InBody => Ok(()),
-            Rule::Cluster(operation) => authorizer.check(caller, operation, Resource::Cluster),
+            Rule::Cluster(operation) => check(operation, Resource::Cluster),
             Rule::Topic(operation) => on_topic(operation, named("topic")),
-            Rule::Group(operation) => authorizer.check(caller, operation, Resource::Group(named("group"))),
-            Rule::Transaction(operation) => {
-                authorizer.check(caller, operation, Resource::TransactionalId(named("transactional_id")))
-            }
+            Rule::Group(operation) => check(operation, Resource::Group(named("group"))),
+            Rule::Transaction(operation) => check(operation, Resource::TransactionalId(named("transactional_id"))),
             Rule::Processor(operation) => on_topic(operation, &format!("{}{CHANGELOG_SUFFIX}", named("name"))),
             Rule::Pipeline(operation) => on_topic(operation, &format!("{}.", named("name"))),
-            Rule::Modules(operation) => authorizer.check(caller, operation, Resource::Modules),
+            Rule::Modules(operation) => check(operation, Resource::Modules),
             Rule::TopicPlugins => [Operation::AlterConfigs, Operation::Read, Operation::Write]
                 .into_iter()
                 .try_for_each(|operation| on_topic(operation, named("topic"))),
             Rule::ProcessorRecords => {
-                self.check(caller, Rule::Processor(Operation::Describe), named)?;
+                self.judge(Rule::Processor(Operation::Describe), named, check)?;
                 let found = ProcessorName::new(named("name"))
                     .ok()
                     .and_then(|name| self.plugins.processor(&name));

@@ -38,7 +38,7 @@ struct InternalTopic {
     default_configs: &'static [(&'static str, Source)],
 }
 
-static INTERNAL_TOPICS: [InternalTopic; 8] = [
+static INTERNAL_TOPICS: [InternalTopic; 9] = [
     InternalTopic {
         name: "__consumer_offsets",
         partitions: Source::BrokerKey("offsets.topic.num.partitions"),
@@ -96,6 +96,17 @@ static INTERNAL_TOPICS: [InternalTopic; 8] = [
             ("retention.bytes", Source::Fixed("-1")),
             ("retention.ms", Source::Fixed("3600000")),
             ("segment.ms", Source::Fixed("3600000")),
+        ],
+    },
+    InternalTopic {
+        name: security::audit::AUDIT_TOPIC,
+        partitions: Source::Fixed("1"),
+        replication_factor_key: "offsets.topic.replication.factor",
+        cleanup_policy: "delete",
+        default_configs: &[
+            ("retention.bytes", Source::Fixed("10737418240")),
+            ("retention.ms", Source::Fixed("2592000000")),
+            ("segment.ms", Source::Fixed("86400000")),
         ],
     },
 ];

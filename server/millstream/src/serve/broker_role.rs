@@ -19,6 +19,7 @@ use tracing::error;
 use super::file_limit;
 use super::http::{self, Http};
 use super::running_listeners::RunningListeners;
+use crate::audit::{self, AuditWriter};
 use crate::config::NodeConfig;
 use crate::controller_channel::QuorumChannel;
 use crate::dynamic_configs::DynamicConfigs;
@@ -48,6 +49,7 @@ pub(super) struct Prepared {
 pub(super) struct BrokerRole {
     pub(super) broker: RunningBroker,
     processors: Runtime,
+    audit: Option<AuditWriter>,
     open: RunningListeners,
 }
 
@@ -131,10 +133,21 @@ impl BrokerRole {
             .workers()
             .attach_plugins(processors.plugins().write_rules(), faults);
         let of_node = figures::of(broker.workers(), quorum, http.kafka.clone());
+        let audit = prepared
+            .authorizer
+            .audit()
+            .map(|it| AuditWriter::start(it.clone(), Some(client.clone())));
+        let limited = client.clone();
         http.open(GatewayParts {
             client,
             plugins: processors.plugins(),
-            figures: Arc::new(move || of_node().into_iter().chain(protection.figures()).collect()),
+            figures: Arc::new(move || {
+                of_node()
+                    .into_iter()
+                    .chain(protection.figures())
+                    .chain(figures::quotas(&limited))
+                    .collect()
+            }),
             compaction: figures::compaction(broker.workers()),
             build: http::build(),
             readiness: http.readiness.subscribe(),
@@ -149,6 +162,7 @@ impl BrokerRole {
         BrokerRole {
             broker,
             processors,
+            audit,
             open,
         }
     }
@@ -156,8 +170,14 @@ impl BrokerRole {
     /// Leaves the cluster and closes the logs. Returns the broker epoch.
     pub(super) async fn stop(mut self, http: &mut Http) -> anyhow::Result<i64> {
         self.processors.stop().await;
+        // After the broker has left, its own write could find no leader.
+        let audit = match self.audit {
+            Some(writer) => Some(writer.stop().await),
+            None => None,
+        };
         self.broker.leave().await;
         tokio::join!(self.open.close(), http.close());
+        audit.iter().for_each(|it| audit::log_rest(it));
         let closed = self.broker.stop().await;
         if closed.is_err() {
             error!("the logs were not closed cleanly; they will be recovered at the next startup");

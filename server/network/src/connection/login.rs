@@ -15,6 +15,7 @@ use model::ErrorCode;
 use protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use protocol::{ApiKey, Request, Response, Text};
+use security::Interface;
 use tokio::time::{sleep, timeout};
 
 use super::{Connection, ConnectionError, Decoded};
@@ -106,6 +107,7 @@ impl<N: Dispatch> Connection<N> {
         let (mechanism, mut exchange) = (served.mechanism, Exchange::First(served.mechanism));
         loop {
             let (asked, message) = self.next_message(has_headers).await?;
+            let user = self.gate.claimed_user(&settings, &exchange, &message);
             let stepped = match self.gate.step(&settings, exchange, &message).await {
                 Ok((_, Step::Done { principal, .. }))
                     if matches!(self.session, Session::Open { .. }) && principal != self.caller.principal =>
@@ -117,13 +119,10 @@ impl<N: Dispatch> Connection<N> {
             let (reply, step) = match stepped {
                 Ok(stepped) => stepped,
                 Err(cause) => {
-                    return self
-                        .refuse_login(
-                            asked,
-                            format!("the login with {} failed: {cause}", mechanism.name()),
-                            &settings,
-                        )
-                        .await;
+                    let reason = format!("the login with {} failed: {cause}", mechanism.name());
+                    let (authorizer, address) = (self.node.authorizer(), self.caller.address.ip());
+                    authorizer.record_failed_login(Interface::Kafka, address, user.as_deref(), &reason);
+                    return self.refuse_login(asked, reason, &settings).await;
                 }
             };
             let (principal, lifetime) = match step {

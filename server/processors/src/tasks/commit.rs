@@ -15,6 +15,7 @@ use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
 use plugin::running::TaskPhase;
 use plugin::{Header, Window};
+use security::quotas::QuotaKind;
 use streams::emit::window_headers;
 use streams::task::STAGE_HEADER;
 use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
@@ -46,6 +47,15 @@ impl Job {
             refusals,
             progress,
         } = delivery;
+        if let Some(budget) = self.budget(QuotaKind::ProducedBytes) {
+            budget.charge(
+                results
+                    .iter()
+                    .flat_map(|it| it.key.iter().chain(&it.value))
+                    .map(|it| it.len())
+                    .sum(),
+            );
+        }
         self.stage.sample(&results);
         let sender = self.sender();
         let mut letters: Vec<ProduceRecord> = dead_letters.iter().map(|letter| sender.letter(letter)).collect();

@@ -14,6 +14,7 @@ use model::causes::describe;
 use model::{LeaderEpoch, Monotonic, Offset, TopicPartition};
 use plugin::logs::Level;
 use plugin::operation::TimeSource;
+use security::quotas::QuotaKind;
 use streams::Task;
 use tracing::warn;
 
@@ -231,6 +232,9 @@ impl Job {
                 arrivals,
                 ..
             }) => {
+                if let Some(budget) = self.budget(QuotaKind::FetchedBytes) {
+                    budget.charge(records.iter().map(|it| it.size_bytes()).sum());
+                }
                 readers[input].steps.add_arrivals(&arrivals);
                 readers[input].epoch = epoch;
                 readers[input].awaited.get_or_insert(high_watermark);

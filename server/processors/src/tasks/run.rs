@@ -18,6 +18,7 @@ use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
 use security::Operation;
+use security::quotas::QuotaKind;
 use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -112,6 +113,7 @@ pub(super) struct Job {
     pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
+    pub(super) has_warned_of_quota: bool,
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
 }
@@ -235,9 +237,10 @@ impl Job {
                 task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
             }
-            task = match self.is_ahead() {
-                true => self.hold(task, &mut size).await?,
-                false => self.read_and_process(task, &mut inputs, &mut size).await?,
+            let held = self.is_ahead().then_some(HOLD_INTERVAL).or_else(|| self.throttle());
+            task = match held {
+                Some(wait) => self.hold(task, wait.min(HOLD_INTERVAL), &mut size).await?,
+                None => self.read_and_process(task, &mut inputs, &mut size).await?,
             };
             // With a backlog, a read never waits. Steps and queries then take turns.
             if let Some(query) = self.entry.queries.waiting() {
@@ -258,9 +261,15 @@ impl Job {
             .inputs()
             .chain(self.deployment.lookup_topics())
             .chain([changelog]);
+        let dead_letters = self.name.dead_letter_topic();
+        let written = self
+            .deployment
+            .written_topics()
+            .map(|(_, topic)| topic)
+            .chain([changelog, &dead_letters]);
         let mut rights = read
             .map(|topic| (Operation::Read, topic))
-            .chain([(Operation::Write, changelog)]);
+            .chain(written.map(|topic| (Operation::Write, topic)));
         let allowed = rights.try_for_each(|(operation, topic)| client.authorize(&self.owner, operation, topic));
         allowed.map_err(|error| Halt::Again(describe(&error)))
     }
@@ -309,12 +318,13 @@ impl Job {
         }
     }
 
-    /// Waits a little for the readers of the task's repartition topic. They must get all that it has written.
-    async fn hold(&mut self, mut task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+    /// Waits a little for a quota, or for the readers of the task's repartition topic. They must get all that it has written.
+    async fn hold(&mut self, mut task: Task, wait: Duration, size: &mut StepSize) -> Result<Task, Halt> {
         if !task.is_committed() {
             task = self.advance(task, Call::Commit, size).await?;
         }
-        sleep(HOLD_INTERVAL).await;
+        sleep(wait).await;
+        self.check_rights()?;
         Ok(task)
     }
 
@@ -434,6 +444,9 @@ impl Job {
             (task, call, effects, start.elapsed())
         });
         let (task, call, effects, elapsed) = called.await?;
+        if let Some(budget) = self.budget(QuotaKind::RequestTime) {
+            budget.charge_time(elapsed);
+        }
         match &call {
             _ if task.calls().traps > traps => size.reset(),
             Call::Rows(steps) if before < task.counters().processed => {

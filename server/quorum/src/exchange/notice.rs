@@ -11,7 +11,7 @@ use model::{BrokerId, TopicPartition};
 pub enum Notice {
     #[error("{0} access control entries are kept, but only nodes with authorizer.class.name enforce them")]
     Acls(usize),
-    #[error("quotas of {0} entities are kept but not applied")]
+    #[error("quotas of {0} entities are kept and apply, also to HTTP requests and processors")]
     ClientQuotas(usize),
     #[error("{0} SCRAM credentials are kept, and work on listeners that have SASL")]
     ScramCredentials(usize),

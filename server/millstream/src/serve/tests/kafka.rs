@@ -92,6 +92,7 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
         ApiKey::CreateAcls => Request::CreateAcls(new!(create_acls_request::CreateAclsRequest { creations: one() })),
         ApiKey::DeleteAcls => Request::DeleteAcls(new!(delete_acls_request::DeleteAclsRequest { filters: one() })),
         ApiKey::AlterUserScramCredentials => Request::AlterUserScramCredentials(new!(alter_user_scram_credentials_request::AlterUserScramCredentialsRequest { deletions: one() })),
+        ApiKey::AlterClientQuotas => Request::AlterClientQuotas(new!(alter_client_quotas_request::AlterClientQuotasRequest { entries: one() })),
         ApiKey::DescribeAcls => Request::DescribeAcls(Default::default()),
         ApiKey::DescribeUserScramCredentials => Request::DescribeUserScramCredentials(Default::default()),
         ApiKey::DescribeClientQuotas => Request::DescribeClientQuotas(Default::default()),

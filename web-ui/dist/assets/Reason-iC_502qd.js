@@ -1,1 +1,0 @@
-import{An as e,Ht as t}from"./shared-CQjF6j6Z.js";import{l as n,n as r}from"./describe-CpEKF1m5.js";function i({text:i}){let[a]=e();return t(n(r(i),a))}export{i as t};
