@@ -20,6 +20,7 @@ use crate::{describe_quorum, envelope};
 mod api_versions;
 mod describe_cluster;
 mod describe_configs;
+mod leader_address;
 
 /// Dispatches the requests of the controller listener.
 pub struct ControllerDispatch {
@@ -103,6 +104,9 @@ impl ControllerDispatch {
 
     async fn decide(&self, context: &RequestContext, request: Request) -> Option<Response> {
         let mut response = self.handle.call(request, context.api_version).await.ok()?;
+        if !context.listener.eq_ignore_ascii_case(&self.handle.options.listener) {
+            leader_address::translate(&mut response, &self.handle.image(), &context.listener);
+        }
         self.authorizer
             .filter(&context.caller, &mut response, &|id| self.topic_name(id));
         Some(response)
