@@ -106,8 +106,19 @@ def security(_):
             assert "unauthenticated" in shell.run("curl --cacert secure/ca.pem https://localhost:8080/metrics", code=22)
             passed("a consumer reads over Kafka and HTTPS, and cannot write")
 
-            page.run("allow shop")
-            password = shell.run("millstream user set shop").strip()
+            page.run("quota set")
+            assert "1048576" in shell.run("millstream quota list")
+            # The node writes its events a moment later.
+            events = page.take("__millstream_audit")
+            shell.run(f"for _ in $(seq 300); do {events} | grep AlterClientQuotas && break; sleep 0.1; done")
+            assert '"result":"denied"' in shell.run(events)
+            page.run("acl suggest")
+            assert (shell.directory / "acls.sh").read_text() == ""
+            passed("the audit log has a denial, which `acl suggest` does not offer to allow")
+
+            for text in ("user set shop", "allow shop"):
+                page.run(text)
+            password = (shell.directory / "shop.password").read_text().strip()
             settings = settings.replace("billing", "shop").replace("PASSWORD", password)
             (shell.directory / "shop.properties").write_text(settings)
             (shell.directory / "shop.yaml").write_text(SHOP_PIPELINE)
