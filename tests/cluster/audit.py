@@ -6,7 +6,7 @@ import shlex
 
 from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, Producer, TopicPartition
-from steps.scenario import equal, scenario
+from steps.scenario import contains, equal, scenario
 from steps.security import Secured, User, consume, produce, refusal
 
 DENIED = "TOPIC_AUTHORIZATION_FAILED"
@@ -51,6 +51,7 @@ def the_audit_log_has_logins_denials_and_changes_but_no_secret(cluster, _admin):
     await_event(api, event="change", principal="User:admin", detail={"user": "shop", "password": "set"})
     await_event(api, event="change", principal="User:shop", operation="PUT /api/v1/processors/copy")
     await_event(api, principal="User:shop", interface="processor", operation="Read", resource="orders")
+    contains(first.https(secured.admin).request("GET", "/metrics")[1], "millstream_audit_events_dropped_total 0")
     # A node that stops writes its last events first.
     third.https(shop).api("DELETE", "processors/copy")
     third.stop()
