@@ -292,7 +292,7 @@ impl<D: Disk> Driver<D> {
     /// Publishes the node's status and carries out its outputs.
     fn flush(&mut self) {
         let (status, outputs) = (Status::of(&self.node), self.node.take_outputs());
-        // The rights come first, so that whoever sees the image or the status is judged by them.
+        // The rights come first, so that they already apply when the image or the status is seen.
         let committed = outputs.iter().rev().find_map(|output| match output {
             Output::Committed(_, image) => Some(image.clone()),
             _ => None,
