@@ -188,7 +188,7 @@ impl Aggregator {
         }
         let value = match evaluate(&field.root, record, &results, budget) {
             // As in SQL, a calculation with the average of no values is null.
-            Err(error) if error.cause == Cause::Null => Value::Null,
+            Err(error) if error.cause() == Cause::Null => Value::Null,
             other => other?,
         };
         json_of(&value, Style::Original, budget)

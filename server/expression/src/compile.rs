@@ -346,7 +346,7 @@ impl Compiler<'_> {
         match result {
             Ok(value) => (node.operation, node.operands) = (Operation::Constant(value), Vec::new()),
             Err(_) if self.place == Place::Search || self.constants.is_spent() => {}
-            Err(error) => return Err(self.error(error.text)),
+            Err(error) => return Err(self.error(error.to_string())),
         }
         Ok(node)
     }

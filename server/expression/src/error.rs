@@ -11,13 +11,10 @@ pub struct CompileError {
     pub message: String,
 }
 
-/// Why an expression has no result for a record.
+/// Why an expression has no result for a record. It is boxed, because each part of an expression returns a result with room for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct Error {
-    pub(crate) cause: Cause,
-    pub(crate) text: String,
-}
+#[error("{}", .0.1)]
+pub struct Error(Box<(Cause, String)>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
@@ -33,13 +30,16 @@ impl Error {
     }
 
     pub(crate) fn of(cause: Cause, text: impl Into<String>) -> Self {
-        let text = text.into();
-        Error { cause, text }
+        Error(Box::new((cause, text.into())))
+    }
+
+    pub(crate) fn cause(&self) -> Cause {
+        self.0.0
     }
 
     /// Names the expression that has failed.
     pub(crate) fn within(self, source: &str) -> Self {
-        Error::of(self.cause, format!("{}: {}", quoted(source.trim()), self.text))
+        Error::of(self.cause(), format!("{}: {self}", quoted(source.trim())))
     }
 }
 

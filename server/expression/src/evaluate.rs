@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::budget::{Budget, ITERATION_COST, too_costly};
+use crate::budget::{Budget, ITERATION_COST, VALUE_COST, too_costly};
 use crate::encode::plain_text;
 use crate::error::{Cause, Error, quoted};
 use crate::functions::{ARGUMENTS_MAX, Call, Run};
@@ -41,9 +41,19 @@ struct Evaluator<'a, 'b> {
 
 impl<'a> Evaluator<'a, '_> {
     fn value(&mut self, node: &'a Node) -> Result<Value<'a>, Error> {
+        let mut json = Json::NONE;
+        if matches!(node.operation, Operation::Field(..)) && self.find_json(node, &mut json) {
+            // Charging first lets the value be made where it is returned, without a copy.
+            self.budget.charge(VALUE_COST + json.scalar_bytes())?;
+            return Value::of_json(json);
+        }
+        self.computed(node)
+    }
+
+    #[inline(never)]
+    fn computed(&mut self, node: &'a Node) -> Result<Value<'a>, Error> {
         let operands = &node.operands[..];
         let value = match &node.operation {
-            Operation::Field(..) if let Some(json) = self.json_at(node) => Value::of_json(json),
             Operation::Constant(value) => Ok(value.borrowed()),
             Operation::Variable(variable) => self.record.read(*variable, self.budget),
             Operation::Local(at) => Ok(self.locals[*at].clone()),
@@ -66,16 +76,19 @@ impl<'a> Evaluator<'a, '_> {
         Ok(value)
     }
 
-    /// Follows a path such as `value.order.total` without making a value of each part. `None` if that does not lead to JSON.
-    fn json_at(&self, node: &Node) -> Option<Json<'a>> {
-        match &node.operation {
-            Operation::Variable(Variable::Value) => self.record.value.json().ok()?,
-            Operation::Field(name, Access::Required | Access::Optional) => {
-                let object = self.json_at(&node.operands[0]).filter(|it| it.is_object())?;
-                object.field(name, self.budget).ok()?
+    /// Follows a path such as `value.order.total` without making a value of each part. False if that does not lead to JSON.
+    /// Returning `json` from each level would take longer than finding it.
+    fn find_json(&self, node: &Node, json: &mut Json<'a>) -> bool {
+        let found = match &node.operation {
+            Operation::Variable(Variable::Value) => self.record.value.json(),
+            Operation::Field(name, Access::Required | Access::Optional)
+                if self.find_json(&node.operands[0], json) && json.is_object() =>
+            {
+                json.field(name, self.budget)
             }
-            _ => None,
-        }
+            _ => return false,
+        };
+        found.ok().flatten().map(|found| *json = found).is_some()
     }
 
     fn aggregate(&self, at: usize) -> Value<'a> {
@@ -361,7 +374,7 @@ fn null(node: &Node) -> Error {
 #[cold]
 fn name_null(error: Error, operands: &[Node], values: &[Value<'_>]) -> Error {
     match operands.iter().zip(values).find(|(_, value)| value.is_null()) {
-        Some((operand, _)) if error.cause == Cause::Null => null(operand),
+        Some((operand, _)) if error.cause() == Cause::Null => null(operand),
         _ => error,
     }
 }

@@ -62,8 +62,8 @@ impl Filter {
             Ok(Value::Bool(matches)) => Ok(matches),
             Ok(other) => Err(format!("the filter returns {}, not true or false", other.described()).into()),
             Err(error) => Err(FilterError {
-                is_absent_field: error.cause != Cause::Other,
-                text: error.text,
+                is_absent_field: error.cause() != Cause::Other,
+                text: error.to_string(),
             }),
         }
     }

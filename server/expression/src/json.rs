@@ -87,6 +87,18 @@ pub(crate) struct Json<'a> {
 }
 
 impl<'a> Json<'a> {
+    /// A place for a value that is yet to be found. It must not be read.
+    pub(crate) const NONE: Self = Json {
+        bytes: &[],
+        tokens: &[],
+    };
+
+    /// The length of the value as it is written, or 0 if it has other values inside.
+    #[inline]
+    pub(crate) fn scalar_bytes(self) -> usize {
+        if self.tokens.len() == 1 { self.raw().len() } else { 0 }
+    }
+
     /// The value as it is written.
     #[inline]
     pub(crate) fn raw(self) -> &'a [u8] {
@@ -125,7 +137,7 @@ impl<'a> Json<'a> {
     }
 
     /// Of an object's fields with this name, the last counts.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn field(self, name: &str, budget: &Budget) -> Result<Option<Json<'a>>, Error> {
         let (mut found, mut cost) = (None, 0);
         for field in self.children() {

@@ -89,6 +89,7 @@ impl Number {
     }
 
     /// Reads JSON's numbers, and also `+1`, `007` and `.5`.
+    #[inline]
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let (is_negative, text) = match text {
             [b'-', rest @ ..] => (true, rest),

@@ -127,6 +127,7 @@ impl Batch {
 
     /// # Panics
     /// If there is no such row.
+    #[inline]
     #[must_use]
     pub fn row(&self, index: usize) -> Row<'_> {
         assert!(index < self.len(), "row {index} of a batch of {}", self.len());
@@ -199,22 +200,26 @@ impl<'a> Row<'a> {
         self.columns.input
     }
 
+    #[inline]
     #[must_use]
     pub fn offset(&self) -> Offset {
         Offset::new(self.columns.base_offset).plus(i64::from(self.columns.offset_deltas[self.index]))
     }
 
     /// The record's own timestamp; a hostile producer's may be negative.
+    #[inline]
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
         Timestamp::from_millis(self.columns.timestamps[self.index])
     }
 
+    #[inline]
     #[must_use]
     pub fn key(&self) -> Option<&'a [u8]> {
         columns::bytes_at(&self.columns.spans, 2 * self.index, &self.columns.arena)
     }
 
+    #[inline]
     #[must_use]
     pub fn value(&self) -> Option<&'a [u8]> {
         columns::bytes_at(&self.columns.spans, 2 * self.index + 1, &self.columns.arena)
@@ -233,6 +238,7 @@ impl<'a> Row<'a> {
     }
 
     /// Names and values, in order. Names are not validated as UTF-8.
+    #[inline]
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone + use<'a> {
         let columns = self.columns;
         let range = match columns.header_index.get(self.index..self.index + 2) {

@@ -164,6 +164,7 @@ pub(crate) fn check_headers(rows: usize, index: &[u32], spans: &[u32], arena: &[
 }
 
 /// The bytes of span `index`, or `None` if it is null or out of bounds.
+#[inline]
 pub(crate) fn bytes_at<'a>(spans: &[u32], index: usize, arena: &'a [u8]) -> Option<&'a [u8]> {
     let (start, end) = edges(spans, index)?;
     arena.get(start..end)
@@ -175,6 +176,7 @@ pub(crate) fn share_at(spans: &[u32], index: usize, arena: &Bytes) -> Option<Byt
     (end <= arena.len()).then(|| arena.slice(start..end))
 }
 
+#[inline]
 fn edges(spans: &[u32], index: usize) -> Option<(usize, usize)> {
     let (position, length) = (*spans.get(2 * index)?, *spans.get(2 * index + 1)?);
     (length != NULL).then_some((position as usize, position as usize + length as usize))

@@ -84,8 +84,10 @@ impl RedriveTarget {
 
     /// Whether the record is a copy for another processor. A copy that was passed on to another topic is an ordinary
     /// record there.
+    #[inline]
     #[must_use]
     pub fn ignores(self, record: &Record) -> bool {
-        Self::of(record).is_some_and(|target| target.input == self.input && target != self)
+        !record.headers.is_empty()
+            && Self::of(record).is_some_and(|target| target.input == self.input && target != self)
     }
 }

@@ -21,6 +21,7 @@ mod ends;
 mod inputs;
 mod local_store;
 mod on_worker;
+mod pace;
 mod queries;
 mod quotas;
 mod restore;

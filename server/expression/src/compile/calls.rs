@@ -54,7 +54,7 @@ impl Compiler<'_> {
         if let Err(error) = self.check_arguments(function, &operands) {
             return match self.place {
                 Place::Search => Ok(Node::new(Operation::Fail(error), Vec::new(), text)),
-                _ => Err(self.error(error.text)),
+                _ => Err(self.error(error.to_string())),
             };
         }
         let operation = match function.body {

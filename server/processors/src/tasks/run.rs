@@ -220,7 +220,10 @@ impl Job {
         self.upstream = UpstreamWatch::default();
         self.follow_upstream(&mut task);
         self.learn_epochs(task.positions().to_vec()).await;
-        let mut size = StepSize::new(task.options().definition.folds_per_row());
+        let mut size = StepSize::new(
+            task.options().definition.folds_per_row(),
+            self.deployment.stage.as_ref(),
+        );
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.entry.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
@@ -247,6 +250,7 @@ impl Job {
                 task = self.commit_and_answer(task, query, &mut size).await?;
             }
             self.trim_input().await;
+            self.keep_pace(task.passed_time(), task.position(), size.rows()).await;
         }
     }
 

@@ -13,7 +13,7 @@ use model::{Monotonic, Offset, Timestamp, TopicName};
 use pipeline::run::Resources;
 use plugin::logs::Level;
 use plugin::running::{DeploymentError, TaskStatus};
-use plugin::stage::{LookupTable, Source, StageSteps, Writer};
+use plugin::stage::{LookupTable, Order, Source, StageSteps, Writer};
 use plugin::{Deployment, Digest, InstanceSettings, Module, ModuleError, Transform};
 use streams::{Definition, Plugin, ResultRow, Task};
 use tokio::time::timeout;
@@ -44,6 +44,10 @@ pub(super) struct StageRun {
     has_warned_of_trimming: bool,
     is_held: bool,
     judges_at: Monotonic,
+    /// Whether the readers of the output merge their writers by time.
+    is_merged_by_time: bool,
+    /// The time that the task had passed on before its last step, if it had a backlog.
+    paced_time: Option<Timestamp>,
     /// The number and the size of sampled results.
     sampled: (u64, u64),
 }
@@ -189,6 +193,11 @@ impl Job {
             let (deployments, output) = (&self.parts.deployments, &self.deployment.output);
             let mut processors = deployments.processors().into_iter().map(|it| it.deployed);
             let reader = processors.find(|it| it.deployment.input == *output && !writers(&it.deployment).is_empty());
+            let source = reader
+                .as_ref()
+                .and_then(|it| Some(&it.deployment.stage.as_ref()?.source));
+            self.stage.is_merged_by_time =
+                matches!(source, Some(Source::Repartition { order, .. }) if *order != Order::Arrival);
             let readers = reader.map(|it| deployments.tasks(&it)).unwrap_or_default();
             let (count, size_bytes) = self.stage.sampled;
             let record_bytes = RECORD_OVERHEAD_BYTES + size_bytes.checked_div(count).unwrap_or(0);
@@ -197,6 +206,25 @@ impl Job {
             self.entry.set_held(self.stage.is_held);
         }
         self.stage.is_held
+    }
+
+    /// Lets the other writers on this node catch up to where the task was before its last step. It has a backlog if more than
+    /// `step_rows` records wait.
+    pub(super) async fn keep_pace(&mut self, time: Option<Timestamp>, position: Offset, step_rows: usize) {
+        let Some(writer) = self.deployment.stage.as_ref().and_then(|stage| stage.writes_as) else {
+            return;
+        };
+        let has_backlog = self.entry.ends()[0].is_some_and(|end| end.since(position) > step_rows as i64);
+        let time = time.filter(|_| has_backlog && self.stage.is_merged_by_time);
+        let before = std::mem::replace(&mut self.stage.paced_time, time);
+        if time == before {
+            return;
+        }
+        let (pace, topic) = (&self.parts.pace, &self.deployment.output);
+        pace.note(&(topic.clone(), writer, self.partition()), time);
+        if let Some(before) = time.and(before) {
+            pace.wait_for(topic, before).await;
+        }
     }
 }
 

@@ -5,12 +5,16 @@
 
 use std::time::Duration;
 
+use plugin::stage::Stage;
+
 /// The smallest step, unless its rows would be added to more than `FOLDS_MIN` windows in total.
 const ROWS_MIN: usize = 1_024;
 const FOLDS_MIN: usize = 16_384;
 /// The largest step, likewise. The task's own limits for one call are the same.
 const ROWS_MAX: usize = 32_768;
 const FOLDS_MAX: usize = 65_536;
+/// The steps of a pipeline that have no state gain nothing from more. The readers of a repartition topic hold a few steps of each writer.
+const STAGE_ROWS_MAX: usize = 8_192;
 /// The times of a step below which it doubles and above which it halves. A plugin call may take 100 ms.
 const QUICK: Duration = Duration::from_millis(20);
 const SLOW: Duration = Duration::from_millis(50);
@@ -25,9 +29,11 @@ pub(super) struct StepSize {
 }
 
 impl StepSize {
-    pub(super) fn new(folds_per_row: usize) -> Self {
+    pub(super) fn new(folds_per_row: usize, stage: Option<&Stage>) -> Self {
+        let is_small = stage.is_some_and(|it| it.state.is_none() || it.writes_as.is_some());
+        let rows_max = if is_small { STAGE_ROWS_MAX } else { ROWS_MAX };
         let rows = |rows: usize, folds: usize| (folds / folds_per_row).clamp(1, rows);
-        let (min, max) = (rows(ROWS_MIN, FOLDS_MIN), rows(ROWS_MAX, FOLDS_MAX));
+        let (min, max) = (rows(ROWS_MIN, FOLDS_MIN), rows(rows_max, FOLDS_MAX));
         StepSize { rows: min, min, max }
     }
 

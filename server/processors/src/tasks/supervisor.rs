@@ -21,6 +21,7 @@ use super::board::{TaskBoard, TaskEntry};
 use super::changelog::{Ids, input_id};
 use super::ends::keep_ends_current;
 use super::local_store::{ChangelogEpoch, Stores};
+use super::pace::Pace;
 use super::run::{Command, Job, panic_text};
 use super::stage::StageRun;
 use super::tables::Tables;
@@ -54,6 +55,7 @@ pub(crate) struct TaskParts {
     pub(super) board: Arc<TaskBoard>,
     pub(super) stores: Arc<Stores>,
     pub(super) tables: Tables,
+    pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
 }
@@ -72,6 +74,7 @@ impl TaskParts {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         TaskParts {
             producer: Producer::new(client.clone(), context.clone(), producer_options()),
+            pace: Pace::default(),
             placement,
             committer,
             client,

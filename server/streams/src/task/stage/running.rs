@@ -65,6 +65,12 @@ impl Task {
         core.stage.as_deref().map(|stage| stage.progress(core.stream_time))
     }
 
+    /// The time that the writer of a repartition topic has reached. All its results with a lower carried time have been emitted.
+    #[must_use]
+    pub fn passed_time(&self) -> Option<Timestamp> {
+        self.core().stage.as_deref()?.outlet.as_ref()?.time
+    }
+
     /// Declares that the input will get no further record. Once it has been read, [`Task::on_idle`] closes all windows.
     pub(crate) fn end_input(&mut self) {
         let core = self.operator.core_mut();
