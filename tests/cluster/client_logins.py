@@ -9,10 +9,11 @@ import re
 import subprocess
 
 import server as harness
+from identity_provider import AUDIENCE, ISSUER, Issuer
 from security import PLAIN_MODULE, Listeners, new_authority, values
 from steps.java import Program
 from steps.scenario import equal, extended_scenario
-from steps.security import AUDIENCE, ISSUER, Authority, Issuer, User, run
+from steps.security import Authority, User, run
 
 CLIENTS = harness.TESTS / "clients"
 

@@ -9,6 +9,7 @@ import kafka
 import server as harness
 from cluster import COMBINED, WAIT_SECONDS, until, until_equal
 from confluent_kafka import KafkaError, Producer
+from identity_provider import AUDIENCE, ISSUER, Issuer, in_base64
 from kafka.net.sasl.oauth import AbstractTokenProvider
 from processors import at_once
 from steps import kafka_tools
@@ -16,34 +17,28 @@ from steps.errors import Refused
 from steps.load import client_config
 from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.security import (
-    AUDIENCE,
     HTTP_PORT,
-    ISSUER,
     KAFKA_PORT,
     KEY_PASSWORD,
     STORE_PASSWORD,
     Authority,
     Https,
-    Issuer,
     Secured,
     User,
     consume,
-    in_base64,
     produce,
     refusal,
     run,
     send,
 )
-from workers import apache_kafka
 
 DENIED = "TOPIC_AUTHORIZATION_FAILED"
 WRITES, READS = "--producer --topic orders", "--consumer --topic orders --group billing*"
 EVENTS = {"accept": "text/event-stream"}
 INSTANCE = {"name": "clerk", "format": "text", "auto.offset.reset": "earliest", "auto.commit.enable": "false"}
 POLL = {"topics": ["orders"], "limit": 1, "value_format": "text"}
-OPEN_ROUTE = re.compile(r"/|/openapi\.json|/(ui|docs|health)(/.*)?")
+OPEN_ROUTE = re.compile(r"/|/openapi\.json|/(ui|docs|health)(/.*)?|/api/v1/login(/.*)?")
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
-SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 
 
 def values(api, topic):
@@ -568,36 +563,3 @@ def kafkas_tools_work_with_the_generated_properties(cluster, _admin):
     secured.settle()
     equal([], json.loads(secured.run("acl list -o json")), "the ACLs")
     expect_refusal("SaslAuthenticationException", "acls", "--list", ada_file)
-
-
-@extended_scenario
-def a_worker_logs_in_to_apache_kafka(cluster, _admin):
-    authority, user, address = new_authority(cluster), User("worker"), f"127.0.0.1:{harness.claim_port()}"
-    port = harness.claim_port(2)
-    listeners = f"PLAINTEXT://127.0.0.1:{port},SASL_SSL://{address}"
-    settings = {
-        "listeners": f"{listeners},CONTROLLER://127.0.0.1:{port + 1}",
-        "advertised.listeners": listeners,
-        "controller.quorum.bootstrap.servers": f"127.0.0.1:{port + 1}",
-        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
-        "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config": SCRAM_MODULE + ";",
-        "ssl.keystore.type": "PKCS12",
-        "ssl.keystore.location": authority.pkcs12("node"),
-        "ssl.keystore.password": STORE_PASSWORD,
-    }
-    with apache_kafka(cluster, settings):
-        run(harness.binary(), "-b", f"127.0.0.1:{port}", "user", "set", user.name, "--password-stdin", text=user.password)
-        file = cluster.directory / "worker.properties"
-        login = {"security.protocol": "SASL_SSL", "ssl.ca.location": authority["ca.pem"], **user.sasl("SCRAM-SHA-512")}
-        file.write_text("".join(f"{key}={value}\n" for key, value in login.items()))
-        config = client_config(address, login)
-        Producer(config).list_topics(timeout=WAIT_SECONDS)
-        worker = cluster.add_worker(address)
-        command = worker.command()
-        worker.command = lambda: [*command, "--command-config", file]
-        worker.start()
-        worker.api("POST", "topics", {"name": "orders", "partitions": 1})
-        rekey = {"input": "orders", "output": "by-user", "rekey": {"field": "user"}, "from": "earliest"}
-        worker.api("PUT", "processors/rekey", rekey | {"guarantee": "exactly_once"})
-        equal(None, produce(config, "orders", '{"user":"ada"}'), "the producer's error")
-        equal(['{"user":"ada"}'], consume(config, "by-user", 1), "the output")

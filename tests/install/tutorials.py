@@ -91,7 +91,13 @@ def security(_):
             page.run("topic create")
             page.run("topic produce")
             assert shell.run("millstream topic consume orders --exit") == "hello\n"
-            passed("`security init` configures a node at which its super user writes and reads")
+            shell.run(f'kafka-console-producer.sh() {{ {REPOSITORY}/tests/peers/kafka/tool console-producer "$@"; }}')
+            page.run("kafka-console-producer.sh")
+            page.run("from-curl")
+            password = (shell.directory / "secure/admin.password").read_text().strip()
+            base = f"https://admin:{password}@localhost:8080"
+            usage.check_page("topics/orders/messages", "hello", "from-kafka", "from-curl", base=base)
+            passed("after `security init`, Kafka's producer and curl write records, and Chromium shows them")
 
             for text in ("user set", "allow billing"):
                 page.run(text)
@@ -105,6 +111,12 @@ def security(_):
             assert "hello" in page.run("curl")
             assert "unauthenticated" in shell.run("curl --cacert secure/ca.pem https://localhost:8080/metrics", code=22)
             passed("a consumer reads over Kafka and HTTPS, and cannot write")
+
+            page.run("token create")
+            assert '"orders"' in page.run("--oauth2-bearer")
+            assert "dashboard" in page.run("token list")
+            assert "hello" in shell.run("MILLSTREAM_TOKEN=$(cat dashboard.token) millstream topic search orders hello")
+            passed("a token reads its topic")
 
             page.run("quota set")
             assert "1048576" in shell.run("millstream quota list")

@@ -91,8 +91,8 @@ def check_records():
     assert [record["value"]["text"] for record in records("installed")] == VALUES
 
 
-def check_page(path, *texts):
-    run("node", REPOSITORY / "tests/install/page.mjs", "http://127.0.0.1:8080", path, *texts)
+def check_page(path, *texts, base="http://127.0.0.1:8080"):
+    run("node", REPOSITORY / "tests/install/page.mjs", base, path, *texts)
 
 
 def check_processor():

@@ -1,5 +1,6 @@
 // The routes and their query parameters. The code of a page other than the overview is loaded when it is needed.
 import { createRootRoute, createRoute, createRouter, lazyRouteComponent, redirect } from "@tanstack/react-router";
+import { accessSearch } from "./access/search";
 import { uiRoot } from "./base";
 import { brokersSearch } from "./brokers/search";
 import { groupSearch, groupsSearch, resetSearch } from "./groups/search";
@@ -186,6 +187,40 @@ const brokers = createRoute({
   validateSearch: brokersSearch,
   component: lazyRouteComponent(() => import("./brokers/BrokersPage"), "BrokersPage"),
 });
+const access = createRoute({
+  getParentRoute: () => root,
+  path: "/access",
+  component: lazyRouteComponent(() => import("./access/AccessPage"), "AccessPage"),
+});
+const rights = createRoute({
+  getParentRoute: () => access,
+  path: "/",
+  component: lazyRouteComponent(() => import("./access/AccessPage"), "RightsPage"),
+});
+const tokens = createRoute({
+  getParentRoute: () => access,
+  path: "/tokens",
+  validateSearch: accessSearch,
+  component: lazyRouteComponent(() => import("./access/TokensPage"), "TokensPage"),
+});
+const users = createRoute({
+  getParentRoute: () => access,
+  path: "/users",
+  validateSearch: accessSearch,
+  component: lazyRouteComponent(() => import("./access/UsersPage"), "UsersPage"),
+});
+const acls = createRoute({
+  getParentRoute: () => access,
+  path: "/acls",
+  validateSearch: accessSearch,
+  component: lazyRouteComponent(() => import("./access/AclsPage"), "AclsPage"),
+});
+const quotas = createRoute({
+  getParentRoute: () => access,
+  path: "/quotas",
+  validateSearch: accessSearch,
+  component: lazyRouteComponent(() => import("./access/QuotasPage"), "QuotasPage"),
+});
 
 export const router = createRouter({
   routeTree: root.addChildren([
@@ -204,6 +239,7 @@ export const router = createRouter({
     transactions,
     transaction,
     brokers,
+    access.addChildren([rights, tokens, users, acls, quotas]),
   ]),
   basepath: uiRoot.pathname,
   parseSearch,

@@ -19,6 +19,7 @@ use crate::{console, root};
 const CI_JOBS: usize = 3;
 /// The exit code of `timeout` when the limit is reached.
 const TIMED_OUT: i32 = 124;
+const EXCERPT_LINES: usize = 20;
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     run_stages(&root::path()?, choose(stages::CI, arguments)?, CI_JOBS)
@@ -44,7 +45,7 @@ fn run_stages(root: &Path, mut waiting: Vec<&Stage>, jobs: usize) -> anyhow::Res
     fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
     let log_of = |stage: &Stage| logs.join(format!("{}.log", stage.name));
     let mut unfinished: Vec<&str> = waiting.iter().map(|stage| stage.name).collect();
-    let (mut passed, mut failures) = (Vec::new(), Vec::new());
+    let (mut passed, mut failures, mut last_words) = (Vec::new(), Vec::new(), Vec::new());
     let (sender, ended) = mpsc::sync_channel(jobs);
     std::thread::scope(|scope| {
         loop {
@@ -68,10 +69,15 @@ fn run_stages(root: &Path, mut waiting: Vec<&Stage>, jobs: usize) -> anyhow::Res
             console::line(format!("== {name} ended after {seconds} s\n{output}").trim_end());
             match outcome {
                 Ok(()) => passed.push(format!("{name} {seconds} s")),
-                Err(error) => failures.push(format!("{error:#}")),
+                Err(error) => {
+                    failures.push(format!("{error:#}"));
+                    last_words.push(format!("== {name} has failed\n{}", excerpt(&output)));
+                }
             }
         }
     });
+    // The output of other stages has followed, and a CI service may keep only the end of the log.
+    last_words.iter().for_each(|text| console::line(text));
     ensure!(failures.is_empty(), "{}", failures.join("; "));
     ensure!(
         unfinished.is_empty(),
@@ -80,6 +86,16 @@ fn run_stages(root: &Path, mut waiting: Vec<&Stage>, jobs: usize) -> anyhow::Res
     );
     console::line(&format!("every stage passed: {}", passed.join(", ")));
     Ok(())
+}
+
+/// The lines from the first test that has failed, or else the last ones.
+fn excerpt(output: &str) -> String {
+    let lines = Vec::from_iter(output.lines());
+    let first_failure = lines
+        .iter()
+        .position(|line| line.starts_with("FAIL") || line.starts_with("---- "));
+    let start = first_failure.unwrap_or(lines.len().saturating_sub(EXCERPT_LINES));
+    lines[start..lines.len().min(start + EXCERPT_LINES)].join("\n")
 }
 
 /// `timeout` also ends the stage's child processes.

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use security::Operation;
 use security::acl::{
     ALLOW, Acl, CLUSTER, CLUSTER_NAME, DENY, Filter, GROUP, Hosts, LITERAL, OPERATIONS, PREFIXED, RESOURCE_TYPES,
-    TOPIC, TRANSACTIONAL_ID, WILDCARD, name_of,
+    TOPIC, TRANSACTIONAL_ID, WILDCARD, code_of, name_of,
 };
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
@@ -24,13 +24,13 @@ Examples:
 pub enum Verb {
     /// Grant rights to a user.
     #[command(after_help = EXAMPLES)]
-    Allow(Rights),
+    Allow(Grant),
     /// Deny rights to a user, whatever other ACLs allow.
-    Deny(Rights),
+    Deny(Grant),
     /// Remove the ACLs that `allow` creates with the same arguments.
     Remove {
         #[command(flatten)]
-        rights: Rights,
+        grant: Grant,
         /// Remove those of `deny` instead.
         #[arg(long)]
         deny: bool,
@@ -51,12 +51,22 @@ pub enum Verb {
     },
 }
 
-/// Who may do what. Each resource can be repeated.
+/// Who may do what.
 #[derive(Args, Debug)]
-pub struct Rights {
+pub struct Grant {
     /// User name, or * for all users.
     #[arg(value_parser = principal)]
     user: String,
+    #[command(flatten)]
+    rights: Rights,
+    /// Only for clients at this IP address or in this CIDR block.
+    #[arg(long, value_name = "ADDRESS", default_value = WILDCARD, value_parser = host)]
+    host: String,
+}
+
+/// Operations on resources. Each resource can be repeated.
+#[derive(Args, Debug)]
+pub(crate) struct Rights {
     /// Topic. Here and for the other resources, a * at the end makes the name a prefix.
     #[arg(long, value_name = "NAME")]
     topic: Vec<String>,
@@ -76,11 +86,8 @@ pub struct Rights {
     #[arg(long, requires = "topic", conflicts_with = "cluster")]
     producer: bool,
     /// Operations on all the given resources, separated by commas, such as Read,Describe or All.
-    #[arg(long, value_name = "OPERATION", value_delimiter = ',', value_parser = operation, required_unless_present_any = ["consumer", "producer"])]
+    #[arg(long, value_name = "OPERATION", value_delimiter = ',', value_parser = operation)]
     operation: Vec<i8>,
-    /// Only for clients at this IP address or in this CIDR block.
-    #[arg(long, value_name = "ADDRESS", default_value = WILDCARD, value_parser = host)]
-    host: String,
 }
 
 fn principal(text: &str) -> Result<String, String> {
@@ -91,12 +98,7 @@ fn principal(text: &str) -> Result<String, String> {
 }
 
 fn operation(text: &str) -> Result<i8, String> {
-    let is_named = |code: &i8| {
-        name_of(&OPERATIONS, *code).is_some_and(|it| it.eq_ignore_ascii_case(&text.replace(['-', '_'], "")))
-    };
-    (0..i8::MAX)
-        .find(is_named)
-        .ok_or_else(|| format!("expected one of {}", OPERATIONS.join(", ")))
+    code_of(&OPERATIONS, text).ok_or_else(|| format!("expected one of {}", OPERATIONS.join(", ")))
 }
 
 /// An ACL with a host name would never apply.
@@ -106,8 +108,19 @@ fn host(text: &str) -> Result<String, String> {
         .ok_or_else(|| "expected an IP address, a CIDR block or *".to_owned())
 }
 
-impl Rights {
+impl Grant {
     fn acls(&self, permission: i8) -> anyhow::Result<Vec<Acl>> {
+        self.rights.acls(&self.user, &self.host, permission)
+    }
+}
+
+impl Rights {
+    pub(crate) fn is_given(&self) -> bool {
+        let names = [&self.topic, &self.group, &self.transactional_id];
+        self.cluster || !self.operation.is_empty() || names.iter().any(|it| !it.is_empty())
+    }
+
+    pub(crate) fn acls(&self, principal: &str, host: &str, permission: i8) -> anyhow::Result<Vec<Acl>> {
         let cluster = Vec::from_iter(self.cluster.then(|| CLUSTER_NAME.to_owned()));
         let (read, write) = (
             self.consumer.then_some(Operation::Read),
@@ -141,8 +154,8 @@ impl Rights {
                     resource_type,
                     name: prefix.unwrap_or(name).into(),
                     pattern_type: if prefix.is_some() { PREFIXED } else { LITERAL },
-                    principal: self.user.as_str().into(),
-                    host: self.host.as_str().into(),
+                    principal: principal.into(),
+                    host: host.into(),
                     operation: *operation,
                     permission,
                 }));
@@ -161,10 +174,10 @@ impl Rights {
 pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
     let Session { client, context } = cluster.connect().await?;
     let added = match verb {
-        Verb::Allow(rights) => rights.acls(ALLOW)?,
-        Verb::Deny(rights) => rights.acls(DENY)?,
-        Verb::Remove { rights, deny } => {
-            let wanted = rights.acls(if deny { DENY } else { ALLOW })?;
+        Verb::Allow(grant) => grant.acls(ALLOW)?,
+        Verb::Deny(grant) => grant.acls(DENY)?,
+        Verb::Remove { grant, deny } => {
+            let wanted = grant.acls(if deny { DENY } else { ALLOW })?;
             let mut found = client.list_acls(&context, &Filter::EVERYTHING).await?;
             found.retain(|it| wanted.contains(it));
             ensure!(

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{acl, cluster, config, group, health, pipeline, quota, topic, transaction, user, wasm};
+use crate::{acl, cluster, config, group, health, pipeline, quota, token, topic, transaction, user, wasm};
 
 /// A parsed command.
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub enum Command {
     Pipeline(pipeline::PipelineArgs),
     Plan(pipeline::PlanArgs),
     Quota(quota::Verb),
+    Token(token::TokenArgs),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
     User(user::Verb),
@@ -36,6 +37,7 @@ impl Command {
             Command::Pipeline(args) => Box::pin(pipeline::run(options, args)),
             Command::Plan(args) => Box::pin(pipeline::plan(options, args)),
             Command::Quota(verb) => Box::pin(quota::run(options, verb)),
+            Command::Token(args) => Box::pin(token::run(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),
             Command::User(verb) => Box::pin(user::run(options, verb)),

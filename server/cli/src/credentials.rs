@@ -8,7 +8,7 @@ use anyhow::ensure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use client::Connector;
-use config::security::ClientSecurity;
+use config::security::{ClientSecurity, Login};
 use config::{ServerProperties, decode_text};
 use hyper::Uri;
 use tls::Tls;
@@ -55,28 +55,42 @@ impl Credentials {
         Connector::new(self.tls.clone(), self.security.login.clone())
     }
 
-    /// The connector and the `Authorization` header for a URL.
+    /// The connector and the `Authorization` header for a URL. `MILLSTREAM_TOKEN` comes before a password.
     pub(crate) fn to_http(&self, url: &Uri) -> anyhow::Result<(Connector, Option<String>)> {
-        let login = self.security.login.as_ref();
-        let basic = login.map(|it| {
+        let basic = |it: &Login| {
             format!(
                 "Basic {}",
                 STANDARD.encode(format!("{}:{}", it.user, it.password.expose()))
             )
-        });
+        };
+        let login = token()?
+            .map(|it| format!("Bearer {it}"))
+            .or_else(|| self.security.login.as_ref().map(basic));
         let tls = match (&self.tls, url.scheme_str() == Some("https")) {
             (None, true) => Some(Arc::new(Tls::load(&self.security.tls)?)),
             (tls, true) => tls.clone(),
             (tls, false) => {
                 ensure!(
-                    tls.is_none() || basic.is_none() || is_loopback(url),
-                    "{url} would get the password unencrypted, although --command-config asks for TLS: use an https URL"
+                    tls.is_none() || login.is_none() || is_loopback(url),
+                    "{url} would get the login unencrypted, although --command-config asks for TLS: use an https URL"
                 );
                 None
             }
         };
-        Ok((Connector::new(tls, None), basic))
+        Ok((Connector::new(tls, None), login))
     }
+}
+
+/// No option takes it, because other users of a machine see a command's arguments.
+fn token() -> anyhow::Result<Option<String>> {
+    let text = std::env::var_os("MILLSTREAM_TOKEN").unwrap_or_default();
+    let text = text.to_string_lossy();
+    let token = text.trim_start_matches('\u{feff}').trim();
+    ensure!(
+        token.bytes().all(|it| it.is_ascii_graphic()),
+        "MILLSTREAM_TOKEN must be one token, as `token create` prints it"
+    );
+    Ok(Some(token.to_owned()).filter(|it| !it.is_empty()))
 }
 
 fn is_loopback(url: &Uri) -> bool {

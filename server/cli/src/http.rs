@@ -285,7 +285,10 @@ impl HttpClient {
         let body = collect(response).await.unwrap_or_default();
         let summary = refusal(status, &body);
         if status == StatusCode::UNAUTHORIZED {
-            return Err(HttpError::Refused(format!("{summary}; this command logs in with --command-config")).into());
+            return Err(HttpError::Refused(format!(
+                "{summary}; this command logs in with MILLSTREAM_TOKEN or --command-config"
+            ))
+            .into());
         }
         if status == StatusCode::NOT_FOUND {
             return Err(HttpError::NotFound(summary).into());

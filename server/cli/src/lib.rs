@@ -25,6 +25,7 @@ pub mod security;
 mod size;
 pub mod stop;
 pub mod time;
+pub mod token;
 pub mod topic;
 pub mod transaction;
 pub mod user;

@@ -2,15 +2,12 @@
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
-use client::admin::QuotaEntity;
-use security::quotas::{CLIENT_ID, IP, QuotaKind, USER};
+use client::admin::{QuotaEntity, quota_entity, quota_names};
+use security::quotas::QuotaKind;
 use serde_json::json;
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
 use crate::output::{Table, counted, print_json, tell};
-
-/// How the default of an entity type is written.
-const DEFAULT: &str = "*";
 
 const EXAMPLES: &str = "\
 Keys, each per second and broker:
@@ -66,10 +63,7 @@ pub struct Entity {
 
 impl From<Entity> for QuotaEntity {
     fn from(Entity { user, client_id, ip }: Entity) -> Self {
-        let user = user.map(|it| it.strip_prefix("User:").unwrap_or(&it).to_owned());
-        let parts = [(USER, user), (CLIENT_ID, client_id), (IP, ip)].into_iter();
-        let named = parts.filter_map(|(kind, name)| Some((kind.to_owned(), Some(name?).filter(|it| it != DEFAULT))));
-        named.collect()
+        quota_entity([user, client_id, ip])
     }
 }
 
@@ -111,8 +105,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::List { output } => {
             let quotas = client.list_quotas(&context).await?;
             let rows = quotas.iter().flat_map(|(entity, values)| {
-                let name = |kind: &str| entity.get(kind).map(|it| it.as_deref().unwrap_or(DEFAULT));
-                let names = [USER, CLIENT_ID, IP].map(name);
+                let names = quota_names(entity);
                 values.iter().map(move |(key, value)| (names, key, value))
             });
             if output.is_json() {

@@ -8,9 +8,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Subcommand;
+use client::admin::User;
 use model::{Secret, Uuid};
 use serde_json::{Value, json};
 use tls::authority::Authority;
@@ -55,11 +54,6 @@ fn host(text: &str) -> Result<String, String> {
     }
 }
 
-pub(crate) fn new_password() -> Secret {
-    // Without `-` and `_`, it needs no quotes and never looks like an option.
-    Secret::new(URL_SAFE_NO_PAD.encode(&tls::random()[..24]).replace(['-', '_'], ""))
-}
-
 /// What a later run must know. It is kept in `cluster.json`.
 struct Cluster {
     id: String,
@@ -88,7 +82,7 @@ pub fn run(Verb::Init { directory, nodes }: Verb) -> anyhow::Result<()> {
             authority
         }
     };
-    create(&path("admin.password"), new_password().expose())?;
+    create(&path("admin.password"), User::new_password().expose())?;
     let password = read(&path("admin.password"))?.unwrap_or_default();
     let state = json!({"id": cluster.id, "hosts": cluster.hosts, "voters": cluster.voters});
     replace(&path("cluster.json"), &state.to_string(), PUBLIC_MODE)?;

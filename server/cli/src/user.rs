@@ -4,15 +4,12 @@ use std::io::{IsTerminal, Read};
 
 use anyhow::{Context, ensure};
 use clap::Subcommand;
+use client::admin::User;
 use model::Secret;
-use security::scram::Algorithm;
 use serde_json::json;
 
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs, Session};
 use crate::output::{Table, joined, print_json, print_line, tell};
-use crate::security::new_password;
-
-const PASSWORD_BYTES_MAX: usize = 1024;
 
 const SET_EXAMPLES: &str = "\
 Examples:
@@ -23,7 +20,7 @@ Examples:
 pub enum Verb {
     /// Create a user, or replace its password. Prints a new random password.
     ///
-    /// The password works with SCRAM-SHA-256, SCRAM-SHA-512 and HTTP Basic.
+    /// The password works with SCRAM-SHA-256, SCRAM-SHA-512 and HTTP. A new one ends the user's API tokens and sessions.
     #[command(after_help = SET_EXAMPLES)]
     Set {
         /// User name, without `User:`.
@@ -33,7 +30,7 @@ pub enum Verb {
         #[arg(long)]
         password_stdin: bool,
     },
-    /// Delete a user's passwords. Its ACLs stay, and so do its open Kafka connections and its processors.
+    /// Delete a user, and end its API tokens and sessions. Its ACLs stay, and so do its open Kafka connections and its processors.
     Delete {
         /// User name, without `User:`.
         name: String,
@@ -48,10 +45,8 @@ pub enum Verb {
 }
 
 fn user_name(text: &str) -> Result<String, String> {
-    match text.is_empty() || text == "*" || text.contains(|it: char| it == ':' || it.is_control()) {
-        true => Err("expected a name without a colon, such as billing".to_owned()),
-        false => Ok(text.to_owned()),
-    }
+    let name = User::is_valid_name(text).then(|| text.to_owned());
+    name.ok_or_else(|| User::NAME_RULE.to_owned())
 }
 
 pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
@@ -61,11 +56,9 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             let password = if password_stdin {
                 read_password()?
             } else {
-                new_password()
+                User::new_password()
             };
-            for algorithm in Algorithm::ALL {
-                client.set_password(&context, &name, algorithm, Some(&password)).await?;
-            }
+            client.set_password(&context, &name, &password).await?;
             tell(&format!("user {name} has its new password"));
             if password_stdin {
                 Ok(())
@@ -81,9 +74,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
                 .find(|it| it.name == name);
             let user = found.with_context(|| format!("user {name} does not exist"))?;
             confirm.confirm(&format!("deleting user {name}"))?;
-            for algorithm in user.algorithms {
-                client.set_password(&context, &name, algorithm, None).await?;
-            }
+            client.delete_user(&context, &user).await?;
             tell(&format!(
                 "deleted user {name}; remove its ACLs to end the access of its open connections, processors and pipelines"
             ));
@@ -118,13 +109,10 @@ fn read_password() -> anyhow::Result<Secret> {
         "--password-stdin needs a file or a pipe, because a terminal would show the password"
     );
     input
-        .take(PASSWORD_BYTES_MAX as u64 + 1)
+        .take(2 * User::PASSWORD_BYTES_MAX as u64)
         .read_to_string(&mut text)
         .context("cannot read the password")?;
     let password = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-    ensure!(
-        !password.is_empty() && text.len() <= PASSWORD_BYTES_MAX && !password.contains(char::is_control),
-        "a password is one line of 1 to {PASSWORD_BYTES_MAX} bytes"
-    );
+    ensure!(User::is_valid_password(password), User::PASSWORD_RULE);
     Ok(Secret::new(password))
 }

@@ -52,7 +52,7 @@ pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use open_transactions::{OpenTransaction, OpenTransactions, StableEnds, TransactionStatus};
 pub use plan::{Destination, Move};
 pub use producers::ActiveProducer;
-pub use quotas::QuotaEntity;
+pub use quotas::{QuotaEntity, quota_entity, quota_names};
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,

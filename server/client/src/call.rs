@@ -58,6 +58,8 @@ pub struct Options {
     pub call_wait_max: Duration,
     /// The maximum age of cached metadata (`metadata.max.age.ms`).
     pub metadata_age_max: Duration,
+    /// Judges the callers of a client outside a node, for whom the cluster sees only the client's own login.
+    pub authorizer: Authorizer,
 }
 
 impl Default for Options {
@@ -68,6 +70,7 @@ impl Default for Options {
             listener: "PLAINTEXT".into(),
             call_wait_max: Duration::from_secs(30),
             metadata_age_max: Duration::from_secs(60),
+            authorizer: Authorizer::OPEN,
         }
     }
 }
@@ -173,12 +176,12 @@ impl Client {
         &self.inner.connector
     }
 
-    /// That of the node in which this client runs. Outside a node, the cluster judges the connection instead.
+    /// That of the node in which this client runs, or else that of its options.
     #[must_use]
     pub fn authorizer(&self) -> &Authorizer {
         match &self.inner.local {
             Some(local) => local.node.authorizer(),
-            None => const { &Authorizer::OPEN },
+            None => &self.inner.options.authorizer,
         }
     }
 
@@ -201,16 +204,34 @@ impl Client {
         let version = version_max(request.api_key());
         let (authorizer, names) = (self.authorizer(), |id| self.topic_name(id));
         authorizer.check_request(context, request, version, &names)?;
+        if let Request::Metadata(request) = request {
+            for name in request.topics.iter().flatten().filter_map(|it| it.name.as_deref()) {
+                authorizer.check(context, Operation::Describe, Resource::Topic(name))?;
+            }
+        }
         authorizer.record_changes(context, request, &names);
         Ok(())
     }
 
     pub(crate) fn filter_incoming(&self, context: &CallContext, response: &mut Response) {
-        self.authorizer().filter(context, response, &|id| self.topic_name(id));
+        let authorizer = self.authorizer();
+        let shows = |name: &Option<Text>| {
+            let topic = Resource::Topic(name.as_deref().unwrap_or_default());
+            authorizer.allows_all(context) || authorizer.allows(context, Operation::Describe, topic)
+        };
+        // A broker's handler judges these topics, but another node does not know the caller.
+        match response {
+            Response::Metadata(it) => it.topics.retain(|it| shows(&it.name)),
+            Response::DescribeTopicPartitions(it) => it.topics.retain(|it| shows(&it.name)),
+            _ => authorizer.filter(context, response, &|id| self.topic_name(id)),
+        }
     }
 
     fn topic_name(&self, id: TopicId) -> Option<String> {
-        self.inner.local.as_ref()?.node.topic_name(id)
+        match &self.inner.local {
+            Some(local) => local.node.topic_name(id),
+            None => self.inner.routing.topic_name(id),
+        }
     }
 
     /// Whether a broker may run Apache Kafka. Only a node knows that none does.

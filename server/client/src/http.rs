@@ -3,15 +3,50 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::{Request, Response};
+use hyper::header::{ACCEPT, HOST, HeaderValue};
+use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use network::Connector;
 use tokio::net::ToSocketAddrs;
+
+const DOCUMENT_BYTES_MAX: usize = 1 << 20;
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Sends a request with an absolute URL to an identity provider, on a connection of its own. `secure` is for an `https` URL.
+///
+/// # Errors
+/// If the response is not complete in time, or too large.
+pub async fn fetch_document(secure: &Connector, request: Request<Bytes>) -> io::Result<Response<Bytes>> {
+    let (mut head, body) = request.into_parts();
+    let url = std::mem::take(&mut head.uri);
+    let authority = url.authority().ok_or_else(|| io::Error::other("the URL has no host"))?;
+    let (connector, default_port) = match url.scheme_str() {
+        Some("http") => (Connector::default(), 80),
+        _ if secure.is_secure() => (secure.clone(), 443),
+        _ => return Err(io::Error::other("the URL has https, but that of the issuer has not")),
+    };
+    head.uri = url.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    head.headers.extend([
+        (HOST, authority.as_str().try_into().map_err(io::Error::other)?),
+        (ACCEPT, HeaderValue::from_static("application/json")),
+    ]);
+    let (host, port) = (authority.host().trim_matches(['[', ']']), authority.port_u16());
+    let exchange = async {
+        let mut connection = Connection::open(&connector, (host, port.unwrap_or(default_port)), host).await?;
+        let response = connection.send(Request::from_parts(head, body)).await;
+        let (head, body) = response.map_err(io::Error::other)?.into_parts();
+        let body = Limited::new(body, DOCUMENT_BYTES_MAX).collect().await;
+        Ok(Response::from_parts(head, body.map_err(io::Error::other)?.to_bytes()))
+    };
+    let exchanged = tokio::time::timeout(FETCH_WAIT_MAX, exchange).await;
+    exchanged.unwrap_or_else(|_| Err(io::Error::other("the provider does not answer")))
+}
 
 /// Dropping it closes the connection, once a response that has begun is read.
 pub struct Connection {

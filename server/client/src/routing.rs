@@ -15,7 +15,7 @@ use protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use protocol::{ApiKey, Request, Text};
-use security::Operation;
+use security::{Operation, Resource};
 use tokio::time::Instant;
 
 use crate::Boxed;
@@ -25,6 +25,7 @@ use crate::{CallContext, Client, Error};
 
 /// The maximum number of cached topics. The oldest entry is evicted first.
 const TOPICS_MAX: usize = 20_000;
+const NAMES_MAX: usize = 500_000;
 /// The maximum number of cached coordinators of each kind.
 const COORDINATORS_MAX: usize = 20_000;
 /// FindCoordinator's key types.
@@ -119,6 +120,8 @@ struct MetadataCache {
     /// The address that last answered a request for any broker.
     responsive: Option<String>,
     topics: BTreeMap<TopicName, (Arc<Topic>, Instant)>,
+    /// Only a client that judges its callers outside a node keeps them. An id never gets another name.
+    names: BTreeMap<TopicId, String>,
     coordinators: BTreeMap<GroupId, BrokerId>,
     transaction_coordinators: BTreeMap<String, BrokerId>,
 }
@@ -186,6 +189,22 @@ impl Routing {
         }
         known.topics.insert(topic.name.clone(), (topic.clone(), Instant::now()));
         topic
+    }
+
+    fn learn_names(&self, rows: &[MetadataResponseTopic]) {
+        let mut known = self.known();
+        if known.names.len() > NAMES_MAX {
+            // A topic that is not cached is looked up again, which brings its name back.
+            (known.names, known.topics) = Default::default();
+        }
+        let named = rows
+            .iter()
+            .filter_map(|row| Some((row.topic_id, row.name.as_ref()?.to_string())));
+        known.names.extend(named);
+    }
+
+    pub(crate) fn topic_name(&self, id: TopicId) -> Option<String> {
+        self.known().names.get(&id).cloned()
     }
 
     pub(crate) fn forget_topic(&self, name: &TopicName) {
@@ -258,7 +277,16 @@ impl Client {
             name: Some(Text::from(name.as_str())),
             ..Default::default()
         };
-        let response = self.ask_metadata(context, Some(vec![wanted]), create).await?;
+        // The cluster behind a worker would create the topic with the worker's rights.
+        let may_create = || {
+            self.local_id().is_some()
+                || self
+                    .authorizer()
+                    .allows(context, Operation::Create, Resource::Topic(name.as_str()))
+        };
+        let response = self
+            .ask_metadata(context, Some(vec![wanted]), create && may_create())
+            .await?;
         let row = response
             .topics
             .iter()
@@ -284,6 +312,9 @@ impl Client {
             let response = self.ask_any(context, Request::from(request)).await?;
             let response = answer_of!(response, Metadata);
             Error::check(response.error_code, None, || "requesting metadata".to_owned())?;
+            if self.options().authorizer.has_policy() {
+                self.routing().learn_names(&response.topics);
+            }
             self.routing().learn_brokers(Brokers {
                 nodes: response
                     .brokers

@@ -39,7 +39,7 @@ pub use keys::{Scope, all, lookup};
 pub use layers::{BrokerConfigs, Configs};
 pub use listeners::{Endpoint, Listener, ListenerSettings, SecurityProtocol};
 pub use names::{Notice, hint};
-pub use protection::{asks_for_security, is_security_key};
+pub use protection::{AUTHORIZER, AUTHORIZER_KEYS, STANDARD_AUTHORIZER, asks_for_security, is_security_key};
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
     AckDurability, CleanupPolicy, CompressionType, ProduceValidation, ThrottledReplicas, TimestampType, TopicSettings,

@@ -9,15 +9,15 @@ use crate::layers::Configs;
 use crate::listeners::SecurityProtocol;
 use crate::names::{broker_key, without_listener};
 
-pub(crate) const AUTHORIZER: &str = "authorizer.class.name";
+pub const AUTHORIZER: &str = "authorizer.class.name";
 pub(crate) const AUTHORIZER_MODE: &str = "millstream.authorizer.mode";
 pub(crate) const SUPER_USERS: &str = "super.users";
 pub(crate) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
-const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// Keys that Kafka's authorizer reads. They are not in the broker's key table.
-pub(crate) const AUTHORIZER_KEYS: [&str; 2] = [SUPER_USERS, ALLOW_EVERYONE];
+pub const AUTHORIZER_KEYS: [&str; 2] = [SUPER_USERS, ALLOW_EVERYONE];
 
 /// Checks a node's static values.
 ///

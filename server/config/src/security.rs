@@ -13,9 +13,11 @@ mod tls;
 
 use std::collections::BTreeMap;
 
+use model::Secret;
+
 pub use client::ClientSecurity;
 pub use first_users::FirstUser;
-pub use sasl::{Login, Mechanism, OAuthSettings, SaslSettings, ServedMechanism};
+pub use sasl::{Login, Mechanism, OAuthSettings, SaslSettings, ServedMechanism, is_safe_url};
 pub use tls::{ClientAuth, Source, Store, TlsSettings};
 
 use crate::broker_settings::BrokerSettings;
@@ -67,6 +69,15 @@ pub struct HttpSecurity {
     pub trusted_proxies: Vec<String>,
     /// How bearer tokens are checked.
     pub oauth: Option<OAuthSettings>,
+    /// For single sign-on. It implies `oauth`.
+    pub oidc: Option<OidcClient>,
+}
+
+/// How the web UI is known to the identity provider.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OidcClient {
+    pub id: String,
+    pub secret: Option<Secret>,
 }
 
 /// `millstream.http.authentication`
@@ -262,7 +273,26 @@ impl HttpSecurity {
                 .text("millstream.http.metrics.public")
                 .is_some_and(|it| it.eq_ignore_ascii_case("true")),
             trusted_proxies: all.list("millstream.http.trusted.proxies"),
+            oidc: OidcClient::read(all, oauth.as_ref())?,
             oauth,
         })
+    }
+}
+
+impl OidcClient {
+    fn read(all: &Lookup<'_>, oauth: Option<&OAuthSettings>) -> Result<Option<Self>, ConfigError> {
+        const ID: &str = "millstream.http.oidc.client.id";
+        const SECRET: &str = "millstream.http.oidc.client.secret";
+        let (id, secret) = (all.text(ID).map(str::to_owned), all.secret(SECRET));
+        Err(ConfigError::plain(match (id, oauth) {
+            (None, _) if secret.is_none() => return Ok(None),
+            (Some(id), Some(oauth)) if is_safe_url(&oauth.issuer) => return Ok(Some(OidcClient { id, secret })),
+            (None, _) => format!("{SECRET} needs {ID}"),
+            (Some(_), Some(_)) => format!("{ID} needs an https:// URL in sasl.oauthbearer.expected.issuer"),
+            (Some(_), None) => format!(
+                "{ID} needs HTTP logins (millstream.http.authentication) and the provider's keys ({})",
+                sasl::KEYS_URL
+            ),
+        }))
     }
 }

@@ -1,10 +1,14 @@
 //! Finds out who has sent an HTTP request. What they may do is decided in `routes::access`.
 
+mod cluster_passwords;
+pub(crate) mod cookies;
 pub(crate) mod forwarded;
 mod passwords;
+pub(crate) mod sign_on;
+pub(crate) mod tokens;
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
@@ -12,22 +16,28 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use client::CallContext;
+use client::{CallContext, Client};
 use config::security::HttpAuthentication;
+use model::Secret;
 use network::{Connector, TokenVerifier};
 use security::acl::Hosts;
 use security::scram::Credential;
+use security::tokens::{Kind, Stored, Token};
 use security::{Accounts, Authorizer, Interface, Principal};
 use tokio::time::{Instant, sleep};
 
 use crate::consumers::FORWARDED_TO;
 use crate::guard::ConnectionEnds;
 use crate::problem::Problem;
+use cluster_passwords::{Accepted, ClusterPasswords};
 use passwords::Passwords;
+use sign_on::SignOn;
+use tokens::{NewToken, TokenStore};
 
 /// It slows down guessing on one connection.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
-const OPEN_FOLDERS: [&str; 3] = ["/ui", "/docs", "/health"];
+const OPEN_FOLDERS: [&str; 4] = ["/ui", "/docs", "/health", LOGIN_PATH];
+pub(crate) const LOGIN_PATH: &str = "/api/v1/login";
 
 /// How callers log in. The default asks nobody to.
 #[derive(Clone, Default)]
@@ -39,7 +49,8 @@ pub struct Logins {
     pub accounts: Accounts,
     /// It records the logins that fail.
     pub authorizer: Authorizer,
-    pub tokens: Option<Arc<TokenVerifier>>,
+    pub jwts: Option<Arc<TokenVerifier>>,
+    pub sign_on: Option<Arc<SignOn>>,
     /// For requests that are forwarded to an HTTPS listener.
     pub to_other_nodes: Connector,
 }
@@ -48,28 +59,58 @@ pub struct Logins {
 #[derive(Clone, Debug)]
 pub(crate) enum Proof {
     Password(Arc<Credential>),
-    TokenUntil(Instant),
+    ClusterPassword(Arc<Accepted>),
+    /// An API token or a session.
+    Token(Arc<Token>),
+    JwtUntil(Instant),
+}
+
+impl Proof {
+    /// Whether it is an API token or a JWT.
+    pub(crate) fn is_bearer(&self) -> bool {
+        matches!(self, Proof::JwtUntil(_)) || matches!(self, Proof::Token(it) if it.stored.kind == Kind::Api)
+    }
 }
 
 pub(crate) struct Authenticator {
     pub(crate) logins: Logins,
+    pub(crate) tokens: Arc<TokenStore>,
     passwords: Passwords,
+    /// On a worker, they take the place of `passwords`.
+    cluster_passwords: OnceLock<Arc<ClusterPasswords>>,
 }
 
 impl Authenticator {
     pub(crate) fn new(logins: Logins) -> Self {
         Authenticator {
+            tokens: Arc::new(TokenStore::new(logins.accounts.clone())),
             passwords: Passwords::new(logins.accounts.clone()),
+            cluster_passwords: OnceLock::new(),
             logins,
         }
+    }
+
+    /// Has the cluster behind `client` judge the passwords from now on.
+    pub(crate) fn ask_cluster(&self, client: &Client) {
+        self.cluster_passwords
+            .get_or_init(|| ClusterPasswords::new(client.clone()));
+    }
+
+    pub(crate) fn has_logins(&self) -> bool {
+        self.logins.authentication != HttpAuthentication::None
+    }
+
+    pub(crate) fn require_logins(&self) -> Result<(), Problem> {
+        let detail = "this node has no logins, because millstream.http.authentication is none";
+        self.has_logins()
+            .then_some(())
+            .ok_or_else(|| Problem::conflict("logins_off", detail))
     }
 
     /// Whether every request has the caller of its connection.
     pub(crate) fn is_off(&self) -> bool {
         let logins = &self.logins;
-        logins.authentication == HttpAuthentication::None
-            && logins.trusted_proxies.is_empty()
-            && !logins.has_public_metrics
+        !self.has_logins() && logins.trusted_proxies.is_empty() && !logins.has_public_metrics
     }
 
     pub(crate) async fn identify(
@@ -83,26 +124,16 @@ impl Authenticator {
         }
         let address = self.address(&head.headers, ends.caller.address);
         let as_user = |principal: &Principal| CallContext::new(principal.clone(), address).via(Interface::Http);
-        let is_open = (is_read || head.method == Method::OPTIONS) && is_open(path);
-        if is_open || self.logins.authentication == HttpAuthentication::None {
+        let is_open = path == LOGIN_PATH || ((is_read || head.method == Method::OPTIONS) && is_open(path));
+        if is_open || !self.has_logins() {
             return Ok((as_user(&ends.caller.principal), None));
         }
-        if let Some(header) = head.headers.get(AUTHORIZATION) {
-            let header = header.to_str().unwrap_or_default();
-            return match self.check(header).await {
-                Ok((user, proof)) => Ok((as_user(&Principal::user(&user)), Some(proof))),
-                Err(cause) => {
-                    tracing::info!(%address, cause, "an HTTP login has failed");
-                    let user = basic_credentials(header)
-                        .map(|(user, _)| user)
-                        .filter(|it| self.logins.accounts.has_user(it));
-                    self.logins
-                        .authorizer
-                        .record_failed_login(Interface::Http, address.ip(), user.as_deref(), &cause);
-                    sleep(FAILURE_DELAY).await;
-                    Err(unauthenticated(cause))
-                }
-            };
+        if let Some((principal, proof)) = self.check_headers(head, address).await? {
+            let mut caller = as_user(&principal);
+            if let Proof::Token(token) = &proof {
+                caller.limit.clone_from(&token.limit);
+            }
+            return Ok((caller, Some(proof)));
         }
         // A node has a certificate too, but lends its rights to no request that it forwards.
         match ends
@@ -120,37 +151,135 @@ impl Authenticator {
         }
     }
 
-    /// Fails once the password has changed or the token has expired.
-    pub(crate) fn confirm(&self, caller: &CallContext, proof: &Proof) -> Result<(), Problem> {
+    /// Fails once the password has changed or the token has ended.
+    pub(crate) fn confirm(&self, user: &str, proof: &Proof) -> Result<(), Problem> {
+        let changed = || Err(unauthenticated("the password has changed, or the user was deleted"));
         match proof {
-            Proof::Password(credential) if !self.passwords.is_current(&caller.principal.name, credential) => {
-                Err(unauthenticated("the password has changed, or the user was deleted"))
-            }
-            Proof::TokenUntil(end) if Instant::now() >= *end => Err(unauthenticated("the token has expired")),
+            Proof::Password(credential) if !self.passwords.is_current(user, credential) => changed(),
+            Proof::ClusterPassword(accepted) if accepted.has_ended() => changed(),
+            Proof::Token(token) => self.tokens.confirm(token),
+            Proof::JwtUntil(end) if Instant::now() >= *end => Err(unauthenticated("the token has expired")),
             _ => Ok(()),
         }
     }
 
-    /// The error never quotes the header.
-    async fn check(&self, header: &str) -> Result<(String, Proof), String> {
-        let (scheme, rest) = header.split_once(' ').unwrap_or_default();
-        if scheme.eq_ignore_ascii_case("basic") {
-            let (user, password) =
-                basic_credentials(header).ok_or("the Basic credentials are not `user:password` in UTF-8 and base64")?;
-            let credential = self.passwords.check(&user, &password).await;
-            Ok((
-                user,
-                Proof::Password(credential.ok_or("the user name or the password is wrong")?),
-            ))
-        } else if scheme.eq_ignore_ascii_case("bearer") {
-            let tokens = self.logins.tokens.as_ref();
-            let tokens =
-                tokens.ok_or("this node takes no tokens, because sasl.oauthbearer.jwks.endpoint.url is not set")?;
-            let bearer = tokens.verify(rest.trim()).await.map_err(|error| error.to_string())?;
-            Ok((bearer.user, Proof::TokenUntil(Instant::now() + bearer.refused_in)))
-        } else {
-            Err("the `authorization` header must begin with Basic or Bearer".to_owned())
+    /// A token rests on the passwords of the moment. It must not outlive the one that `proof` has shown.
+    pub(crate) async fn make_token(
+        &self,
+        user: &str,
+        proof: Option<&Proof>,
+        wanted: NewToken,
+    ) -> Result<(Secret, Stored), Problem> {
+        let users = self.logins.accounts.users();
+        proof.map(|proof| self.confirm(user, proof)).transpose()?;
+        self.tokens.make(user, &users, wanted).await
+    }
+
+    pub(crate) async fn check_password(&self, user: &str, password: &str) -> Result<Proof, Problem> {
+        let proof = match self.cluster_passwords.get() {
+            Some(cluster) => Box::pin(cluster.check(user, password))
+                .await?
+                .map(Proof::ClusterPassword),
+            None => self.passwords.check(user, password).await.map(Proof::Password),
+        };
+        proof.ok_or_else(|| unauthenticated("the user name or the password is wrong"))
+    }
+
+    /// Records a login if it has failed, and delays the answer. `user` is the name that the caller has claimed.
+    pub(crate) async fn note<T>(
+        &self,
+        address: SocketAddr,
+        user: Option<&str>,
+        login: Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        if let Some(problem) = login
+            .as_ref()
+            .err()
+            .filter(|it| it.status() == StatusCode::UNAUTHORIZED)
+        {
+            let (cause, user) = (problem.detail(), user.filter(|it| self.logins.accounts.has_user(it)));
+            tracing::info!(%address, cause, "an HTTP login has failed");
+            self.logins
+                .authorizer
+                .record_failed_login(Interface::Http, address.ip(), user, cause);
+            sleep(FAILURE_DELAY).await;
         }
+        login
+    }
+
+    /// `None` if the headers name nobody. An error never quotes them.
+    async fn check_headers(&self, head: &Parts, address: SocketAddr) -> Result<Option<(Principal, Proof)>, Problem> {
+        let Some(header) = head.headers.get(AUTHORIZATION) else {
+            return self.check_session(head).await;
+        };
+        let (scheme, rest) = header.to_str().unwrap_or_default().split_once(' ').unwrap_or_default();
+        let basic = scheme
+            .eq_ignore_ascii_case("basic")
+            .then(|| basic_credentials(rest.trim()));
+        let checked = match &basic {
+            Some(Some((user, password))) => {
+                let proof = self.check_password(user, password).await;
+                proof.map(|proof| (Principal::user(user), proof))
+            }
+            Some(None) => Err(unauthenticated(
+                "the Basic credentials are not `user:password` in UTF-8 and base64",
+            )),
+            None if scheme.eq_ignore_ascii_case("bearer") => self.check_bearer(rest.trim()).await,
+            None => Err(unauthenticated(
+                "the `authorization` header must begin with Basic or Bearer",
+            )),
+        };
+        let user = basic.flatten().map(|(user, _)| user);
+        self.note(address, user.as_deref(), checked).await.map(Some)
+    }
+
+    async fn check_bearer(&self, text: &str) -> Result<(Principal, Proof), Problem> {
+        if text.starts_with(tokens::PREFIX) {
+            let token = self.tokens.find(Kind::Api, text).await?;
+            if token.limit.is_some() && !self.logins.authorizer.has_policy() {
+                return Err(unauthenticated(
+                    "the token has limited rights, which a node without an authorizer cannot enforce",
+                ));
+            }
+            return Ok((token.principal.clone(), Proof::Token(token)));
+        }
+        let detail =
+            "this is no API token, and the node takes no JWT, because sasl.oauthbearer.jwks.endpoint.url is not set";
+        let verifier = self.logins.jwts.as_ref().ok_or_else(|| unauthenticated(detail))?;
+        let bearer = verifier
+            .verify(text)
+            .await
+            .map_err(|error| unauthenticated(error.to_string()))?;
+        Ok((
+            Principal::user(&bearer.user),
+            Proof::JwtUntil(Instant::now() + bearer.refused_in),
+        ))
+    }
+
+    /// A browser keeps sending a session that has ended, so that counts as none.
+    pub(crate) async fn session(&self, headers: &HeaderMap) -> Result<Option<Arc<Token>>, Problem> {
+        let Some(cookie) = cookies::SESSION.read(headers) else {
+            return Ok(None);
+        };
+        match self.tokens.find(Kind::Session, cookie).await {
+            Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    async fn check_session(&self, head: &Parts) -> Result<Option<(Principal, Proof)>, Problem> {
+        let is_valid_here = head.uri.path().starts_with("/api/v1/");
+        let session = if is_valid_here {
+            self.session(&head.headers).await?
+        } else {
+            None
+        };
+        let Some(token) = session else { return Ok(None) };
+        if !matches!(head.method, Method::GET | Method::HEAD) && !head.headers.contains_key(cookies::CSRF) {
+            let detail = "with a session's cookie, this request needs the header X-Millstream-Csrf";
+            return Err(Problem::new(StatusCode::FORBIDDEN, "csrf_header_missing", detail));
+        }
+        Ok(Some((token.principal.clone(), Proof::Token(token))))
     }
 
     /// Each proxy appends its client, so the list is true from its end up to the first address that is not trusted.
@@ -173,13 +302,14 @@ impl Authenticator {
 }
 
 /// The user and the password.
-fn basic_credentials(header: &str) -> Option<(String, String)> {
-    let text = String::from_utf8(STANDARD.decode(header.split_once(' ')?.1.trim()).ok()?).ok()?;
-    text.split_once(':')
-        .map(|(user, password)| (user.to_owned(), password.to_owned()))
+fn basic_credentials(encoded: &str) -> Option<(String, String)> {
+    let mut text = String::from_utf8(STANDARD.decode(encoded).ok()?).ok()?;
+    let password = text.split_off(text.find(':')? + 1);
+    text.pop();
+    Some((text, password))
 }
 
-/// These paths serve files of the binary and the node's readiness.
+/// These paths serve files of the binary, the node's readiness, and the ways to log in.
 fn is_open(path: &str) -> bool {
     let is_in = |folder: &&str| {
         path.strip_prefix(folder)
@@ -188,15 +318,60 @@ fn is_open(path: &str) -> bool {
     matches!(path, "/" | "/openapi.json") || OPEN_FOLDERS.iter().any(is_in)
 }
 
-fn unauthenticated(detail: impl Into<String>) -> Problem {
+pub(crate) fn unauthenticated(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail)
 }
 
 #[cfg(test)]
 mod tests {
-    use axum::http::HeaderValue;
+    use axum::http::{HeaderName, HeaderValue};
+    use proptest::prelude::*;
 
     use super::*;
+
+    /// Headers whose beginnings are valid, so that their ends reach the parsers.
+    fn header() -> impl Strategy<Value = (&'static str, Vec<u8>)> {
+        const BEGINNINGS: [(&str, &str); 8] = [
+            ("authorization", ""),
+            ("authorization", "Basic "),
+            ("authorization", "bearer mst_"),
+            ("cookie", "a=b; millstream_session=mst_"),
+            ("cookie", "millstream_sign_on="),
+            ("x-forwarded-for", "10.0.0.1, "),
+            ("x-millstream-caller", ""),
+            ("forwarded", "proto=https;host="),
+        ];
+        let text = r#"(\{"secret":"a?","server":"https?://[ -~]{0,9}","page":"\PC{0,5}"\}|[a:_0-9.,;=\[\]é -]{0,40})"#;
+        let end = prop_oneof![
+            text.prop_map(String::into_bytes),
+            text.prop_map(|it| STANDARD.encode(it).trim_end_matches('=').into()),
+            text.prop_map(|it| STANDARD.encode(it).into()),
+            prop::collection::vec(32..=255_u8, 0..60),
+        ];
+        (prop::sample::select(&BEGINNINGS[..]), end)
+            .prop_map(|((name, start), end)| (name, [start.as_bytes(), &end].concat()))
+    }
+
+    proptest! {
+        #[test]
+        fn made_up_headers_log_nobody_in(headers in prop::collection::vec(header(), 1..4)) {
+            let mut head = axum::http::Request::post("/api/v1/topics").body(()).unwrap().into_parts().0;
+            for (name, value) in headers {
+                head.headers.extend(HeaderValue::from_bytes(&value).ok().map(|it| (HeaderName::from_static(name), it)));
+            }
+            let authenticator = Authenticator::new(Logins {
+                trusted_proxies: vec![Hosts::All],
+                ..Logins::default()
+            });
+            let address = authenticator.address(&head.headers, "127.0.0.1:1".parse().unwrap());
+            let attempt = cookies::SIGN_ON.read(&head.headers).and_then(sign_on::Attempt::decode);
+            cookies::SESSION.set(&head.headers, "a", attempt.as_ref().map(sign_on::Attempt::prefix));
+            prop_assert!(forwarded::verify(b"key", &head).is_none());
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+            let checked = runtime.unwrap().block_on(authenticator.check_headers(&head, address));
+            prop_assert!(!matches!(checked, Ok(Some(_))));
+        }
+    }
 
     #[test]
     fn only_trusted_proxies_name_the_client() {

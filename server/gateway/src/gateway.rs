@@ -169,19 +169,15 @@ impl Shared {
         });
         let plugins = parts.plugins.clone();
         let monitor = Monitor::new(parts.client.clone(), processors, parts.history_file);
-        let monitor = Arc::new(monitor.completing(move |state| plugins.add_worker_faults(state)));
+        let accounts = authenticator.logins.accounts.clone();
+        let monitor = Arc::new(monitor.completing(move |state| plugins.add_worker_faults(state, &accounts)));
         let worker_id = parts.plugins.worker_id();
         if worker_id.is_some() {
             // Every release that has workers reads such cursors, and Kafka's brokers would never confirm it.
             monitor.note_full_cursor();
         }
         let node_id = parts.client.local_id().or(worker_id);
-        let peers = Peers::new(
-            parts.client.clone(),
-            parts.plugins.clone(),
-            node_id,
-            &authenticator.logins,
-        );
+        let peers = Peers::new(parts.client.clone(), parts.plugins.clone(), node_id, &authenticator);
         let coders = Arc::new(Coders::new(parts.plugins.clone()));
         Shared {
             authenticator,

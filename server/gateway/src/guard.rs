@@ -19,10 +19,12 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use client::CallContext;
-use security::Principal;
+use security::{ForwardingKeys, Principal};
 use tokio::time::timeout;
 
+use crate::authentication::cookies::CSRF;
 use crate::authentication::forwarded::{self, CALLER};
+use crate::authentication::{LOGIN_PATH, unauthenticated};
 use crate::bodies::unsupported;
 use crate::cors;
 use crate::gateway::{Gateway, Shared};
@@ -77,6 +79,7 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
     let rest_proxy = Version::of(&method, request.uri().path());
     let has_records = has_records(route, &method, rest_proxy);
     let preflight = origin.as_ref().and_then(|_| cors::preflight(&request));
+    let is_from_page = route.starts_with(LOGIN_PATH) || request.headers().contains_key(CSRF);
     let mut checked = check(&request, &gateway);
     if checked.is_ok()
         && preflight.is_none()
@@ -108,7 +111,7 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
         Err(problem) => problem.into_response(),
     };
     let mut response = as_problem(response, &id, rest_proxy);
-    add_challenge(&mut response);
+    add_challenge(&mut response, is_from_page);
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CROSS_ORIGIN_RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
@@ -137,9 +140,9 @@ async fn log_in(gateway: &Shared, head: &mut Parts, body: &mut Body) -> Result<(
         .remove::<ConnectionEnds>()
         .expect("the server adds it to each request");
     let caller = if head.headers.contains_key(CALLER) {
-        let detail = "the signature of the forwarded request is not valid";
+        let detail = "the signature of the forwarded request is not valid; workers need the same password, and clocks that agree";
         let caller = forwarded_caller(gateway, head, body).await;
-        caller.ok_or_else(|| Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail))?
+        caller.ok_or_else(|| unauthenticated(detail))?
     } else {
         let (caller, proof) = gateway.authenticator.identify(head, &ends).await?;
         proof.map(|proof| head.extensions.insert(proof));
@@ -151,22 +154,25 @@ async fn log_in(gateway: &Shared, head: &mut Parts, body: &mut Body) -> Result<(
 
 /// Reads the body only after its length has proved to be signed, and puts it back.
 async fn forwarded_caller(gateway: &Shared, head: &Parts, body: &mut Body) -> Option<CallContext> {
-    let keys = gateway
-        .client
-        .forwarding_keys(gateway.client.local_id()?)
-        .await
-        .ok()??;
-    let claim = keys.accepted().find_map(|key| forwarded::verify(key, head))?;
+    let keys = match gateway.client.local_id() {
+        Some(id) => vec![gateway.client.forwarding_keys(id).await.ok()??],
+        None => gateway.consumers.peers.worker_keys(gateway.node_id?)?.into(),
+    };
+    let mut accepted = keys.iter().flat_map(ForwardingKeys::accepted);
+    let claim = accepted.find_map(|key| forwarded::verify(key, head))?;
     let reading = to_bytes(std::mem::take(body), claim.body_bytes);
     let bytes = timeout(gateway.limits.body_wait_max, reading).await.ok()?.ok()?;
     *body = bytes.clone().into();
     claim.caller(&bytes)
 }
 
-/// Many clients send their password only after this challenge.
-pub(crate) fn add_challenge(response: &mut Response) {
+/// Many clients send their password only after a Basic challenge. A browser would put its own prompt in front of the login page.
+pub(crate) fn add_challenge(response: &mut Response, is_from_page: bool) {
     if response.status() == StatusCode::UNAUTHORIZED {
-        let challenge = HeaderValue::from_static("Basic realm=\"Millstream\", charset=\"UTF-8\"");
+        let challenge = HeaderValue::from_static(match is_from_page {
+            true => "Bearer realm=\"Millstream\"",
+            false => "Basic realm=\"Millstream\", charset=\"UTF-8\"",
+        });
         response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
     }
 }

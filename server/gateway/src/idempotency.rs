@@ -20,10 +20,9 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use client::admin::NewTopic;
 use client::clock::now;
 use client::{CallContext, Client, FetchLimits, Isolation, ProduceRecord, Producer, Start};
-use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -268,22 +267,8 @@ impl KeyedRequest {
             .offset)
     }
 
-    /// The controller chooses the topic's settings.
     async fn ensure_topic(&self) -> Result<TopicId, Problem> {
-        let (client, name, deadline) = (&self.keys.client, partition().topic, Instant::now() + RESPONSE_WAIT_MAX);
-        loop {
-            match client.describe_topic(&self.context, &name).await {
-                Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition && Instant::now() < deadline => {}
-                known => return Ok(known?.id),
-            }
-            match client
-                .create_topic(&self.context, &NewTopic::named(name.clone()), false)
-                .await
-            {
-                Err(error) if error.code() == ErrorCode::TopicAlreadyExists => sleep(POLL_INTERVAL).await,
-                created => created.map(drop)?,
-            }
-        }
+        Ok(self.keys.client.ensure_topic(&partition().topic).await?)
     }
 }
 

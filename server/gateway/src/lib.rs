@@ -17,6 +17,7 @@
 extern crate schema_attributes as utoipa;
 
 mod authentication;
+mod base_url;
 mod bodies;
 mod compaction;
 mod consumers;
@@ -56,6 +57,7 @@ mod fake_node;
 mod native_host;
 
 pub use authentication::Logins;
+pub use authentication::sign_on::SignOn;
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};
 pub use hosts::AllowedHosts;

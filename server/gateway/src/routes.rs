@@ -1,6 +1,7 @@
 //! The route table. The router, the access checks and the OpenAPI document are all built from it.
 
 mod access;
+mod accounts;
 mod cluster;
 mod configs;
 mod consume;
@@ -54,6 +55,7 @@ use crate::guard;
 use crate::metrics::count_body_bytes;
 use crate::problem::Problem;
 use access::Rule::*;
+use accounts::{acls, client_quotas, login, tokens, users, whoami};
 use reprocessing::{comparison, replay, rollback, shadow};
 
 pub use access::Rule;
@@ -214,6 +216,23 @@ fn management_routes() -> Vec<Route> {
         get "/api/v1/topics/{topic}/plugins" => topic_plugins::describe, Topic(DescribeConfigs);
         put "/api/v1/topics/{topic}/plugins" => topic_plugins::bind, TopicPlugins;
         delete "/api/v1/topics/{topic}/plugins" => topic_plugins::unbind, TopicPlugins;
+        get "/api/v1/login" => login::methods, Open;
+        post "/api/v1/login" => login::log_in, Own;
+        get "/api/v1/login/sso" => login::begin_sign_on, Open;
+        get "/api/v1/login/callback" => login::finish_sign_on, Open;
+        post "/api/v1/logout" => login::log_out, Own;
+        get "/api/v1/whoami" => whoami::whoami, Open;
+        get "/api/v1/tokens" => tokens::list, Own;
+        post "/api/v1/tokens" => tokens::create, Own;
+        delete "/api/v1/tokens/{token_id}" => tokens::revoke, Own;
+        get "/api/v1/users" => users::list, Cluster(Describe);
+        put "/api/v1/users/{user}" => users::set, Cluster(Alter);
+        delete "/api/v1/users/{user}" => users::delete, Cluster(Alter);
+        get "/api/v1/acls" => acls::list, Cluster(Describe);
+        post "/api/v1/acls" => acls::add, Cluster(Alter);
+        post "/api/v1/acls/remove" => acls::remove, Cluster(Alter);
+        get "/api/v1/quotas" => client_quotas::list, Cluster(DescribeConfigs);
+        patch "/api/v1/quotas" => client_quotas::alter, Cluster(AlterConfigs);
         get "/openapi.json" => docs::document, Open;
         get "/docs" => docs::page, Open;
         get "/docs/{file}" => docs::asset, Open;

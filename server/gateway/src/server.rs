@@ -29,7 +29,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::authentication::Logins;
+use crate::authentication::{Logins, tokens};
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionEnds;
 use crate::receipt::Receipt;
@@ -129,6 +129,7 @@ impl Server {
             self.front.probes.authenticator.clone(),
             self.stop.clone(),
         ));
+        self.open_logins(&gateway);
         let router = routes::router(gateway.clone(), management);
         self.front.api.send_replace(Some((gateway.clone(), router)));
         let (recovering, mut stop) = (gateway.clone(), self.stop.clone());
@@ -141,6 +142,27 @@ impl Server {
         let mut stop = self.stop.clone();
         self.tasks
             .spawn(async move { gateway.monitor.run(stopped(&mut stop)).await });
+    }
+
+    /// A broker follows the tokens, and a worker asks its cluster about passwords.
+    fn open_logins(&mut self, gateway: &Shared) {
+        let authenticator = &gateway.authenticator;
+        if gateway.client.local_id().is_none() {
+            authenticator.ask_cluster(&gateway.client);
+        } else if authenticator.has_logins() {
+            let following = authenticator.tokens.open(tokens::Node {
+                client: gateway.client.clone(),
+                producer: gateway.producer.clone(),
+                plugins: gateway.plugins.clone(),
+            });
+            let mut stop = self.stop.clone();
+            self.tasks.spawn(async move {
+                tokio::select! {
+                    () = following => {}
+                    () = stopped(&mut stop) => {}
+                }
+            });
+        }
     }
 
     /// Resolves after the stop signal, when the in-flight requests have finished.

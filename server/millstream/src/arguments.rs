@@ -77,6 +77,8 @@ pub(crate) enum Verb {
     /// Manage users and their passwords.
     #[command(subcommand)]
     User(cli::user::Verb),
+    /// Manage tokens for the HTTP API.
+    Token(cli::token::TokenArgs),
     /// Grant, deny and list rights.
     #[command(subcommand)]
     Acl(cli::acl::Verb),

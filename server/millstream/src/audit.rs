@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::admin::NewTopic;
 use client::{CallContext, Client, ProduceRecord, Producer, ProducerOptions};
-use model::{ErrorCode, PartitionIndex, TopicName};
+use model::{PartitionIndex, TopicName};
 use security::audit::{AUDIT_TOPIC, Audit};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -120,7 +119,7 @@ impl Writing {
             self.pending.drain(..).for_each(|it| log(&it));
             return Ok(());
         };
-        topic.create_if_missing().await?;
+        topic.client.ensure_topic(&topic.name).await?;
         let records = self.pending.iter().map(|event| ProduceRecord {
             partition: Some(PartitionIndex::new(0)),
             value: Some(event.clone().into()),
@@ -147,25 +146,6 @@ struct Topic {
     name: TopicName,
     client: Client,
     producer: Producer,
-}
-
-impl Topic {
-    /// The controller supplies its settings.
-    async fn create_if_missing(&self) -> Result<(), client::Error> {
-        let node = CallContext::node();
-        match self.client.topic(&node, &self.name).await {
-            Err(error) if error.is_unknown_topic() => {}
-            found => return found.map(drop),
-        }
-        match self
-            .client
-            .create_topic(&node, &NewTopic::named(self.name.clone()), false)
-            .await
-        {
-            Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error),
-            _ => Ok(()),
-        }
-    }
 }
 
 /// Begins the next period if this one is over.

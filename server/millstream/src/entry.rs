@@ -60,6 +60,7 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Transaction(verb) => Command::Transaction(verb),
             Verb::User(verb) => Command::User(verb),
             Verb::Acl(verb) => Command::Acl(verb),
+            Verb::Token(args) => Command::Token(args),
             Verb::Quota(verb) => Command::Quota(verb),
             Verb::Security(verb) => return cli::security::run(verb),
             Verb::Config(verb) => Command::Config(verb),

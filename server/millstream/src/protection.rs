@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::Context;
 use client::admin::{ClusterFault, FaultKind};
 use config::BrokerSettings;
-use config::security::{HTTP_LISTENER, ListenerSecurity, Login, OAuthSettings, SecuritySettings};
-use gateway::{Figure, Logins};
+use config::security::{HTTP_LISTENER, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings};
+use gateway::{Figure, Logins, SignOn};
 use model::{BrokerId, Timestamp};
 use network::{Connector, Gate, TokenVerifier};
 use security::acl::Hosts;
@@ -82,13 +82,15 @@ impl Protection {
             let audit = Audit::new(node.node_id, tls::random(), client::clock::now);
             Authorizer::audited(Arc::new(policy), Arc::new(audit), acls.is_enforced)
         });
+        let jwts = verifier(settings.http.oauth.as_ref(), &mut token_keys)?;
         let http_logins = Logins {
+            sign_on: sign_on(&settings.http, jwts.clone())?,
             authorizer: authorizer.clone(),
             authentication: settings.http.authentication,
             has_public_metrics: settings.http.has_public_metrics,
             trusted_proxies: proxies.collect::<anyhow::Result<_>>()?,
             accounts: accounts.clone(),
-            tokens: verifier(settings.http.oauth.as_ref(), &mut token_keys)?,
+            jwts,
             to_other_nodes: connector(trusting, None),
         };
         Ok(Protection {
@@ -174,8 +176,8 @@ impl Protection {
         }
     }
 
-    /// Applies changed files and dynamic values until the controller stops. What cannot be used changes nothing.
-    pub(crate) async fn follow(self: Arc<Self>, mut changes: DynamicConfigs, node: BrokerSettings) {
+    /// Applies changed files and dynamic values until the controller stops. What cannot be used changes nothing. A worker has no `changes`.
+    pub(crate) async fn follow(self: Arc<Self>, mut changes: Option<DynamicConfigs>, node: BrokerSettings) {
         if self
             .settings
             .listeners
@@ -188,7 +190,7 @@ impl Protection {
         loop {
             tokio::select! {
                 () = sleep(RELOAD_INTERVAL) => {}
-                changed = changes.next() => match changed.map(|it| SecuritySettings::resolve(&it, &node)) {
+                Some(changed) = async { Some(changes.as_mut()?.next().await) } => match changed.map(|it| SecuritySettings::resolve(&it, &node)) {
                     Some(Ok(settings)) => wanted = Arc::new(settings),
                     Some(Err(error)) => warn!(%error, "ignoring the dynamic security settings"),
                     None => return,
@@ -244,6 +246,19 @@ fn load_gate(
         accounts: accounts.clone(),
         tokens: verifier(listener.sasl.as_ref().and_then(|it| it.oauth.as_ref()), token_keys)?,
     })
+}
+
+fn sign_on(http: &HttpSecurity, jwts: Option<Arc<TokenVerifier>>) -> anyhow::Result<Option<Arc<SignOn>>> {
+    let (Some(client), Some(oauth), Some(jwts)) = (&http.oidc, &http.oauth, jwts) else {
+        return Ok(None);
+    };
+    let connector = token_keys::connector(oauth).context("the trust store for the identity provider")?;
+    Ok(Some(Arc::new(SignOn::new(
+        client.clone(),
+        oauth.issuer.clone(),
+        connector,
+        jwts,
+    ))))
 }
 
 /// Listeners with the same settings share their keys.

@@ -8,6 +8,7 @@
 mod broker_role;
 mod file_limit;
 mod http;
+mod mirrored_acls;
 mod running_listeners;
 pub(crate) mod worker;
 
@@ -207,7 +208,7 @@ impl Node {
             settings,
             hosts,
             authorizer.clone(),
-            Some(config.protection.clone()),
+            config.protection.clone(),
         )?;
         let protection = &config.protection;
         protection.fetch_token_keys();
@@ -246,7 +247,7 @@ impl Node {
             () = signals.received() => return mark_clean(&directories, directories.previous_broker_epoch()).map(|()| None),
         };
         let changes = DynamicConfigs::new(&quorum.handle(), &config);
-        tokio::spawn(protection.clone().follow(changes, settings.clone()));
+        tokio::spawn(protection.clone().follow(Some(changes), settings.clone()));
         http.quorum.get_or_init(|| quorum.handle());
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle(), authorizer.clone()));
         let controller_listeners = RunningListeners::serve(std::mem::take(&mut listeners.controller), &dispatch);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::security::Login;
+use model::Secret;
 use protocol::Text;
 use tls::{Socket, Tls};
 use tokio::net::{TcpStream, ToSocketAddrs};
@@ -40,6 +41,25 @@ impl Connector {
             client_id: client_id.into(),
             ..self.clone()
         }
+    }
+
+    #[must_use]
+    pub fn login(&self) -> Option<&Login> {
+        self.login.as_deref()
+    }
+
+    /// The same with another user. `None` if it has no login, and so no mechanism.
+    #[must_use]
+    pub fn as_user(&self, user: &str, password: &Secret) -> Option<Self> {
+        let login = Login {
+            mechanism: self.login.as_ref()?.mechanism,
+            user: user.to_owned(),
+            password: password.clone(),
+        };
+        Some(Connector {
+            login: Some(Arc::new(login)),
+            ..self.clone()
+        })
     }
 
     /// Whether the other side may know this one as another user than `ANONYMOUS`.

@@ -24,6 +24,7 @@ pub struct Bearer {
     /// When the user needs a new token, and when this one is no longer accepted.
     pub expires_in: Duration,
     pub refused_in: Duration,
+    pub nonce: Option<String>,
 }
 
 impl TokenVerifier {
@@ -56,22 +57,38 @@ impl TokenVerifier {
     /// # Errors
     /// If the token is not valid now.
     pub async fn verify(&self, token: &str) -> Result<Bearer, TokenError> {
+        self.verify_as(token, &self.expected).await
+    }
+
+    /// Checks an ID token of OpenID Connect, whose audience is the client that has asked for it.
+    ///
+    /// # Errors
+    /// If the token is not valid now.
+    pub async fn verify_for(&self, token: &str, client_id: &str) -> Result<Bearer, TokenError> {
+        let expected = Expectations {
+            audiences: vec![client_id.to_owned()],
+            ..self.expected.clone()
+        };
+        self.verify_as(token, &expected).await
+    }
+
+    async fn verify_as(&self, token: &str, expected: &Expectations) -> Result<Bearer, TokenError> {
         let mut keys = self.keys.subscribe();
-        match self.verify_at_once(token) {
+        match self.verify_at_once(token, expected) {
             Err(TokenError::UnknownKey) => self.is_wanted.notify_one(),
             verdict => return verdict,
         }
         drop(timeout(KEYS_WAIT_MAX, keys.changed()).await);
-        self.verify_at_once(token)
+        self.verify_at_once(token, expected)
     }
 
-    fn verify_at_once(&self, token: &str) -> Result<Bearer, TokenError> {
+    fn verify_at_once(&self, token: &str, expected: &Expectations) -> Result<Bearer, TokenError> {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let (keys, now_ms) = (
             self.keys.borrow().clone(),
             i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX),
         );
-        let verified = keys.verify(token, &self.expected, Timestamp::from_millis(now_ms))?;
+        let verified = keys.verify(token, expected, Timestamp::from_millis(now_ms))?;
         // The limit keeps the sum with any `Instant` in range.
         let left = |skew_ms: i64| {
             let left_ms = verified
@@ -85,6 +102,7 @@ impl TokenVerifier {
             expires_in: left(0),
             refused_in: left(self.expected.clock_skew_ms),
             user: verified.user,
+            nonce: verified.nonce,
         })
     }
 }

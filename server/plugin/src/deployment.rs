@@ -246,6 +246,14 @@ pub struct Owner {
     pub address: IpAddr,
 }
 
+impl Owner {
+    /// Such as `User:ada`.
+    #[must_use]
+    pub fn principal(&self) -> String {
+        format!("{}:{}", self.kind, self.name)
+    }
+}
+
 /// The module and configuration of a processor before their last change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreviousVersion {

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::back_off::BackOff;
+use crate::plugins::Plugins;
 
 /// How long one fetch waits for a new record.
 const FETCH_WAIT: Duration = Duration::from_secs(5);
@@ -24,7 +25,7 @@ const FETCH_BYTES_MAX: usize = 1 << 20;
 const PARTITION: PartitionIndex = PartitionIndex::new(0);
 
 /// Holds the state built from a topic's records.
-pub(crate) trait Follower: Send + Sync + 'static {
+pub trait Follower: Send + Sync + 'static {
     /// Discards all state, because the topic was deleted or recreated.
     fn reset(&self);
 
@@ -51,6 +52,26 @@ pub(crate) struct Source {
     pub(crate) reached: Arc<AtomicBool>,
     /// Notified after the followed offset or `reached` may have advanced.
     pub(crate) progress: watch::Sender<()>,
+}
+
+impl Plugins {
+    /// Follows another topic of the nodes. The future never ends.
+    pub fn follow<F: Follower>(&self, topic: &'static str, follower: Arc<F>) -> impl Future<Output = ()> + use<F> {
+        let source = Source {
+            placement: self.placement.clone(),
+            client: self.client.clone(),
+            context: self.context.clone(),
+            topic,
+            reached: Arc::default(),
+            progress: watch::Sender::new(()),
+        };
+        follow(source, follower)
+    }
+
+    /// Whether this node knows the topic.
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.placement.layout().topic(name).is_some()
+    }
 }
 
 /// Never returns.

@@ -44,6 +44,7 @@ pub use changes::{
 };
 pub use committer::{Committer, Committing};
 pub use error::{Error, Refusal, blocking};
+pub use follower::Follower;
 pub use plugins::Plugins;
 pub use previews::PipelineDraft;
 pub use runtime::{Runtime, RuntimeParts};

@@ -22,25 +22,45 @@ pub(crate) async fn adopt(
         name: principal.name.to_string(),
         address: address.ip(),
     });
-    let (changelog, dead_letters) = (name.changelog_topic(), name.dead_letter_topic());
-    for topic in deployment
-        .inputs()
-        .chain(deployment.lookup_topics())
-        .chain([&changelog])
-    {
-        client.authorize(caller, Read, topic)?;
-    }
-    let written: Vec<&TopicName> = deployment.written_topics().map(|(_, topic)| topic).collect();
-    for topic in written.into_iter().chain([&changelog, &dead_letters]) {
-        client.authorize(caller, Write, topic)?;
+    check_rights(client, caller, name, deployment)?;
+    for topic in written_topics(name, deployment) {
         let may_create = client
             .authorizer()
             .grants(caller, Create, Resource::Topic(topic.as_str()));
-        if !may_create && client.topic(&CallContext::node(), topic).await.is_err() {
-            client.authorize(caller, Create, topic)?;
+        if !may_create && client.topic(&CallContext::node(), &topic).await.is_err() {
+            client.authorize(caller, Create, &topic)?;
         }
     }
     Ok(())
+}
+
+/// Fails with the first right that `owner` lacks to run the processor.
+pub(crate) fn check_rights(
+    client: &Client,
+    owner: &CallContext,
+    name: &ProcessorName,
+    deployment: &Deployment,
+) -> Result<(), client::Error> {
+    if client.authorizer().allows_all(owner) {
+        return Ok(());
+    }
+    let changelog = name.changelog_topic();
+    let mut read = deployment
+        .inputs()
+        .chain(deployment.lookup_topics())
+        .chain([&changelog]);
+    read.try_for_each(|topic| client.authorize(owner, Read, topic))?;
+    let written = written_topics(name, deployment);
+    written
+        .iter()
+        .try_for_each(|topic| client.authorize(owner, Write, topic))
+}
+
+fn written_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicName> {
+    let outputs = deployment.written_topics().map(|(_, topic)| topic.clone());
+    outputs
+        .chain([name.changelog_topic(), name.dead_letter_topic()])
+        .collect()
 }
 
 pub(crate) fn of(deployment: &Deployment) -> CallContext {

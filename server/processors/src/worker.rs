@@ -9,6 +9,7 @@
 //! `changes::transactional`. A wrong belief about the membership therefore costs time, and never a result.
 
 mod cluster;
+mod exposure;
 mod group;
 mod placement;
 
@@ -23,6 +24,7 @@ use model::BrokerId;
 use plugin::Host;
 use plugin::assignment::WorkerIdentity;
 use plugin::placement::Placement;
+use security::Accounts;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -40,6 +42,8 @@ const LEAVE_WAIT_MAX: Duration = Duration::from_secs(2);
 pub struct WorkerParts {
     pub bootstrap: Vec<String>,
     pub connector: client::Connector,
+    /// Judges the callers of the HTTP API, and the owners of processors.
+    pub authorizer: security::Authorizer,
     pub id: BrokerId,
     /// See [`WorkerIdentity::process`].
     pub process: String,
@@ -51,6 +55,7 @@ impl WorkerParts {
     fn new_client(&self) -> Client {
         let options = Options {
             connector: self.connector.clone(),
+            authorizer: self.authorizer.clone(),
             ..Options::default()
         };
         Client::remote(&self.bootstrap, options)
@@ -222,10 +227,11 @@ impl Plugins {
     }
 
     /// On a worker, adds the faults that a Millstream broker would have reported itself.
-    pub fn add_worker_faults(&self, state: &mut ClusterState) {
+    pub fn add_worker_faults(&self, state: &mut ClusterState, accounts: &Accounts) {
         if self.placement.is_worker() {
             state.is_apache_kafka = true;
             state.reported_faults.extend(self.faults());
+            state.reported_faults.extend(exposure::fault(&self.client, accounts));
             state
                 .reported_faults
                 .extend(self.worker_fault().as_deref().map(disconnection));

@@ -1,10 +1,14 @@
 //! The ACLs and users that a node has from the cluster's metadata. The quorum replaces them before anything else sees a change.
 
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
-use crate::acl::Acls;
+use crate::acl::{Acl, Acls, Finding, Hosts, WILDCARD};
+use crate::authorizer::{Operation, Resource};
+use crate::caller::{CallContext, Principal};
 use crate::users::Users;
 
 /// A shared handle.
@@ -21,6 +25,44 @@ struct Latest {
 impl Accounts {
     pub fn set_acls(&self, acls: Arc<Acls>) {
         self.0.acls.store(Some(acls));
+    }
+
+    /// Only super users pass until the ACLs are set again.
+    pub fn forget_acls(&self) {
+        self.0.acls.store(None);
+    }
+
+    /// The entries that name this user or all users.
+    #[must_use]
+    pub fn acls_of(&self, principal: &Principal) -> Vec<Acl> {
+        let names = [principal.to_string(), format!("{}:{WILDCARD}", principal.kind)];
+        let is_own = |acl: &&Acl| names.iter().any(|name| *name == *acl.principal);
+        self.with_acls(|acls| acls.iter().filter(is_own).cloned().collect())
+            .unwrap_or_default()
+    }
+
+    /// The users to whom Kafka's own rules give one of these rights, but not ClusterAction. `User:*` stands for all without entries.
+    #[must_use]
+    pub fn holders(&self, rights: &[(Operation, Resource<'_>)]) -> Vec<CallContext> {
+        let found = self.with_acls(|acls| {
+            let named = BTreeSet::from_iter(acls.iter().map(|it| (&*it.principal, &*it.host)));
+            let callers = named.into_iter().filter_map(|(principal, host)| {
+                let address = match Hosts::parse(host)? {
+                    Hosts::All => Ipv4Addr::UNSPECIFIED.into(),
+                    Hosts::Block(address, _) => address,
+                };
+                Some(CallContext::new(Principal::parse(principal)?, (address, 0).into()))
+            });
+            let has = |caller: &CallContext, (operation, resource): (Operation, Resource<'_>)| {
+                let (resource_type, name) = resource.parts();
+                acls.find(caller, operation, resource_type, name) == Finding::Allowed
+            };
+            let is_trusted = |caller: &CallContext| has(caller, (Operation::ClusterAction, Resource::Cluster));
+            callers
+                .filter(|it| rights.iter().any(|right| has(it, *right)) && !is_trusted(it))
+                .collect()
+        });
+        found.unwrap_or_default()
     }
 
     pub fn set_users(&self, users: Arc<Users>) {

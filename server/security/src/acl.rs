@@ -62,6 +62,14 @@ pub fn name_of(names: &[&'static str], code: i8) -> Option<&'static str> {
     names.get(usize::try_from(code).ok()?.checked_sub(2)?).copied()
 }
 
+/// The reverse of [`name_of`]. Case, `-` and `_` do not matter, so Kafka's `DESCRIBE_CONFIGS` is found too.
+#[must_use]
+pub fn code_of(names: &[&str], text: &str) -> Option<i8> {
+    let plain = |text: &str| text.replace(['-', '_'], "").to_ascii_lowercase();
+    let index = names.iter().position(|name| plain(name) == plain(text))?;
+    i8::try_from(index + 2).ok()
+}
+
 /// One entry.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Acl {
@@ -241,6 +249,14 @@ pub(crate) enum Finding {
     NotAllowed,
     Allowed,
     Denied,
+}
+
+impl FromIterator<Acl> for Acls {
+    fn from_iter<T: IntoIterator<Item = Acl>>(entries: T) -> Self {
+        let mut acls = Acls::default();
+        entries.into_iter().for_each(|acl| acls.insert(acl));
+        acls
+    }
 }
 
 impl Acls {

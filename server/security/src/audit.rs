@@ -44,6 +44,8 @@ pub enum Reason {
     NoAcl,
     /// The resource belongs to the nodes, and the caller lacks ClusterAction.
     Reserved,
+    /// The caller's API token does not cover it.
+    TokenLimit,
 }
 
 pub struct Audit {
@@ -133,6 +135,7 @@ impl Audit {
             Reason::Acl(acl) => ("acl", Some(acl.document())),
             Reason::NoAcl => ("no_acl", None),
             Reason::Reserved => ("reserved", None),
+            Reason::TokenLimit => ("token_limit", None),
         };
         let result = match (is_allowed, is_enforced) {
             (true, _) => "allowed",

@@ -86,6 +86,10 @@ pub trait Policy: Send + Sync {
         Principal::anonymous()
     }
 
+    fn is_super_user(&self, _principal: &Principal) -> bool {
+        false
+    }
+
     fn allows(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool;
 
     fn explain(&self, _caller: &CallContext, _operation: Operation, _resource: Resource<'_>) -> Reason {
@@ -155,29 +159,31 @@ impl Authorizer {
     /// Whether no check of this caller can fail, so that a request need not be examined.
     #[must_use]
     pub fn allows_all(&self, caller: &CallContext) -> bool {
-        self.policy.is_none() || caller.is_node
+        (self.policy.is_none() && caller.limit.is_none()) || caller.is_node
+    }
+
+    /// A token with a limit is no super user.
+    #[must_use]
+    pub fn is_super_user(&self, caller: &CallContext) -> bool {
+        let policy = self.policy.as_ref();
+        caller.limit.is_none() && policy.is_none_or(|it| it.is_super_user(&caller.principal))
     }
 
     /// Whether a list shows the resource. Nothing is recorded, because the caller has not asked for it.
     #[must_use]
     pub fn allows(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
-        self.only_audits || self.grants(caller, operation, resource)
+        match self.only_audits {
+            true => is_within_limit(caller, operation, resource),
+            false => self.grants(caller, operation, resource),
+        }
     }
 
     /// Whether the caller has the right, also in the audit mode.
     #[must_use]
     pub fn grants(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
-        let Some(policy) = self.policy.as_ref().filter(|_| !caller.is_node) else {
-            return true;
-        };
-        policy.allows(caller, operation, resource)
-            || match (operation, resource) {
-                (Operation::Create, Resource::Topic(_)) if !is_reserved(operation, resource) => {
-                    policy.allows(caller, operation, Resource::Cluster)
-                }
-                (Operation::IdempotentWrite, _) => policy.allows(caller, Operation::Write, Resource::AnyTopic),
-                _ => false,
-            }
+        let policy = self.policy.as_deref().filter(|_| !caller.is_node);
+        policy.is_none_or(|policy| grants(policy, caller, operation, resource))
+            && is_within_limit(caller, operation, resource)
     }
 
     /// The caller's operations on a resource, as the bits that responses report (KIP-430).
@@ -188,18 +194,23 @@ impl Authorizer {
             Resource::Group(_) => GROUP_OPERATIONS,
             _ => TOPIC_OPERATIONS,
         };
-        match self.policy.as_ref().filter(|_| !caller.is_node && !self.only_audits) {
-            None => possible,
-            Some(policy) if resource == Resource::Cluster && !policy.allows(caller, Operation::Describe, resource) => 0,
-            Some(policy) => {
-                let bit = |operation: &Operation| (1 << operation.code()) & possible;
-                let applying = Operation::ALL.iter().filter(|it| bit(it) != 0);
-                applying
-                    .filter(|it| policy.allows(caller, **it, resource))
-                    .map(bit)
-                    .sum()
-            }
+        let policy = self.policy.as_deref().filter(|_| !caller.is_node && !self.only_audits);
+        let allows = |operation| {
+            policy.is_none_or(|it| it.allows(caller, operation, resource))
+                && is_within_limit(caller, operation, resource)
+        };
+        if policy.is_none() && caller.limit.is_none() {
+            return possible;
         }
+        if resource == Resource::Cluster && !allows(Operation::Describe) {
+            return 0;
+        }
+        let bit = |operation: &Operation| (1 << operation.code()) & possible;
+        Operation::ALL
+            .iter()
+            .filter(|it| bit(it) != 0 && allows(**it))
+            .map(bit)
+            .sum()
     }
 
     /// Decides on an access, and records it.
@@ -208,16 +219,21 @@ impl Authorizer {
     /// If the caller lacks the right.
     pub fn check(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> Result<(), Denial> {
         let is_granted = self.grants(caller, operation, resource);
+        let is_beyond_limit = !is_granted && !is_within_limit(caller, operation, resource);
+        let is_enforced = !self.only_audits || is_beyond_limit;
         if let Some((audit, policy)) = self
             .audit
             .as_ref()
             .zip(self.policy.as_ref())
             .filter(|_| !caller.is_node)
         {
-            let explain = || policy.explain(caller, operation, resource);
-            audit.access(caller, (operation, resource), (is_granted, !self.only_audits), explain);
+            let explain = || match is_beyond_limit {
+                true => Reason::TokenLimit,
+                false => policy.explain(caller, operation, resource),
+            };
+            audit.access(caller, (operation, resource), (is_granted, is_enforced), explain);
         }
-        if is_granted || self.only_audits {
+        if is_granted || !is_enforced {
             return Ok(());
         }
         let code = match resource {
@@ -226,7 +242,11 @@ impl Authorizer {
             Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
             Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
         };
-        let mut reason = format!("{} lacks the right {operation:?} on {resource}", caller.principal);
+        let subject = if is_beyond_limit { "this token of " } else { "" };
+        let mut reason = format!(
+            "{subject}{} lacks the right {operation:?} on {resource}",
+            caller.principal
+        );
         if is_reserved(operation, resource) {
             reason += ", which belongs to Millstream itself and also needs ClusterAction on the cluster";
         }
@@ -259,6 +279,29 @@ impl Authorizer {
         if let Some(audit) = &self.audit {
             audit.failed_login(interface, address, user, cause);
         }
+    }
+}
+
+/// Some rights on the cluster and on topics stand in for each other.
+fn grants(policy: &dyn Policy, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
+    policy.allows(caller, operation, resource)
+        || match (operation, resource) {
+            (Operation::Create, Resource::Topic(_) | Resource::AnyTopic) if !is_reserved(operation, resource) => {
+                policy.allows(caller, operation, Resource::Cluster)
+            }
+            (Operation::IdempotentWrite, _) => policy.allows(caller, Operation::Write, Resource::AnyTopic),
+            _ => false,
+        }
+}
+
+fn is_within_limit(caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
+    let limit = caller.limit.as_ref();
+    limit.is_none_or(|limit| grants(&limit.policy, caller, operation, resource))
+}
+
+impl fmt::Debug for Authorizer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Authorizer")
     }
 }
 

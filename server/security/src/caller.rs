@@ -4,6 +4,8 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use crate::limit::Limit;
+
 /// A type and a name, as in Kafka (`User:ANONYMOUS`).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Principal {
@@ -73,6 +75,8 @@ pub struct CallContext {
     pub principal: Principal,
     pub address: SocketAddr,
     pub interface: Interface,
+    /// That of the API token with which the caller has logged in.
+    pub limit: Option<Arc<Limit>>,
     pub(crate) is_node: bool,
 }
 
@@ -83,6 +87,7 @@ impl CallContext {
             principal,
             address,
             interface: Interface::Kafka,
+            limit: None,
             is_node: false,
         }
     }

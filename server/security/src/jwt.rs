@@ -48,6 +48,8 @@ pub struct Verified {
     pub user: String,
     /// It is accepted for the clock skew beyond this time.
     pub expires_at: Timestamp,
+    /// It ties an ID token to the login that has asked for it.
+    pub nonce: Option<String>,
 }
 
 /// The signing keys of an identity provider.
@@ -157,6 +159,7 @@ impl Expectations {
         Ok(Verified {
             user: user.ok_or(TokenError::Subject)?.to_owned(),
             expires_at: Timestamp::from_millis(expires_ms),
+            nonce: claims["nonce"].as_str().map(str::to_owned),
         })
     }
 }

@@ -12,6 +12,7 @@ const HTTP_TRANSACTION_PREFIX: &str = "millstream-http-";
 /// The transactional id of a task is its processor's name, this, and its partition.
 const TASK_INFIX: &str = ".task-";
 
+#[derive(Debug)]
 pub struct StandardPolicy {
     pub accounts: Accounts,
     pub super_users: Vec<Principal>,
@@ -20,8 +21,12 @@ pub struct StandardPolicy {
 }
 
 impl Policy for StandardPolicy {
+    fn is_super_user(&self, principal: &Principal) -> bool {
+        self.super_users.contains(principal)
+    }
+
     fn allows(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> bool {
-        if self.super_users.contains(&caller.principal) {
+        if self.is_super_user(&caller.principal) {
             return true;
         }
         let allowed = self.accounts.with_acls(|acls| {
@@ -40,7 +45,7 @@ impl Policy for StandardPolicy {
     }
 
     fn explain(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> Reason {
-        if self.super_users.contains(&caller.principal) {
+        if self.is_super_user(&caller.principal) {
             return Reason::SuperUser;
         }
         if is_reserved(operation, resource) && !self.allows(caller, Operation::ClusterAction, Resource::Cluster) {

@@ -4,7 +4,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustls::pki_types::{PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer};
 
-use crate::store::{Contents, SEQUENCE, der, pkcs12};
+use crate::store::{Contents, SEQUENCE, pkcs12};
+use crate::subject::der;
 
 const LINE_BYTES: usize = 64;
 /// The encoded object identifiers of PKCS #7 data and of an encrypted key in PKCS #12.

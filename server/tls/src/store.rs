@@ -85,14 +85,3 @@ pub(crate) fn pkcs12(bytes: &[u8], password: &str, contents: &mut Contents) -> R
     contents.certificates.extend(certificates);
     Ok(())
 }
-
-/// Encodes one DER value.
-pub(crate) fn der(tag: u8, content: &[u8]) -> Vec<u8> {
-    let length = content.len().to_be_bytes();
-    let length = &length[content.len().leading_zeros() as usize / 8..];
-    let head = match content.len() {
-        short @ 0..0x80 => vec![tag, short as u8],
-        _ => [&[tag, 0x80 | length.len() as u8], length].concat(),
-    };
-    [&head, content].concat()
-}

@@ -5,8 +5,6 @@ use std::fmt::Write as _;
 use x509_parser::asn1_rs::Tag;
 use x509_parser::prelude::{AttributeTypeAndValue, X509Name};
 
-use crate::store::der;
-
 /// Any other attribute, such as `emailAddress`, is written as its number and the hex of its value.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
@@ -27,6 +25,17 @@ pub(crate) fn rfc_2253(name: &X509Name<'_>) -> String {
     );
     parts.reverse();
     parts.join(",")
+}
+
+/// Encodes one DER value.
+pub(crate) fn der(tag: u8, content: &[u8]) -> Vec<u8> {
+    let length = content.len().to_be_bytes();
+    let length = &length[content.len().leading_zeros() as usize / 8..];
+    let head = match content.len() {
+        short @ 0..0x80 => vec![tag, short as u8],
+        _ => [&[tag, 0x80 | length.len() as u8], length].concat(),
+    };
+    [&head, content].concat()
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {

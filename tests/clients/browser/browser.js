@@ -36,6 +36,8 @@ export class Browser {
       viewport: { width: 1400, height: 900 },
       timezoneId: "Europe/Berlin",
       reducedMotion: "reduce",
+      // A test's authority is not in the system's trust store.
+      ignoreHTTPSErrors: true,
     });
     context.setDefaultTimeout(WAIT_MS);
     return new Browser(base, context, shared === undefined ? instance : null);

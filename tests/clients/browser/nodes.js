@@ -6,8 +6,17 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 /** Calls `body` with the base URL of node 1, and with functions that kill and start a node. */
-export async function withCluster(count, body) {
-  const child = spawn("python3", [join(import.meta.dirname, "nodes.py"), String(count)], { stdio: ["pipe", "pipe", "inherit"] });
+export function withCluster(count, body) {
+  return withNodes(String(count), body);
+}
+
+/** One node with ACLs and single sign-on. The password of its super user `admin` is `admin-password`. */
+export function withSecuredNode(body) {
+  return withNodes("secured", body);
+}
+
+async function withNodes(kind, body) {
+  const child = spawn("python3", [join(import.meta.dirname, "nodes.py"), kind], { stdio: ["pipe", "pipe", "inherit"] });
   const exited = once(child, "exit");
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const reply = async () => (await lines.next()).value ?? assert.fail("nodes.py ended early");

@@ -1,4 +1,4 @@
-"""Runs a cluster for nodes.js until standard input closes: nodes.py COUNT
+"""Runs a cluster for nodes.js until standard input closes: nodes.py COUNT|secured
 
 Prints the HTTP address of node 1. Then reads lines such as `kill 3` and `start 3`, and prints `done` after each.
 """
@@ -7,11 +7,23 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "harness"))
-from cluster import Cluster, Node
+from cluster import COMBINED, Cluster, Node
+from identity_provider import Provider
+
+# The node reaches itself as ANONYMOUS, and HTTP admits nobody under that name.
+SECURED = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS;User:admin",
+    "millstream.bootstrap.scram": "SCRAM-SHA-512=[name=admin,password=admin-password]",
+}
 
 # An automatic election would race with the one that the test requests.
 with Cluster({"auto.leader.rebalance.enable": "false"}) as cluster:
-    cluster.form(combined=int(sys.argv[1]), racks="abc")
+    if sys.argv[1] == "secured":
+        cluster.settings |= SECURED | Provider(cluster.directory).settings()
+        cluster.add(1, COMBINED).start()
+    else:
+        cluster.form(combined=int(sys.argv[1]), racks="abc")
     print(cluster[1].http, flush=True)
     for line in sys.stdin:
         action, node_id = line.split()

@@ -9,19 +9,28 @@ import routes
 FILE = pathlib.Path(__file__).with_name("ROUTES.md")
 # The corpus reaches every route, but does not check what a successful request does.
 CORPUS = "bad_input_cases."
-# Routes that always fail, with the status that a case must get instead.
-EXPECTED_FAILURES = {"/v3/clusters/{cluster}/acls": 400, "/v3/clusters/{cluster}/acls:batch": 400}
+# Routes that fail on a node without security, with the status that a case must get instead.
+EXPECTED_FAILURES = {
+    r".* /v3/clusters/{cluster}/acls(:batch)?": 400,
+    r".* /api/v1/acls(/remove)?": 403,
+    r"POST /api/v1/(login|tokens)|GET /api/v1/login/.*": 409,
+    r"DELETE /api/v1/tokens/.*": 404,
+}
 HEAD = """# Routes and their tests
 
 `tests/clients/http/run --write-table` generates this table from the requests of a full run. Every full run fails if a
 route has no row, if the row's case gets no successful response from it, or if the bad-input corpus skips it.
 
-"Cases" counts the cases that got a successful response. "Errors" lists the statuses seen, including the corpus. The four
-ACL routes always fail, because the REST Proxy API does not manage ACLs. For them, status 400 counts as success.
+"Cases" counts the cases that got a successful response. "Errors" lists the statuses seen, including the corpus. The routes
+for ACLs, logins and tokens fail on this node, so their refusal counts as success. `tests/cluster/http_logins.py` tests them with logins.
 
 | Route | Main case | Cases | Errors |
 |---|---|---|---|
 """
+
+
+def is_expected_failure(route, status):
+    return any(status == expected and re.fullmatch(pattern, str(route)) for pattern, expected in EXPECTED_FAILURES.items())
 
 
 class RouteTable:
@@ -40,7 +49,7 @@ class RouteTable:
                 self.errors[route].add(status)
             if case.startswith(CORPUS):
                 self.in_corpus.add(route)
-            elif route and (status < 400 or status == EXPECTED_FAILURES.get(route.path)):
+            elif route and (status < 400 or is_expected_failure(route, status)):
                 self.successes[route][case] += 1
             elif status < 400 and method not in ("HEAD", "OPTIONS") and not path.startswith("/ui/"):
                 self.undocumented.add(f"{method} {path}")

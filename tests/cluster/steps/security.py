@@ -9,18 +9,16 @@ import random
 import secrets
 import ssl
 import subprocess
-import time
 
 import server as harness
 from cluster import COMBINED, WAIT_SECONDS, Node, until, until_equal
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from steps.load import client_config
 from steps.scenario import equal
 
 KAFKA_PORT, HTTP_PORT = 9092, 8080
 STORE_PASSWORD, KEY_PASSWORD = "store-secret", "key-secret"
-ISSUER, AUDIENCE = "https://issuer.invalid", "millstream"
 
 
 def run(*command, text="", directory=None):
@@ -29,10 +27,6 @@ def run(*command, text="", directory=None):
     result = subprocess.run(words, input=text, cwd=directory, capture_output=True, text=True, timeout=3 * WAIT_SECONDS)
     equal(0, result.returncode, f"the exit code of {words}, which printed {result.stderr[-2000:]}")
     return result.stdout
-
-
-def in_base64(data):
-    return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
 @dataclasses.dataclass
@@ -157,10 +151,14 @@ class Secured:
         return client_config(self.bootstrap, tls | user.sasl(mechanism))
 
 
-def send(producer, topic, value):
+def send(producer, topic, value, **options):
     """Returns the name of the error, or None."""
     reports = []
-    producer.produce(topic, value, on_delivery=lambda error, _message: reports.append(error and error.name()))
+    try:
+        producer.produce(topic, value, on_delivery=lambda error, _message: reports.append(error and error.name()), **options)
+    except KafkaException as refused:
+        # The call looks the topic up, and the broker's refusal can arrive before the record is queued.
+        return refused.args[0].name()
     equal(0, producer.flush(WAIT_SECONDS), f"the number of records for {topic} without a report")
     return reports[0]
 
@@ -229,22 +227,3 @@ class Authority:
         if name:
             context.load_cert_chain(self[f"{name}.pem"], self[f"{name}.key"])
         return context
-
-
-class Issuer:
-    """Signs tokens with RS256. All issuers use the same key id."""
-
-    def __init__(self, path):
-        self.key, self.keys_file = path.with_suffix(".key"), path.with_suffix(".json")
-        run("openssl", "genrsa", "-out", self.key, 2048)
-        modulus = bytes.fromhex(run("openssl", "rsa", "-in", self.key, "-noout", "-modulus").split("=")[1])
-        key = {"kty": "RSA", "kid": "first", "use": "sig", "alg": "RS256", "n": in_base64(modulus), "e": "AQAB"}
-        self.keys_file.write_text(json.dumps({"keys": [key]}))
-
-    def token(self, user, algorithm="RS256", **claims):
-        claims = {"sub": user, "iss": ISSUER, "aud": AUDIENCE, "exp": int(time.time()) + 3600, **claims}
-        text = ".".join(in_base64(json.dumps(it).encode()) for it in ({"alg": algorithm, "kid": "first"}, claims))
-        if algorithm == "none":
-            return f"{text}."
-        signature = run("openssl", "dgst", "-sha256", "-hex", "-sign", self.key, text=text).split()[-1]
-        return f"{text}.{in_base64(bytes.fromhex(signature))}"

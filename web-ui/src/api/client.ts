@@ -2,6 +2,7 @@
 import createClient from "openapi-fetch";
 import { uiRoot } from "../base";
 import { problemOf } from "./problem";
+import { send } from "./session";
 import type { components, paths } from "./schema";
 
 export type Schemas = components["schemas"];
@@ -13,7 +14,7 @@ export function serverUrl(path: string): string {
   return new URL(path.replace(/^\//, ""), serverRoot).href;
 }
 
-export const api = createClient<paths>({ baseUrl: serverRoot.href.replace(/\/$/, "") });
+export const api = createClient<paths>({ baseUrl: serverRoot.href.replace(/\/$/, ""), fetch: send });
 
 interface CallResult<Data> {
   data?: Data;

@@ -1,6 +1,7 @@
 // Server-sent events over fetch. Reconnects with Last-Event-ID, so no event is missed.
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { ProblemError, problemOf, problemOfResponse } from "./problem";
+import { send } from "./session";
 
 const RECONNECT_MS_MIN = 250;
 const RECONNECT_MS_MAX = 8000;
@@ -17,7 +18,7 @@ export interface FollowOptions {
   onEvent: (event: EventSourceMessage) => void;
   onState: (state: StreamState) => void;
   /** Replaced in tests. */
-  fetch?: typeof fetch;
+  fetch?: typeof send;
   wait?: (milliseconds: number, signal: AbortSignal) => Promise<void>;
 }
 
@@ -45,7 +46,7 @@ export async function follow(options: FollowOptions): Promise<void> {
     onState({ phase: "connecting" });
     let failure: unknown = null;
     try {
-      await readStream(url, lastEventId, options.fetch ?? fetch, signal, () => onState({ phase: "open" }), (event) => {
+      await readStream(url, lastEventId, options.fetch ?? send, signal, () => onState({ phase: "open" }), (event) => {
         if (event.event === "error") throw problemOf(500, JSON.parse(event.data) as unknown);
         onEvent(event);
         if (event.id !== undefined) lastEventId = event.id;
@@ -68,7 +69,7 @@ export async function follow(options: FollowOptions): Promise<void> {
 async function readStream(
   url: string,
   lastEventId: string | undefined,
-  call: typeof fetch,
+  call: typeof send,
   signal: AbortSignal,
   onOpen: () => void,
   onEvent: (event: EventSourceMessage) => void,

@@ -4,6 +4,7 @@ import { stringifySearch } from "../search";
 import { type Millis, NO_TIMESTAMP, parseMillis } from "../time";
 import { serverUrl } from "./client";
 import { problemOfResponse } from "./problem";
+import { send } from "./session";
 
 /** The requested format. `auto` uses the topic's serde, else JSON, else text, else base64. */
 export type PayloadFormat = "auto" | "text" | "base64";
@@ -115,7 +116,7 @@ export function formatParameters(format: PayloadFormat) {
 
 /** Returns the response body unparsed, or throws a `ProblemError`. */
 export async function fetchText(url: string, request: RequestInit): Promise<string> {
-  const response = await fetch(url, request);
+  const response = await send(url, request);
   if (!response.ok) throw await problemOfResponse(response);
   return response.text();
 }

@@ -24,6 +24,47 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/acls": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List ACLs */
+        get: operations["list_acls"];
+        put?: never;
+        /**
+         * Add ACLs
+         * @description A consumer needs Read on its topic and on its group. A producer needs Write on its topic.
+         */
+        post: operations["add_acls"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/acls/remove": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Remove ACLs
+         * @description Removes exactly these entries. If one of them does not exist, none is removed.
+         */
+        post: operations["remove_acls"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/cluster": {
         parameters: {
             query?: never;
@@ -342,6 +383,85 @@ export interface paths {
          *     `plan`. That fails with `stale_plan` if a committed offset has changed or a new offset has left the log.
          */
         post: operations["reset_group_offsets"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/login": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the ways to log in */
+        get: operations["login_methods"];
+        put?: never;
+        /**
+         * Log in with a password
+         * @description Sets the cookie `millstream_session` for 12 hours. With it, a request other than GET needs the header `X-Millstream-Csrf`, with any
+         *     value.
+         */
+        post: operations["log_in"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/login/callback": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Finish a single sign-on
+         * @description This is the redirect URI to register at the identity provider.
+         */
+        get: operations["finish_sign_on"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/login/sso": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Begin a single sign-on */
+        get: operations["begin_sign_on"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/logout": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Log out
+         * @description Ends the session on all brokers. Without a session, it only deletes the cookie.
+         */
+        post: operations["log_out"];
         delete?: never;
         options?: never;
         head?: never;
@@ -898,6 +1018,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/quotas": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List quotas */
+        get: operations["list_quotas"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        /**
+         * Set or remove quotas
+         * @description Keys that the request omits stay as they are.
+         */
+        patch: operations["alter_quotas"];
+        trace?: never;
+    };
     "/api/v1/stats/groups": {
         parameters: {
             query?: never;
@@ -1012,6 +1153,50 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/tokens": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List API tokens
+         * @description Lists the caller's own tokens. With Describe on the cluster, it lists those of all users.
+         */
+        get: operations["list_tokens"];
+        put?: never;
+        /**
+         * Create an API token
+         * @description The token has the caller's current rights. It ends when the caller is deleted or gets a new password. A token cannot create tokens.
+         */
+        post: operations["create_token"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/tokens/{token_id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /**
+         * Revoke an API token
+         * @description Another user's token needs Alter on the cluster.
+         */
+        delete: operations["revoke_token"];
         options?: never;
         head?: never;
         patch?: never;
@@ -1347,6 +1532,64 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/users": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List users */
+        get: operations["list_users"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/users/{user}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Create a user, or replace its password
+         * @description The password works with both SCRAM mechanisms and with HTTP. A new one ends the user's API tokens and sessions.
+         */
+        put: operations["set_user"];
+        post?: never;
+        /**
+         * Delete a user
+         * @description Its API tokens and sessions end. Its ACLs stay, and so do its open Kafka connections and its processors.
+         */
+        delete: operations["delete_user"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/whoami": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller and their rights */
+        get: operations["whoami"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/docs": {
         parameters: {
             query?: never;
@@ -1512,6 +1755,26 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /** @description An entry that allows or denies a user an operation on a resource. */
+        Acl: {
+            /** @description The clients' IP address or CIDR block. The default is `*`. */
+            host?: string;
+            /** @description `*` covers all names. The cluster needs none. */
+            name?: string;
+            /** @description Such as `Read`, `Write`, `Describe` or `All`. */
+            operation: string;
+            permission?: components["schemas"]["Permission"];
+            /** @description Whether it covers all names that begin with `name`. */
+            prefix?: boolean;
+            /** @description Such as `User:ada`, or `User:*` for all users. */
+            principal: string;
+            /** @description `topic`, `group`, `transactional-id` or `cluster`. */
+            resource_type: string;
+        };
+        /** @description A list of ACLs. */
+        Acls: {
+            acls: components["schemas"]["Acl"][];
+        };
         /** @description A request to increase a topic's partition count. */
         AddPartitions: {
             /**
@@ -1941,6 +2204,17 @@ export interface components {
          * @enum {string}
          */
         ConsumerStart: "earliest" | "latest";
+        CreateToken: {
+            /**
+             * Format: int64
+             * @description The default is 90 days. That is also the most for a user without a password.
+             */
+            expires_in_ms?: number | null;
+            /** @description What the token is for. */
+            name: string;
+            /** @description The token has only those of its owner's rights that this list covers. */
+            rights?: components["schemas"]["Right"][] | null;
+        };
         /** @description A topic to be created. */
         CreateTopic: {
             /** @description Kafka topic configuration, such as `{"retention.ms": 3600000}`. */
@@ -2369,6 +2643,21 @@ export interface components {
         };
         /** @enum {string} */
         LogLevel: "trace" | "debug" | "info" | "warn" | "error";
+        Login: {
+            password: string;
+            username: string;
+        };
+        /**
+         * @description How the caller has logged in.
+         * @enum {string}
+         */
+        LoginKind: "none" | "password" | "session" | "token" | "jwt" | "certificate";
+        /** @description The ways to log in at this node. */
+        LoginMethods: {
+            /** @description False if `millstream.http.authentication` is `none`. */
+            password: boolean;
+            single_sign_on: boolean;
+        };
         /** @description A group member and its assignment. */
         Member: {
             assignments: components["schemas"]["Assignment"][];
@@ -2717,6 +3006,11 @@ export interface components {
             /** @description The preferred leader comes first. */
             replicas: components["schemas"]["ReplicaStatus"][];
         };
+        /**
+         * @description A deny overrides an allow.
+         * @enum {string}
+         */
+        Permission: "allow" | "deny";
         /** @description A mistake in the text of a pipeline. */
         PipelineError: {
             /** @description From 1. */
@@ -2800,6 +3094,8 @@ export interface components {
                 [key: string]: string;
             };
             name: string;
+            /** @description The user as whom it runs, such as `User:ada`. Null if it was applied without a login. */
+            owner: string | null;
             /** @description Upstream first. */
             processors: components["schemas"]["PipelineProcessor"][];
             state: components["schemas"]["ProcessorState"];
@@ -2880,6 +3176,8 @@ export interface components {
             };
             /** @description Modules that are not uploaded yet. Whether they accept their `config` is checked only afterwards. */
             new_modules?: components["schemas"]["NewModule"][];
+            /** @description The user as whom the pipelines would run. Only a super user may name another than the caller. */
+            owner?: string | null;
             text: string;
         };
         /** @description One partition of a plan. Other fields are ignored. */
@@ -3317,6 +3615,8 @@ export interface components {
             module?: string | null;
             /** @description The output topic. If missing, it is created with as many partitions as the input topic. */
             output: string;
+            /** @description The user as whom the processor runs, such as `User:ada`. Only a super user may name another than the caller. */
+            owner?: string | null;
             rekey?: components["schemas"]["ProcessorRekey"] | null;
             table?: components["schemas"]["ProcessorTable"] | null;
             /**
@@ -3615,6 +3915,21 @@ export interface components {
             observers: components["schemas"]["QuorumMember"][];
             voters: components["schemas"]["QuorumMember"][];
         };
+        /** @description The quotas of a user, a client id, both, or an IP address. `*` gives each name without an entry a quota of its own. */
+        Quota: {
+            /** @description HTTP requests have `http`, and a processor has `processor:NAME`. */
+            client_id?: string | null;
+            ip?: string | null;
+            user?: string | null;
+            /** @description Limits for each second and broker, by key, such as `producer_byte_rate`. In a change, null removes one. */
+            values: {
+                [key: string]: number | null;
+            };
+        };
+        /** @description All quotas. */
+        Quotas: {
+            quotas: components["schemas"]["Quota"][];
+        };
         /**
          * Format: binary
          * @description Bytes as they are stored.
@@ -3811,6 +4126,17 @@ export interface components {
              */
             window_start: number | null;
         };
+        /** @description An operation on a resource. */
+        Right: {
+            /** @description `*` covers all names. The cluster needs none. */
+            name?: string;
+            /** @description Such as `Read`, `Write`, `Describe` or `All`. */
+            operation: string;
+            /** @description Whether it covers all names that begin with `name`. */
+            prefix?: boolean;
+            /** @description `topic`, `group`, `transactional-id` or `cluster`. */
+            resource_type: string;
+        };
         /** @description A record with the first KiB of its key and value as text. Invalid UTF-8 is replaced. */
         RowPreview: {
             key: string | null;
@@ -3870,6 +4196,17 @@ export interface components {
             reached_timestamp?: number | null;
             /** Format: int64 */
             records_read: number;
+        };
+        /** @description A session that has begun. */
+        Session: {
+            /** Format: int64 */
+            expires_at_ms: number;
+            /** @description Such as `User:ada`. */
+            principal: string;
+        };
+        SetUser: {
+            /** @description Without it, the node makes a random one. */
+            password?: string | null;
         };
         /** @description How a shadow differs from its processor. An absent field has the processor's value. */
         ShadowSpec: {
@@ -4002,6 +4339,31 @@ export interface components {
             /** Format: int64 */
             start: number;
         };
+        /** @description An API token. */
+        Token: {
+            /** Format: int64 */
+            created_at_ms: number;
+            /** Format: int64 */
+            expires_at_ms: number;
+            id: string;
+            name: string;
+            /** @description Such as `User:ada`. */
+            owner: string;
+            /** @description Null for all of the owner's rights. */
+            rights: components["schemas"]["Right"][] | null;
+            state: components["schemas"]["TokenState"];
+            /** @description The text for `Authorization: Bearer`. It is shown only when the token is created. */
+            token?: string | null;
+        };
+        /**
+         * @description A token has `ended` if its owner was deleted or has a new password.
+         * @enum {string}
+         */
+        TokenState: "valid" | "expired" | "ended";
+        /** @description API tokens, the newest first. */
+        Tokens: {
+            tokens: components["schemas"]["Token"][];
+        };
         /** @description A topic that was created. */
         TopicCreated: {
             id: string;
@@ -4013,6 +4375,7 @@ export interface components {
         };
         /** @description A topic with its partitions and configuration. */
         TopicDetail: {
+            /** @description Empty without the right DescribeConfigs. */
             configs: components["schemas"]["Config"][];
             id: string;
             internal: boolean;
@@ -4281,6 +4644,36 @@ export interface components {
             /** Format: int64 */
             start: number;
         };
+        User: {
+            /** @description Such as `SCRAM-SHA-512`. */
+            mechanisms: string[];
+            name: string;
+        };
+        /** @description A user whose password was set. */
+        UserPassword: {
+            name: string;
+            /** @description The password that the node has made, or null. It is shown only here. */
+            password: string | null;
+        };
+        /** @description All users with a password, sorted by name. */
+        Users: {
+            users: components["schemas"]["User"][];
+        };
+        /** @description The caller and their rights. */
+        Whoami: {
+            /** @description The ACLs that name this user or all users. */
+            acls: components["schemas"]["Acl"][];
+            /** @description False if the node has no authorizer, so that every user may do everything. */
+            has_authorizer: boolean;
+            login: components["schemas"]["LoginKind"];
+            /** @description What the caller may do with the resource that the query names, such as `Read`. By default, that is the cluster. */
+            operations: string[];
+            /** @description Such as `User:ada`. */
+            principal: string;
+            super_user: boolean;
+            /** @description The rights that the caller's token is limited to, or null. */
+            token_rights: components["schemas"]["Right"][] | null;
+        };
         /**
          * @description `tumbling` windows are adjacent. `hopping` windows can overlap. `sliding` windows move with each record. A `session`
          *     ends after a pause. `calendar` windows follow a time zone. The `global` window never closes. `none` is the type of a
@@ -4312,6 +4705,99 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+        };
+    };
+    list_acls: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All ACLs */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Acls"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    add_acls: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Acls"];
+            };
+        };
+        responses: {
+            /** @description The ACLs exist */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Acls"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    remove_acls: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Acls"];
+            };
+        };
+        responses: {
+            /** @description The ACLs were removed */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
             };
         };
     };
@@ -5028,6 +5514,170 @@ export interface operations {
             };
         };
     };
+    login_methods: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The ways to log in */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LoginMethods"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    log_in: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Login"];
+            };
+        };
+        responses: {
+            /** @description The session has begun */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Session"];
+                };
+            };
+            /** @description The user name or the password is wrong */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    finish_sign_on: {
+        parameters: {
+            query?: {
+                /** @description The provider's authorization code. */
+                code?: string;
+                /** @description The value that the login has sent to the provider. */
+                state?: string;
+                /** @description Why the provider has refused. */
+                error?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The session has begun, and the browser goes back to the web UI */
+            303: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    begin_sign_on: {
+        parameters: {
+            query?: {
+                /** @description The node's URL as the browser knows it. By default, it comes from the request's headers. */
+                server?: string;
+                /** @description The page below `/ui/` to come back to. */
+                page?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The browser goes on to the identity provider */
+            303: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    log_out: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The session has ended */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_modules: {
         parameters: {
             query?: never;
@@ -5355,6 +6005,8 @@ export interface operations {
                 replay?: boolean;
                 /** @description `PATH=SHA256`: the uploaded module for a path in the text. Without it, a path keeps the module that it has. */
                 module?: string[];
+                /** @description The user as whom the pipeline runs, such as `User:ada`. Only a super user may name another than the caller. */
+                owner?: string;
             };
             header?: never;
             path: {
@@ -6329,6 +6981,66 @@ export interface operations {
             };
         };
     };
+    list_quotas: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All quotas */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Quotas"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    alter_quotas: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Quota"];
+            };
+        };
+        responses: {
+            /** @description The quotas were changed */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_group_stats: {
         parameters: {
             query?: {
@@ -6573,6 +7285,98 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["TopicHistory"];
                 };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_tokens: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The tokens, without their secrets */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tokens"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    create_token: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["CreateToken"];
+            };
+        };
+        responses: {
+            /** @description The token, with its secret */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Token"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    revoke_token: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The token's id */
+                token_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The token was revoked */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description The request failed */
             default: {
@@ -7640,6 +8444,135 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_users: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All users with a password */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Users"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    set_user: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The user's name, without `User:` */
+                user: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SetUser"];
+            };
+        };
+        responses: {
+            /** @description The password is set */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UserPassword"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_user: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The user's name, without `User:` */
+                user: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The user was deleted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    whoami: {
+        parameters: {
+            query?: {
+                /** @description `cluster`, `topic`, `group` or `transactional-id`. */
+                resource_type?: string;
+                /** @description The resource's name. */
+                name?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The caller */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Whoami"];
                 };
             };
             /** @description The request failed */

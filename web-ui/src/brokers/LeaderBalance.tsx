@@ -1,5 +1,7 @@
 // The leader balance, and the action that restores it.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
+import { CLUSTER } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { ProblemNotice } from "../parts/Notice";
 import { formatCount, formatQuantity } from "../format";
@@ -20,9 +22,11 @@ export function LeaderBalance({ topics, running, hasQuorum }: { topics: Topic[];
         <h2>Leader balance</h2>
         <p>{hasQuorum ? balanceText(displaced, electable) : "Leaders cannot change without an active controller."}</p>
         {/* `disabled` would drop the keyboard focus when the button is pressed. */}
-        <button type="button" className="button" aria-disabled={!canElect} onClick={() => canElect && electing.mutate()}>
-          Elect preferred leaders
-        </button>
+        <Needs right="Alter" on={CLUSTER}>
+          <button type="button" className="button" aria-disabled={!canElect} onClick={() => canElect && electing.mutate()}>
+            Elect preferred leaders
+          </button>
+        </Needs>
       </div>
       <div role="status">
         {electing.isPending && "Electing…"}

@@ -2,6 +2,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useState } from "react";
+import { Needs } from "../access/Needs";
 import { formatCount, formatQuantity, formatRate, formatSpan } from "../format";
 import { Choice } from "../parts/Controls";
 import { formatClock } from "../parts/geometry";
@@ -38,12 +39,16 @@ export function GroupPage() {
       >
         {data !== undefined && (
           <>
-            <Link className="button" to="/groups/$group/reset" params={{ group }}>
-              Reset offsets
-            </Link>
-            <button type="button" className="button" onClick={() => setDeleting(true)}>
-              Delete group
-            </button>
+            <Needs right="Read" on={{ type: "group", name: group }}>
+              <Link className="button" to="/groups/$group/reset" params={{ group }}>
+                Reset offsets
+              </Link>
+            </Needs>
+            <Needs right="Delete" on={{ type: "group", name: group }}>
+              <button type="button" className="button" onClick={() => setDeleting(true)}>
+                Delete group
+              </button>
+            </Needs>
           </>
         )}
       </PageHead>

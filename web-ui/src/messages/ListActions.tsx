@@ -1,14 +1,15 @@
 // The controls that change how messages are shown, and move them to and from files.
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { useMessagesRoute } from "./route";
 
 const DIALOGS = [
   ["columns", "Columns"],
   ["download", "Download"],
-  ["import", "Import"],
 ] as const;
 
 export function ListActions() {
-  const { search, change, replace } = useMessagesRoute();
+  const { topic, search, change, replace } = useMessagesRoute();
   return (
     <div className="list-actions optional">
       <label className="field">
@@ -27,6 +28,11 @@ export function ListActions() {
           {label}
         </button>
       ))}
+      <Needs right="Write" on={ofTopic(topic)}>
+        <button type="button" className="button bare" onClick={() => replace({ dialog: "import" })}>
+          Import
+        </button>
+      </Needs>
     </div>
   );
 }

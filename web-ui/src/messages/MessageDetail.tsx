@@ -1,6 +1,8 @@
 // The open message. It is fetched by partition and offset, so a link to it works from any page of the list.
 import { useQuery } from "@tanstack/react-query";
 import { Fragment, memo } from "react";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { formatParameters, type RecordHeader, recordUrl } from "../api/records";
 import { formatAgo, formatCount } from "../format";
 import { CopyButton, shellWord } from "../parts/Copy";
@@ -85,9 +87,11 @@ const Contents = memo(function Contents({ id, hit }: MessageProps) {
         <CopyButton text={`curl ${shellWord(recordUrl(topic, id, { ...(search.format && formatParameters(format)), isolation_level }))}`}>
           Copy as curl
         </CopyButton>
-        <button type="button" className="button" onClick={() => replace({ dialog: "produce-again" })}>
-          Produce again
-        </button>
+        <Needs right="Write" on={ofTopic(topic)}>
+          <button type="button" className="button" onClick={() => replace({ dialog: "produce-again" })}>
+            Produce again
+          </button>
+        </Needs>
         {row.value.kind !== "null" && (
           <a
             className="button"

@@ -1,4 +1,6 @@
 // What is shown in place of the table: how to write the first message, or why none is selected.
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { topicUrl } from "../api/records";
 import { useBootstrap } from "../brokers/queries";
 import { shellWord, Starts } from "../parts/Copy";
@@ -16,9 +18,11 @@ export function EmptyTopic({ wasWritten }: { wasWritten: boolean }) {
     `-d '{"records":[{"key":"a","value":{"n":1}}]}'`,
   ];
   const importButton = (
-    <button type="button" className="button" onClick={() => replace({ dialog: "import" })}>
-      Import
-    </button>
+    <Needs right="Write" on={ofTopic(topic)}>
+      <button type="button" className="button" onClick={() => replace({ dialog: "import" })}>
+        Import
+      </button>
+    </Needs>
   );
   return (
     <Section

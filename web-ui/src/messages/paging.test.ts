@@ -9,7 +9,7 @@ const { heldBackOn, logsOf, pageSource } = await import("./paging");
 
 async function requests(search: MessagesSearch, logs: Logs): Promise<URL[]> {
   const urls: URL[] = [];
-  vi.stubGlobal("fetch", async (url: string) => {
+  vi.stubGlobal("fetch", async ({ url }: Request) => {
     urls.push(new URL(url));
     return new Response('{"records":[],"next":null}');
   });

@@ -1,7 +1,7 @@
 // The cluster overview: faults, recent warnings, throughput and brokers.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { getRouteApi, Link } from "@tanstack/react-router";
-import { isForbidden } from "../api/problem";
+import { getRouteApi, Link, Navigate } from "@tanstack/react-router";
+import { CLUSTER, useRight } from "../access/identity";
 import { api, responseBody } from "../api/client";
 import { type Overview, overviewQuery } from "../brokers/queries";
 import { formatQuantity } from "../format";
@@ -21,6 +21,10 @@ import { Warnings } from "./Warnings";
 const route = getRouteApi("/");
 
 export function OverviewPage() {
+  return useRight("Describe", CLUSTER) ? <ClusterOverview /> : <Navigate to="/topics" replace />;
+}
+
+function ClusterOverview() {
   const query = useQuery(overviewQuery);
   const overview = query.data;
   const processors = useProcessorsFor(overview?.faults ?? []);
@@ -43,8 +47,8 @@ export function OverviewPage() {
             summary={overview !== undefined && inventory(overview)}
           />
           <QueryState query={query} what="the overview">
-            <Link to={isForbidden(query.error) ? "/topics" : "/brokers"} className="button">
-              {isForbidden(query.error) ? "Show topics" : "Show brokers"}
+            <Link to="/brokers" className="button">
+              Show brokers
             </Link>
           </QueryState>
           <Todo items={faults} />

@@ -1,6 +1,8 @@
 // The heading, actions, faults and tabs of a pipeline.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet, useMatches } from "@tanstack/react-router";
+import { ofPipeline } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { formatCount } from "../format";
 import { PageHead } from "../parts/Head";
 import { ProblemNotice, QueryState } from "../parts/Notice";
@@ -40,17 +42,21 @@ export function PipelinePage() {
       >
         {status !== undefined && (
           <>
-            <Link className="button" to="/pipelines/$pipeline/edit" params={{ pipeline }}>
-              Edit
-            </Link>
-            <button
-              type="button"
-              className="button"
-              disabled={pausing.isPending || isUnfinished}
-              onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
-            >
-              {isStopped ? "Resume" : "Pause"}
-            </button>
+            <Needs right="Alter" on={ofPipeline(pipeline)}>
+              <Link className="button" to="/pipelines/$pipeline/edit" params={{ pipeline }}>
+                Edit
+              </Link>
+            </Needs>
+            <Needs right="Alter" on={ofPipeline(pipeline)}>
+              <button
+                type="button"
+                className="button"
+                disabled={pausing.isPending || isUnfinished}
+                onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
+              >
+                {isStopped ? "Resume" : "Pause"}
+              </button>
+            </Needs>
           </>
         )}
       </PageHead>
@@ -83,6 +89,7 @@ function Summary({ status }: { status: Status }) {
       Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
       <span data-lag={status.lag ?? undefined}>{formatCount(status.lag)}</span>.
       <span data-guarantee={status.guarantee}> Guarantee: {guaranteeText(status)}.</span>
+      {status.owner !== null && ` It runs as ${status.owner}.`}
     </>
   );
 }

@@ -2,6 +2,8 @@
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
+import { ofPipeline } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { useAction } from "../parts/ActionDialog";
 import { CopyButton } from "../parts/Copy";
 import { Section } from "../parts/Head";
@@ -23,9 +25,11 @@ export function PipelineSettingsPage() {
   const { data: text } = query;
   const [open, setOpen] = useState<"replay" | "delete" | null>(null);
   const opener = (dialog: "replay" | "delete", label: string) => (
-    <button type="button" className="button" onClick={() => setOpen(dialog)}>
-      {label}
-    </button>
+    <Needs right="Alter" on={ofPipeline(name)}>
+      <button type="button" className="button" onClick={() => setOpen(dialog)}>
+        {label}
+      </button>
+    </Needs>
   );
   return (
     <>

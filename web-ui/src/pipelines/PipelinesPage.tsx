@@ -1,6 +1,8 @@
 // The list of pipelines.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { serverUrl } from "../api/client";
 import { formatCount } from "../format";
 import { Find } from "../parts/Controls";
@@ -36,9 +38,11 @@ export function PipelinesPage() {
     <>
       <PageHead title="Pipelines" summary={pipelines && statesText(pipelines.map(({ state }) => state), "pipelines")}>
         {pipelines?.length !== 0 && <Find label="Filter by name" value={filter} onChange={setFilter} />}
-        <Link to="/pipelines/-/new" className="button primary">
-          Create a pipeline
-        </Link>
+        <Needs right="Alter" on={ofTopic()}>
+          <Link to="/pipelines/-/new" className="button primary">
+            Create a pipeline
+          </Link>
+        </Needs>
       </PageHead>
       <QueryState query={query} what="pipelines" />
       {pipelines !== undefined && <PipelineList pipelines={pipelines} filter={filter} onClear={() => setFilter(undefined)} />}

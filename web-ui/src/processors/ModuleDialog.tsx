@@ -1,6 +1,8 @@
 // The details of a module, and the button that deletes it.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { Fragment } from "react";
+import { MODULES } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { formatBytes } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
@@ -50,9 +52,11 @@ export function ModuleDialog({ module, onClose }: { module: Module; onClose: () 
       {isUsed && <Note>A module cannot be deleted while it is used.</Note>}
       {deleting.isError && <ProblemNotice error={deleting.error} title="Could not delete the module" />}
       <DialogButtons>
-        <button type="button" className="button danger" disabled={isUsed || deleting.isPending} onClick={() => deleting.mutate()}>
-          Delete module
-        </button>
+        <Needs right="Delete" on={MODULES}>
+          <button type="button" className="button danger" disabled={isUsed || deleting.isPending} onClick={() => deleting.mutate()}>
+            Delete module
+          </button>
+        </Needs>
       </DialogButtons>
     </Dialog>
   );

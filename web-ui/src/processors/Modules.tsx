@@ -2,6 +2,8 @@
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useEffect, useState } from "react";
+import { MODULES } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { formatBytes } from "../format";
 import { Section } from "../parts/Head";
 import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
@@ -29,17 +31,19 @@ export function Modules() {
   const isOver = useDroppedFile(uploading.mutate);
   const modules = query.data?.modules;
   const picker = (
-    <label className="button file-picker">
-      Upload a module
-      <input
-        type="file"
-        accept=".wasm,application/wasm"
-        onChange={({ target }) => {
-          if (target.files?.[0] !== undefined) uploading.mutate(target.files[0]);
-          target.value = "";
-        }}
-      />
-    </label>
+    <Needs right="Write" on={MODULES} label="Upload a module">
+      <label className="button file-picker">
+        Upload a module
+        <input
+          type="file"
+          accept=".wasm,application/wasm"
+          onChange={({ target }) => {
+            if (target.files?.[0] !== undefined) uploading.mutate(target.files[0]);
+            target.value = "";
+          }}
+        />
+      </label>
+    </Needs>
   );
   return (
     <div className="modules" data-drop="module" data-over={isOver}>

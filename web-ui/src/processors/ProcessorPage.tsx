@@ -1,6 +1,8 @@
 // The heading, actions and tabs of a processor.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet, useMatches, useNavigate } from "@tanstack/react-router";
+import { ofProcessor } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { formatCount } from "../format";
 import { PageHead } from "../parts/Head";
@@ -56,17 +58,21 @@ export function ProcessorPage() {
       >
         {processor !== undefined && pipeline === undefined && (
           <>
-            <button type="button" className="button" disabled={!canEdit} onClick={() => setEdit("yes")}>
-              Edit
-            </button>
-            <button
-              type="button"
-              className="button"
-              disabled={pausing.isPending}
-              onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
-            >
-              {isStopped ? "Resume" : "Pause"}
-            </button>
+            <Needs right="Alter" on={ofProcessor(processor.name)}>
+              <button type="button" className="button" disabled={!canEdit} onClick={() => setEdit("yes")}>
+                Edit
+              </button>
+            </Needs>
+            <Needs right="Alter" on={ofProcessor(processor.name)}>
+              <button
+                type="button"
+                className="button"
+                disabled={pausing.isPending}
+                onClick={() => pausing.mutate(isStopped ? "resume" : "pause")}
+              >
+                {isStopped ? "Resume" : "Pause"}
+              </button>
+            </Needs>
           </>
         )}
       </PageHead>

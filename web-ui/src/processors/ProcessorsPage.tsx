@@ -1,6 +1,8 @@
 // The processors as a list or a graph, and the uploaded modules.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { type Schemas, serverUrl } from "../api/client";
 import { formatCount, formatRate, formatSpan } from "../format";
 import { Choice, Find } from "../parts/Controls";
@@ -50,9 +52,11 @@ export function ProcessorsPage() {
             <Find label="Filter by name" value={search.filter} onChange={(filter) => change({ filter })} />
           </>
         )}
-        <button type="button" className="button primary" onClick={() => change({ deploy: "new" })}>
-          Deploy a processor
-        </button>
+        <Needs right="Alter" on={ofTopic()}>
+          <button type="button" className="button primary" onClick={() => change({ deploy: "new" })}>
+            Deploy a processor
+          </button>
+        </Needs>
       </PageHead>
       <QueryState query={query} what="processors" />
       {data !== undefined && (

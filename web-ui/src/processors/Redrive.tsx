@@ -1,6 +1,8 @@
 // The button and dialog that send a processor's dead letters through it again.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useEffect, useRef, useState } from "react";
+import { ofProcessor } from "../access/identity";
+import { Needs } from "../access/Needs";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
 import { Check } from "../parts/Controls";
@@ -20,6 +22,7 @@ const HOLDS = {
 };
 
 export function Redrive({ rejections }: { rejections: Rejections }) {
+  const changelog = ofProcessor(useProcessor().name);
   const [isOpen, setOpen] = useState(false);
   const { name, input, pipeline } = useProcessor();
   if (pipeline !== undefined && input === `${name}.repartition`) {
@@ -28,9 +31,11 @@ export function Redrive({ rejections }: { rejections: Rejections }) {
   return (
     <>
       {(rejections.pending > 0 || isOpen) && (
-        <button type="button" className="button" onClick={() => setOpen(true)}>
-          Redrive
-        </button>
+        <Needs right="Alter" on={changelog}>
+          <button type="button" className="button" onClick={() => setOpen(true)}>
+            Redrive
+          </button>
+        </Needs>
       )}
       {isOpen && <RedriveDialog rejections={rejections} onClose={() => setOpen(false)} />}
     </>

@@ -1,5 +1,7 @@
 // The section and dialog that make a processor read its input again with an empty state.
 import { useState } from "react";
+import { ofProcessor } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { useAction } from "../parts/ActionDialog";
 import { Section } from "../parts/Head";
@@ -11,11 +13,14 @@ import { changed, type Draft, draftOf } from "./draft";
 import { startOf } from "./spec";
 
 export function Replay() {
+  const { name } = useProcessor();
   const [isOpen, setOpen] = useState(false);
   const action = (
-    <button type="button" className="button" onClick={() => setOpen(true)}>
-      Replay
-    </button>
+    <Needs right="Alter" on={ofProcessor(name)}>
+      <button type="button" className="button" onClick={() => setOpen(true)}>
+        Replay
+      </button>
+    </Needs>
   );
   return (
     <Section title="Replay" summary="Discard the state and process the input again." actions={action}>

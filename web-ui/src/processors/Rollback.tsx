@@ -1,5 +1,7 @@
 // A processor's previous module and parameters, and the button that returns to them.
 import { useState } from "react";
+import { ofProcessor } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { ActionDialog } from "../parts/ActionDialog";
 import { Section } from "../parts/Head";
@@ -10,9 +12,11 @@ export function Rollback() {
   const { name, previous } = useProcessor();
   const [isOpen, setOpen] = useState(false);
   const action = (
-    <button type="button" className="button" onClick={() => setOpen(true)}>
-      Roll back
-    </button>
+    <Needs right="Alter" on={ofProcessor(name)}>
+      <button type="button" className="button" onClick={() => setOpen(true)}>
+        Roll back
+      </button>
+    </Needs>
   );
   return (
     <>

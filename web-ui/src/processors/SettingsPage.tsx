@@ -2,6 +2,8 @@
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useState } from "react";
+import { ofProcessor } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { formatBytes, formatDuration } from "../format";
 import { Check } from "../parts/Controls";
@@ -39,9 +41,11 @@ function isIndependent({ shadow_of: primary, pipeline }: Processor): boolean {
 function Deployment({ processor }: { processor: Processor }) {
   const [isDeleting, setDeleting] = useState(false);
   const action = (
-    <button type="button" className="button" onClick={() => setDeleting(true)}>
-      Delete processor
-    </button>
+    <Needs right="Alter" on={ofProcessor(processor.name)}>
+      <button type="button" className="button" onClick={() => setDeleting(true)}>
+        Delete processor
+      </button>
+    </Needs>
   );
   return (
     <Section title="Deployment" actions={isIndependent(processor) && action}>

@@ -2,6 +2,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { useState } from "react";
+import { ofProcessor } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody } from "../api/client";
 import { formatCount } from "../format";
 import { ActionDialog } from "../parts/ActionDialog";
@@ -26,9 +28,11 @@ export function Shadow() {
   const [action, setAction] = useState<Action>();
   if (data === undefined || (module === undefined && shadow === undefined)) return null;
   const button = (opens: Action, label: string) => (
-    <button key={opens} type="button" className="button" onClick={() => setAction(opens)}>
-      {label}
-    </button>
+    <Needs key={opens} right="Alter" on={ofProcessor(name)}>
+      <button type="button" className="button" onClick={() => setAction(opens)}>
+        {label}
+      </button>
+    </Needs>
   );
   const onClose = () => setAction(undefined);
   const params = { path: { name } };

@@ -2,6 +2,8 @@
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, Fragment, useState } from "react";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { api, responseBody, type Schemas } from "../api/client";
 import { useIsWorker } from "../brokers/queries";
 import { Dialog, DialogButtons } from "../parts/Dialog";
@@ -34,9 +36,11 @@ export function TopicPlugins({ topic }: { topic: string }) {
   const [isEditing, setEditing] = useState(false);
   const isWorker = useIsWorker();
   const action = (
-    <button type="button" className="button" disabled={binding === undefined} onClick={() => setEditing(true)}>
-      Bind plugins
-    </button>
+    <Needs right="AlterConfigs" on={ofTopic(topic)}>
+      <button type="button" className="button" disabled={binding === undefined} onClick={() => setEditing(true)}>
+        Bind plugins
+      </button>
+    </Needs>
   );
   return (
     <Section title="Plugins" summary={binding && summaryOf(binding)} actions={action}>

@@ -2,6 +2,7 @@
 import { queryOptions, useQuery } from "@tanstack/react-query";
 import { responseBody, api, serverUrl, assertExact, type Schemas } from "../api/client";
 import { problemOfResponse } from "../api/problem";
+import { send } from "../api/session";
 import { elements, members } from "../json/text";
 import { type Millis, parseMillis } from "../time";
 import { sampleFields } from "./fields";
@@ -136,7 +137,7 @@ export function lagOf(status: Status): number | null {
 
 /** Uploads the file as the raw request body. */
 export async function uploadModule(file: Blob): Promise<Module> {
-  const response = await fetch(serverUrl("/api/v1/modules"), {
+  const response = await send(serverUrl("/api/v1/modules"), {
     method: "POST",
     headers: { "content-type": "application/wasm" },
     body: file,

@@ -1,7 +1,8 @@
 // The frame around every page: navigation, time zone, theme and keyboard shortcuts.
 import { useQuery } from "@tanstack/react-query";
-import { Link, Outlet } from "@tanstack/react-router";
+import { Link } from "@tanstack/react-router";
 import { Fragment, type MouseEvent, useCallback, useState } from "react";
+import { CLUSTER, userName, useRight, whoamiQuery } from "../access/identity";
 import { serverUrl } from "../api/client";
 import { overviewQuery } from "../brokers/queries";
 import { formatCount, formatQuantity } from "../format";
@@ -12,10 +13,12 @@ import { changeSettings, type Theme, useSettings } from "../parts/settings";
 import { useZone } from "../parts/zone";
 import type { Zone } from "../time";
 import { KEYS, useKeyboard } from "./keyboard";
+import { LoginGate, useLogin } from "./LoginGate";
 import { PAGES } from "./pages";
 
 export function Shell() {
   const [showsHelp, setShowsHelp] = useState(false);
+  const { isUnknown } = useLogin();
   useKeyboard(useCallback(() => setShowsHelp(true), []));
   return (
     <>
@@ -27,17 +30,18 @@ export function Shell() {
           <Icon name="brand" />
           Millstream
         </Link>
-        <Navigation />
+        {!isUnknown && <Navigation />}
         <div className="tools">
           <a href={serverUrl("/docs")}>API</a>
           <Preferences />
+          <Account />
           <button type="button" className="keys" aria-label="Keyboard shortcuts" onClick={() => setShowsHelp(true)}>
             ?
           </button>
         </div>
       </header>
       <main id="main" tabIndex={-1}>
-        <Outlet />
+        <LoginGate />
       </main>
       {showsHelp && (
         <Dialog title="Keyboard shortcuts" onClose={() => setShowsHelp(false)}>
@@ -58,11 +62,12 @@ export function Shell() {
 }
 
 function Navigation() {
-  const { attention, faults = [] } = useQuery(overviewQuery).data ?? {};
+  const describes = useRight("Describe", CLUSTER);
+  const { attention, faults = [] } = useQuery({ ...overviewQuery, enabled: describes }).data ?? {};
   const counts: Partial<Record<string, number>> = { ...attention, ...attentionOf(faults, useProcessorsFor(faults)) };
   return (
     <nav className="nav" aria-label="Pages">
-      {PAGES.map(({ area, name, to }) => {
+      {PAGES.filter(({ area }) => describes || (area !== "overview" && area !== "brokers")).map(({ area, name, to }) => {
         const count = counts[area] ?? 0;
         const description = count > 0 ? `${formatQuantity(count, "needs", "need")} attention` : undefined;
         return (
@@ -78,6 +83,19 @@ function Navigation() {
         );
       })}
     </nav>
+  );
+}
+
+/** A node without logins and ACLs has no users to show. */
+function Account() {
+  const { data: user } = useQuery(whoamiQuery);
+  if (user === undefined || (user.login === "none" && !user.has_authorizer)) return null;
+  const name = user.login === "none" ? "Not logged in" : userName(user.principal);
+  return (
+    <Link to="/access" className="account" aria-label={`Access: ${name}`} title={`Access: ${name}`}>
+      <Icon name="user" />
+      <span>{name}</span>
+    </Link>
   );
 }
 

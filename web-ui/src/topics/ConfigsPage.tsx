@@ -1,6 +1,8 @@
 // The Configuration tab of a topic. A key's editor opens below its row.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { Check, Find } from "../parts/Controls";
 import { Section } from "../parts/Head";
 import { Marked } from "../parts/Mark";
@@ -48,16 +50,18 @@ function Keys({ topic }: { topic: string }) {
   };
   const editButton = ({ name, read_only }: Config) =>
     !read_only && (
-      <button
-        type="button"
-        id={`edit-${name}`}
-        className="button bare"
-        aria-label={`Edit ${name}`}
-        aria-expanded={search.edit === name}
-        onClick={() => change({ edit: search.edit === name ? undefined : name })}
-      >
-        Edit
-      </button>
+      <Needs right="AlterConfigs" on={ofTopic(topic)}>
+        <button
+          type="button"
+          id={`edit-${name}`}
+          className="button bare"
+          aria-label={`Edit ${name}`}
+          aria-expanded={search.edit === name}
+          onClick={() => change({ edit: search.edit === name ? undefined : name })}
+        >
+          Edit
+        </button>
+      </Needs>
     );
   const found = selectConfigs(query.data?.configs ?? [], search);
   return (

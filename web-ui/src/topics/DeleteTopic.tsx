@@ -2,6 +2,8 @@
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { responseBody, api } from "../api/client";
 import { Section } from "../parts/Head";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
@@ -12,9 +14,11 @@ export function DeleteTopic({ topic }: { topic: string }) {
   const [isOpen, setOpen] = useState(false);
   if (useQuery(topicQuery(topic)).data?.internal !== false) return null;
   const action = (
-    <button type="button" className="button" onClick={() => setOpen(true)}>
-      Delete topic
-    </button>
+    <Needs right="Delete" on={ofTopic(topic)}>
+      <button type="button" className="button" onClick={() => setOpen(true)}>
+        Delete topic
+      </button>
+    </Needs>
   );
   return (
     <Section title="Deletion" summary="Deletes the topic and all its messages." actions={action}>

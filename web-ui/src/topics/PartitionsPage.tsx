@@ -2,6 +2,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useState } from "react";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import type { Schemas } from "../api/client";
 import { formatCount } from "../format";
 import { largest } from "../parts/geometry";
@@ -33,12 +35,16 @@ export function PartitionsPage() {
     <>
       {!detail.internal && (
         <div className="controls">
-          <button type="button" className="button" onClick={() => setDialog("add")}>
-            Add partitions
-          </button>
-          <button type="button" className="button" onClick={() => setDialog("trim")}>
-            Trim messages
-          </button>
+          <Needs right="Alter" on={ofTopic(detail.name)}>
+            <button type="button" className="button" onClick={() => setDialog("add")}>
+              Add partitions
+            </button>
+          </Needs>
+          <Needs right="Delete" on={ofTopic(detail.name)}>
+            <button type="button" className="button" onClick={() => setDialog("trim")}>
+              Trim messages
+            </button>
+          </Needs>
         </div>
       )}
       <Rows

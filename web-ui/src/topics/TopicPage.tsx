@@ -1,6 +1,8 @@
 // The head and the tabs of a topic.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet, useMatches, useNavigate } from "@tanstack/react-router";
+import { ofTopic, useRight } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { formatBytes, formatQuantity, formatRate } from "../format";
 import { messagesSearch } from "../messages/search";
 import { PageHead } from "../parts/Head";
@@ -25,6 +27,7 @@ export function TopicPage() {
   const tab = useMatches({ select: (matches) => TABS.find(({ to }) => to === matches.at(-1)?.routeId)?.name ?? "Messages" });
   const query = useQuery(topicQuery(topic));
   const detail = query.data;
+  const hasConfigs = useRight("DescribeConfigs", ofTopic(topic));
   const produce = () =>
     void navigate({
       to: "/topics/$topic/messages",
@@ -35,9 +38,11 @@ export function TopicPage() {
     <>
       <PageHead title={topic} parent={<Link to="/topics">Topics</Link>} documentTitle={[topic, tab]} summary={detail && <Summary detail={detail} />}>
         {detail?.internal === false && (
-          <button type="button" className="button" onClick={produce}>
-            Produce
-          </button>
+          <Needs right="Write" on={ofTopic(topic)}>
+            <button type="button" className="button" onClick={produce}>
+              Produce
+            </button>
+          </Needs>
         )}
       </PageHead>
       <QueryState query={query} what="the topic">
@@ -51,7 +56,7 @@ export function TopicPage() {
             Counts and message lists are incomplete, and reading all partitions at once can fail.
           </UnavailableNotice>
           <nav className="tabs" aria-label="Topic tabs">
-            {TABS.map(({ name, to }) => (
+            {TABS.filter(({ name }) => hasConfigs || name !== "Configuration").map(({ name, to }) => (
               <Link key={name} to={to} params={{ topic }} activeOptions={{ includeSearch: false }}>
                 {name}
               </Link>
@@ -78,7 +83,7 @@ function Summary({ detail }: { detail: TopicDetail }) {
           {(stats.rate_in ?? 0) > 0 && `, ${formatRate(stats.rate_in)} new per second`}. Retention: {retentionText(stats)}
         </span>
       )}
-      . <BoundPlugins topic={detail.name} />
+      . {detail.configs.length > 0 && <BoundPlugins topic={detail.name} />}
     </>
   );
 }

@@ -1,6 +1,8 @@
 // The topic list. The node filters, sorts and pages it, so one request serves a cluster of any size.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import { formatBytes, formatCount, formatQuantity } from "../format";
 import { Check, Choice, Find } from "../parts/Controls";
 import { PageHead } from "../parts/Head";
@@ -26,9 +28,11 @@ export function TopicsPage() {
   return (
     <>
       <PageHead title="Topics" summary={list !== undefined && summary(list)}>
-        <button type="button" className="button primary" onClick={() => change({ dialog: "create" })}>
-          Create topic
-        </button>
+        <Needs right="Create" on={ofTopic()}>
+          <button type="button" className="button primary" onClick={() => change({ dialog: "create" })}>
+            Create topic
+          </button>
+        </Needs>
       </PageHead>
       {(!isEmpty || list.totals.internal > 0) && <Filters search={search} totals={list?.totals} onChange={select} />}
       <QueryState query={query} what="topics" />

@@ -2,6 +2,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useState } from "react";
+import { Needs } from "../access/Needs";
 import type { Schemas } from "../api/client";
 import { formatDuration, formatQuantity, formatSpan } from "../format";
 import { ActionDialog } from "../parts/ActionDialog";
@@ -39,9 +40,11 @@ export function TransactionPage() {
         summary={data && <Summary transaction={data} />}
       >
         {data !== undefined && (
-          <button type="button" className="button" disabled={data.state !== "Ongoing"} onClick={() => setAborting(true)}>
-            Abort
-          </button>
+          <Needs right="Write" on={{ type: "transactional-id", name: id }}>
+            <button type="button" className="button" disabled={data.state !== "Ongoing"} onClick={() => setAborting(true)}>
+              Abort
+            </button>
+          </Needs>
         )}
       </PageHead>
       <QueryState query={query} what="the transaction">

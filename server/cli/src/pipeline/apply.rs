@@ -54,6 +54,9 @@ struct FileArgs {
     /// YAML or JSON file with `topics` and `pipelines`.
     #[arg(value_name = "FILE")]
     path: PathBuf,
+    /// Run the pipelines as this user instead of you. Only a super user may name one.
+    #[arg(long, value_name = "USER")]
+    owner: Option<String>,
     #[command(flatten)]
     api: HttpArgs,
     #[command(flatten)]
@@ -62,7 +65,7 @@ struct FileArgs {
 
 pub(crate) async fn plan(cluster: &ClusterArgs, PlanArgs { file }: PlanArgs) -> anyhow::Result<()> {
     let source = Source::read(&file.path)?;
-    let plan = ask_for_plan(&file.api.client(cluster).await?, &source).await?;
+    let plan = ask_for_plan(&file.api.client(cluster).await?, &source, file.owner.as_deref()).await?;
     match file.output.is_json() {
         true => print_json(&plan),
         false => show::plan(&plan),
@@ -72,7 +75,8 @@ pub(crate) async fn plan(cluster: &ClusterArgs, PlanArgs { file }: PlanArgs) -> 
 pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: ApplyArgs) -> anyhow::Result<()> {
     let source = Source::read(&file.path)?;
     let api = file.api.client(cluster).await?.waiting_longer(CHANGE_WAIT);
-    let mut plan = ask_for_plan(&api, &source).await?;
+    let owner = file.owner.as_deref();
+    let mut plan = ask_for_plan(&api, &source, owner).await?;
     if !file.output.is_json() {
         ignore_closed_pipe(show::plan(&plan))?;
     }
@@ -95,7 +99,7 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
     }
     // The node can start the modules now, and they may refuse their `config`.
     if !items(&uploads).is_empty() {
-        ask_for_plan(&api, &source).await?;
+        ask_for_plan(&api, &source, owner).await?;
     }
     plan["uploads"] = uploads;
     for topic in items(&plan["topics"]) {
@@ -107,7 +111,7 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
         let found = source.file.pipelines.iter().find(|it| it.name == name);
         let pipeline = found.context("the plan names an unknown pipeline")?;
         // No state is discarded that the plan has not named, even if somebody has changed the pipeline since.
-        let done = apply_pipeline(&api, &source, pipeline, planned["needs_replay"] == true).await;
+        let done = apply_pipeline(&api, &source, pipeline, planned["needs_replay"] == true, owner).await;
         let done = done.with_context(|| format!("applying pipeline {name}"))?;
         if replay && matches!(text(&done, "action"), "update" | "none") {
             tell(&format!(
@@ -124,8 +128,11 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
 }
 
 /// The node's plan, with the paths of the modules that it lacks in `uploads`.
-async fn ask_for_plan(api: &HttpClient, source: &Source) -> anyhow::Result<Value> {
+async fn ask_for_plan(api: &HttpClient, source: &Source, owner: Option<&str>) -> anyhow::Result<Value> {
     let mut request = json!({"text": source.text, "modules": {}});
+    if let Some(owner) = owner {
+        request["owner"] = owner.into();
+    }
     let (mut uploads, mut new_modules) = (Vec::new(), Vec::new());
     for (written, module) in &source.modules {
         request["modules"][written] = module.digest.to_string().into();
@@ -214,8 +221,10 @@ async fn apply_pipeline(
     source: &Source,
     pipeline: &Pipeline,
     may_replay: bool,
+    owner: Option<&str>,
 ) -> anyhow::Result<Value> {
     let mut query = format!("?replay={may_replay}");
+    query.extend(owner.map(|it| format!("&owner={}", percent_encoded(it))));
     for written in pipeline.modules() {
         if let Some(module) = source.modules.get(written) {
             query += &format!("&module={}%3D{}", percent_encoded(written), module.digest);

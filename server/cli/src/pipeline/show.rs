@@ -93,7 +93,11 @@ pub(super) fn status(status: &Value) -> anyhow::Result<()> {
     let lag = status["lag"]
         .as_i64()
         .map_or_else(|| "unknown".to_owned(), |lag| lag.to_string());
-    print_line(&format!("{name}, version {version}, {state}, lag {lag}\n"))?;
+    let owner = status["owner"]
+        .as_str()
+        .map(|it| format!(", runs as {}", printable(it)))
+        .unwrap_or_default();
+    print_line(&format!("{name}, version {version}, {state}, lag {lag}{owner}\n"))?;
     let steps = items(&status["steps"]);
     Table::of(steps)
         .column("STEP", number)

@@ -76,6 +76,9 @@ pub(crate) struct DeployArgs {
     /// For compatibility, this option names the output topic if --output-topic is absent.
     #[arg(short, long, value_name = "FORMAT", value_parser = topic_name)]
     output: Vec<TopicName>,
+    /// Run the processor as this user instead of you. Only a super user may name one.
+    #[arg(long, value_name = "USER")]
+    owner: Option<String>,
     /// Another topic that the module can write to (repeatable). The first is output 1.
     #[arg(long = "extra-output", value_name = "TOPIC", value_parser = topic_name)]
     extra_outputs: Vec<TopicName>,
@@ -263,6 +266,7 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
         "cache_bytes": args.cache_bytes,
         "allow": (!args.allow.is_empty()).then(|| Vec::from_iter(args.allow.iter().filter(|it| *it != "none"))),
         "config": config,
+        "owner": args.owner,
     }));
     body.extend(args.operation.fields()?);
     let mut body = Value::Object(body);

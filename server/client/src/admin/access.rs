@@ -10,9 +10,11 @@ use protocol::messages::describe_acls_request::DescribeAclsRequest;
 use protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use security::acl::{Acl, Filter};
 use security::scram::{Algorithm, ITERATIONS, salt_from};
+use security::tokens::hexadecimal;
 
 use super::answer_of;
-use crate::{CallContext, Client, Error, Target};
+use crate::call::Route;
+use crate::{CallContext, CallError, Client, Error, Target};
 
 const NO_AUTHORIZER: &str =
     "ACLs are off: set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer on every node";
@@ -22,6 +24,29 @@ const NO_AUTHORIZER: &str =
 pub struct User {
     pub name: String,
     pub algorithms: Vec<Algorithm>,
+}
+
+impl User {
+    pub const NAME_RULE: &str = "a user name has 1 to 255 bytes, no colon and no control characters, and is not *";
+    pub const PASSWORD_RULE: &str = "a password is one line of 1 to 1024 bytes";
+    pub const PASSWORD_BYTES_MAX: usize = 1024;
+
+    /// HTTP Basic could not send a name with a colon.
+    #[must_use]
+    pub fn is_valid_name(name: &str) -> bool {
+        (1..=255).contains(&name.len()) && name != "*" && !name.contains(|it: char| it == ':' || it.is_control())
+    }
+
+    #[must_use]
+    pub fn is_valid_password(text: &str) -> bool {
+        (1..=User::PASSWORD_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control)
+    }
+
+    /// It has only letters and digits, so it needs no quotes and never looks like an option.
+    #[must_use]
+    pub fn new_password() -> Secret {
+        Secret::new(hexadecimal(&tls::random()[..16]))
+    }
 }
 
 impl Client {
@@ -50,11 +75,45 @@ impl Client {
         .await
     }
 
-    /// Sets a user's password for one mechanism, or with `None` deletes it. The password itself is not sent.
+    /// Sets a user's password for all mechanisms. The password itself is not sent.
     ///
     /// # Errors
     /// An error from the controller or from [`Client::call`].
-    pub async fn set_password(
+    pub async fn set_password(&self, context: &CallContext, user: &str, password: &Secret) -> Result<(), Error> {
+        for algorithm in Algorithm::ALL {
+            self.change_credential(context, user, algorithm, Some(password)).await?;
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// An error from the controller or from [`Client::call`].
+    pub async fn delete_user(&self, context: &CallContext, user: &User) -> Result<(), Error> {
+        for algorithm in &user.algorithms {
+            self.change_credential(context, &user.name, *algorithm, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a broker accepts this login, with the mechanism that the client uses itself.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn accepts_password(&self, user: &str, password: &Secret) -> Result<bool, Error> {
+        let (Some(connector), Route::Remote(address)) =
+            (self.connector().as_user(user, password), self.any_broker(None).await?)
+        else {
+            return Ok(false);
+        };
+        match connector.peer(&address).await {
+            Ok(_) => Ok(true),
+            Err(CallError::Login { .. }) => Ok(false),
+            Err(source) => Err(Error::Call { address, source }),
+        }
+    }
+
+    /// Kafka refuses a request that changes two credentials of one user.
+    async fn change_credential(
         &self,
         context: &CallContext,
         user: &str,

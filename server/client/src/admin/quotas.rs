@@ -4,12 +4,32 @@ use std::collections::BTreeMap;
 
 use protocol::messages::alter_client_quotas_request::{AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
+use security::quotas::{CLIENT_ID, IP, USER};
 
 use super::answer_of;
 use crate::{CallContext, Client, Error, Target};
 
 /// Entity types and names, such as `user` and `ada`. `None` is the type's default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
+
+/// How the default of an entity type is written.
+const DEFAULT: &str = "*";
+const ENTITY_TYPES: [&str; 3] = [USER, CLIENT_ID, IP];
+
+/// The entity of a user, a client id and an IP address, as people write them.
+#[must_use]
+pub fn quota_entity([user, client_id, ip]: [Option<String>; 3]) -> QuotaEntity {
+    let user = user.map(|it| it.strip_prefix("User:").unwrap_or(&it).to_owned());
+    let parts = ENTITY_TYPES.into_iter().zip([user, client_id, ip]);
+    let named = parts.filter_map(|(kind, name)| Some((kind.to_owned(), Some(name?).filter(|it| it != DEFAULT))));
+    named.collect()
+}
+
+/// The reverse of [`quota_entity`].
+#[must_use]
+pub fn quota_names(entity: &QuotaEntity) -> [Option<&str>; 3] {
+    ENTITY_TYPES.map(|kind| entity.get(kind).map(|it| it.as_deref().unwrap_or(DEFAULT)))
+}
 
 impl Client {
     /// The values by entity and key.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, Gather, PartitionIndex, TopicId, TopicName};
+use model::{BrokerId, ErrorCode, Gather, PartitionIndex, TopicId, TopicName};
 use protocol::ApiKey;
 use protocol::Text;
 use protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -15,6 +15,7 @@ use protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRe
 use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use protocol::messages::metadata_response::MetadataResponseTopic;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
 use super::{ConfigSource, answer_of, is_transient};
 use crate::Boxed;
@@ -28,6 +29,8 @@ const CHANGE_WAIT_MS: i32 = 30_000;
 const VISIBLE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The same for the other brokers. It is shorter, because a frozen broker uses all of it.
 const SPREAD_WAIT_MAX: Duration = Duration::from_secs(2);
+/// While another node creates the same topic.
+const CREATION_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A topic to be created.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,6 +72,24 @@ pub struct CreatedTopic {
 }
 
 impl Client {
+    /// Creates a topic of the nodes if it is missing. The controller chooses its settings.
+    ///
+    /// # Errors
+    /// See [`Client::create_topic`].
+    pub async fn ensure_topic(&self, name: &TopicName) -> Result<TopicId, Error> {
+        let (node, deadline) = (CallContext::node(), Instant::now() + VISIBLE_WAIT_MAX);
+        loop {
+            match self.describe_topic(&node, name).await {
+                Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition && Instant::now() < deadline => {}
+                known => return Ok(known?.id),
+            }
+            match self.create_topic(&node, &NewTopic::named(name.clone()), false).await {
+                Err(error) if error.code() == ErrorCode::TopicAlreadyExists => sleep(CREATION_POLL_INTERVAL).await,
+                created => created.map(drop)?,
+            }
+        }
+    }
+
     /// Lists the topics visible to the principal, sorted by name.
     ///
     /// # Errors

@@ -76,6 +76,12 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .default("false")
         .in_effect()
         .doc("Whether /metrics needs neither a login nor a right."),
+    string("millstream.http.oidc.client.id").in_effect().doc(
+        "The web UI's client id at the identity provider of sasl.oauthbearer.expected.issuer. It turns single sign-on on.",
+    ),
+    password("millstream.http.oidc.client.secret")
+        .in_effect()
+        .doc("The secret of that client. A public client has none."),
     list("millstream.http.trusted.proxies")
         .default("")
         .check(Check::Entries)

@@ -161,7 +161,7 @@ impl OAuthSettings {
         };
         let required = |key: &str| keys.text(key).map(str::to_owned).ok_or_else(|| missing(key));
         let keys_url = required(KEYS_URL)?;
-        if !(keys_url.starts_with("https://") || keys_url.starts_with("file:") || is_on_loopback(&keys_url)) {
+        if !(keys_url.starts_with("file:") || is_safe_url(&keys_url)) {
             return Err(ConfigError::plain(format!(
                 "{KEYS_URL} must begin with https:// or file:"
             )));
@@ -180,10 +180,13 @@ impl OAuthSettings {
     }
 }
 
-fn is_on_loopback(url: &str) -> bool {
+/// Whether a request to this URL is encrypted, or stays on the machine.
+#[must_use]
+pub fn is_safe_url(url: &str) -> bool {
     let authority = url.strip_prefix("http://").and_then(|rest| rest.split('/').next());
     let host = authority.map(|it| Address::parse(it).map_or_else(|| it.to_owned(), |address| address.host));
-    host.is_some_and(|host| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()))
+    url.starts_with("https://")
+        || host.is_some_and(|host| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()))
 }
 
 impl Login {

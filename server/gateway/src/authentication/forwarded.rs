@@ -3,40 +3,51 @@
 //! The signature covers the target and the body, and the key expires. So a signature that was seen on a listener without TLS
 //! serves for no other request, and not for long.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use client::CallContext;
 use security::scram::{Algorithm, is_equal};
-use security::{Interface, Principal};
+use security::{Interface, Limit, Principal, Right};
+use serde::{Deserialize, Serialize};
 
-/// `CLAIM.SIGNATURE`, both in base64. The claim is the body's length and digest, an address and a principal, with spaces between.
+/// `CLAIM.SIGNATURE`, both in base64. The claim is JSON.
 pub(crate) const CALLER: HeaderName = HeaderName::from_static("x-millstream-caller");
 
 /// What a node has signed.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Claim {
-    caller: CallContext,
     pub(crate) body_bytes: usize,
     digest: String,
+    address: SocketAddr,
+    principal: String,
+    /// The limit of the caller's token.
+    rights: Option<Vec<Right>>,
 }
 
 impl Claim {
     /// The caller, if this is the body that was signed.
     pub(crate) fn caller(self, body: &[u8]) -> Option<CallContext> {
-        (digest(body) == self.digest).then_some(self.caller)
+        let mut caller = CallContext::new(Principal::parse(&self.principal)?, self.address).via(Interface::Http);
+        caller.limit = self.rights.map(|rights| Arc::new(Limit::new(rights)));
+        (digest(body) == self.digest).then_some(caller)
     }
 }
 
 pub(crate) fn sign(key: &[u8], caller: &CallContext, head: &mut Parts, body: &[u8]) {
-    let claim = format!(
-        "{} {} {} {}",
-        body.len(),
-        digest(body),
-        caller.address,
-        caller.principal
-    );
-    let text = URL_SAFE_NO_PAD.encode(claim);
+    let claim = Claim {
+        body_bytes: body.len(),
+        digest: digest(body),
+        address: caller.address,
+        principal: caller.principal.to_string(),
+        rights: caller.limit.as_ref().map(|it| it.rights().to_vec()),
+    };
+    let text = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&claim).expect("a claim is JSON"));
     let value = HeaderValue::try_from(format!("{text}.{}", signature(key, &text, head)));
     head.headers.insert(CALLER, value.expect("base64 is valid in a header"));
 }
@@ -46,14 +57,7 @@ pub(crate) fn verify(key: &[u8], head: &Parts) -> Option<Claim> {
     if !is_equal(signature(key, text, head).as_bytes(), given.as_bytes()) {
         return None;
     }
-    let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
-    let mut words = text.splitn(4, ' ');
-    let (body_bytes, digest, address) = (words.next()?, words.next()?, words.next()?);
-    Some(Claim {
-        caller: CallContext::new(Principal::parse(words.next()?)?, address.parse().ok()?).via(Interface::Http),
-        body_bytes: body_bytes.parse().ok()?,
-        digest: digest.to_owned(),
-    })
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()
 }
 
 fn digest(body: &[u8]) -> String {

@@ -71,3 +71,29 @@ impl Passwords {
         self.remembered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use security::Users;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_known_password_waits_for_no_hash_and_fails_once_it_has_changed() {
+        let accounts = Accounts::default();
+        let set = |password: &[u8]| {
+            let (mut users, salted) = (Users::default(), Algorithm::Sha256.salt_password(password, b"salt", 1));
+            users.insert("ada", Credential::new(Algorithm::Sha256, &salted, b"salt", 1));
+            accounts.set_users(Arc::new(users));
+        };
+        set(b"first");
+        let passwords = Passwords::new(accounts.clone());
+        assert!(passwords.check("ada", "first").await.is_some());
+        let wrong_password = passwords.hashing.acquire().await.unwrap();
+        assert!(passwords.check("ada", "first").now_or_never().unwrap().is_some());
+        drop(wrong_password);
+        set(b"second");
+        assert!(passwords.check("ada", "first").await.is_none());
+    }
+}

@@ -18,6 +18,7 @@ use super::definition::{ConsumerId, Delivery, Reset, Settings};
 use super::error::Error;
 use super::last_page::{Fate, LastPage};
 use super::progress::{Offsets, Progress};
+use super::reading::Page;
 use super::source::Source;
 
 /// How long a request other than a read waits for a rebalance.
@@ -143,6 +144,12 @@ impl Consumer {
     /// The assigned partitions, or `None` during a rebalance.
     pub(crate) fn assignment(&self) -> Option<Vec<TopicPartition>> {
         self.view(|state| state.is_stable().then(|| state.progress.assigned().cloned().collect()))
+    }
+
+    /// The consumer fetches as its creator. An ACL may allow that address, and not the one of this request.
+    pub(crate) fn authorize(&self, caller: &CallContext, page: &Page) -> Result<(), client::Error> {
+        let mut topics = page.records.iter().map(|(partition, _)| &partition.topic);
+        topics.try_for_each(|topic| self.client.authorize(caller, security::Operation::Read, topic))
     }
 
     /// Waits until the consumer has the assignment for its source.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::Isolation;
 use model::GroupId;
-use security::{CallContext, Principal};
+use security::{CallContext, Principal, Right};
 
 use super::error::Error;
 use crate::format::Format;
@@ -29,6 +29,8 @@ pub(crate) struct ConsumerId {
     pub(crate) name: String,
     /// Each user has their own names, so nobody else can use a consumer.
     owner: Principal,
+    /// A consumer reads with the rights of its creator, so a token with other rights has other consumers.
+    rights: Option<Vec<Right>>,
 }
 
 impl ConsumerId {
@@ -46,6 +48,7 @@ impl ConsumerId {
             api,
             name: name.to_owned(),
             owner: caller.principal.clone(),
+            rights: caller.limit.as_ref().map(|it| it.rights().to_vec()),
         })
     }
 

@@ -13,18 +13,18 @@ use axum::http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use bytes::Bytes;
 use client::admin::HttpAddress;
 use client::{CallContext, Client, Connector};
-use config::security::HttpAuthentication;
 use http_body_util::{BodyExt, Limited};
 use model::BrokerId;
 use processors::Plugins;
 use security::ForwardingKeys;
+use security::scram::{Algorithm, ITERATIONS};
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::definition::ConsumerId;
 use super::error::Error;
-use crate::authentication::{Logins, forwarded};
+use crate::authentication::{Authenticator, forwarded};
 use crate::receipt::Receipt;
 
 /// The cluster and broker that a forwarded request is meant for.
@@ -41,6 +41,7 @@ const IDLE_AGE_MAX: Duration = Duration::from_secs(5);
 /// The other half of a key's life is for the request's way to the broker.
 const KEY_AGE_MAX: Duration = Duration::from_secs(ForwardingKeys::PERIOD.as_secs() / 2);
 const OWNERS_MAX: usize = 20_000;
+const WORKER_SALT: &[u8] = b"millstream workers";
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -54,6 +55,8 @@ pub(crate) struct Peers {
     with_tls: Connector,
     /// Whether the receiver must know who has called.
     pub(crate) names_callers: bool,
+    /// Workers with logins derive it from their own password.
+    worker_secret: Option<Arc<[u8]>>,
     cache: Arc<Mutex<Cache>>,
 }
 
@@ -89,10 +92,20 @@ pub(crate) enum Search {
 }
 
 impl Peers {
-    pub(crate) fn new(client: Client, plugins: Arc<Plugins>, own: Option<BrokerId>, logins: &Logins) -> Self {
+    pub(crate) fn new(
+        client: Client,
+        plugins: Arc<Plugins>,
+        own: Option<BrokerId>,
+        authenticator: &Authenticator,
+    ) -> Self {
+        let has_secret = client.local_id().is_none() && authenticator.has_logins();
+        let login = client.connector().login().filter(|_| has_secret);
+        let stretched =
+            |password: &str| Algorithm::Sha256.salt_password(password.as_bytes(), WORKER_SALT, *ITERATIONS.end());
         Peers {
-            names_callers: client.authorizer().has_policy() || logins.authentication != HttpAuthentication::None,
-            with_tls: logins.to_other_nodes.clone(),
+            worker_secret: login.map(|it| stretched(it.password.expose()).into()),
+            names_callers: client.authorizer().has_policy() || authenticator.has_logins(),
+            with_tls: authenticator.logins.to_other_nodes.clone(),
             client,
             plugins,
             own,
@@ -114,6 +127,13 @@ impl Peers {
     /// The value of [`FORWARDED_TO`] for a broker.
     pub(crate) async fn label(&self, broker: BrokerId) -> Result<String, client::Error> {
         Ok(format!("{}/{broker}", self.cluster_id().await?))
+    }
+
+    /// The keys with which requests to a worker are signed now, and in the next period. The clocks of workers may differ by one.
+    pub(crate) fn worker_keys(&self, receiver: BrokerId) -> Option<[ForwardingKeys; 2]> {
+        let secret = Algorithm::Sha256.sign(self.worker_secret.as_ref()?, &receiver.get().to_be_bytes());
+        let now = Duration::from_millis(client::clock::now().millis().unsigned_abs());
+        Some([now, now + ForwardingKeys::PERIOD].map(|time| ForwardingKeys::derive(&secret, time)))
     }
 
     pub(crate) fn last_owner(&self, id: &ConsumerId) -> Option<BrokerId> {
@@ -188,21 +208,20 @@ impl Peers {
         Ok(ids)
     }
 
-    /// The node's host name, which its certificate must have, and its listeners.
-    async fn addresses(&self, node: BrokerId) -> Result<(String, Vec<HttpAddress>), client::Error> {
+    /// The node's host name, which its certificate must have, and its listeners. A worker is known only by its address.
+    async fn addresses(&self, node: BrokerId) -> Result<(Option<String>, Vec<HttpAddress>), client::Error> {
         if self.client.local_id().is_none() {
-            let sockets = self.plugins.worker_addresses(node).into_iter();
-            return Ok((
-                String::new(),
-                sockets.map(|socket| HttpAddress { socket, has_tls: false }).collect(),
-            ));
+            // Either all workers have TLS or none has.
+            let (sockets, has_tls) = (self.plugins.worker_addresses(node), self.with_tls.is_secure());
+            let addresses = sockets.into_iter().map(|socket| HttpAddress { socket, has_tls });
+            return Ok((None, addresses.collect()));
         }
         let context = CallContext::node();
         let brokers = self.client.live_nodes(&context).await?;
         let broker = brokers.iter().find(|it| it.id == node);
         let broker = broker.ok_or(client::Error::UnknownBroker(node))?;
         Ok((
-            broker.host.to_string(),
+            Some(broker.host.to_string()),
             self.client.http_addresses(&context, broker).await?,
         ))
     }
@@ -242,7 +261,9 @@ impl Peers {
         };
         let label = HeaderValue::try_from(self.label(node).await?)?;
         let (mut head, body) = request.into_parts();
-        if self.names_callers {
+        if let Some([keys, _]) = self.worker_keys(node) {
+            forwarded::sign(keys.current(), caller, &mut head, &body);
+        } else if self.names_callers {
             let (keys, _) = match connection
                 .keys
                 .take()
@@ -301,6 +322,7 @@ impl Peers {
             has_tls,
         } in addresses
         {
+            let host = host.clone().unwrap_or_else(|| address.ip().to_string());
             match client::http::Connection::open(if has_tls { &self.with_tls } else { &plain }, address, &host).await {
                 Ok(http) => {
                     return Ok(Some(Connection {

@@ -30,17 +30,20 @@ const TAGS: &[(&str, &str)] = &[
     ("modules", "WebAssembly modules and topic plugins"),
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),
     ("cluster", "The cluster and its brokers"),
+    ("security", "Logins, API tokens, users, ACLs and quotas"),
     ("operations", "Health checks, metrics and API documentation"),
 ];
 
 /// An operation describes these itself only if it has more to say.
-const PATH_PARAMETERS: [(&str, &str); 6] = [
+const PATH_PARAMETERS: [(&str, &str); 8] = [
     ("group", "The group's name"),
     ("name", "The processor's name"),
     ("node", "The node's id"),
     ("sha256", "The SHA-256 of the module's bytes"),
+    ("token_id", "The token's id"),
     ("topic", "The topic's name"),
     ("transactional_id", "The producer's transactional id"),
+    ("user", "The user's name, without `User:`"),
 ];
 
 /// The document without its routes.

@@ -20,7 +20,7 @@ use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::running::ProcessorStatus;
 use security::{Operation, Resource};
 use serde_json::json;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::forwarding::names_consumer;
 use super::parameters::Caller;
@@ -31,7 +31,9 @@ use crate::authentication::forwarded::CALLER;
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::{Gateway, Shared};
 use crate::guard;
+use crate::openapi::query_parameters;
 use crate::problem::Problem;
+use crate::receipt::Receipt;
 
 /// How often a silent event stream checks its caller.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,6 +44,8 @@ pub enum Rule {
     Open,
     /// A list, which omits what the caller may not describe.
     Filtered,
+    /// The handler serves what belongs to the caller, and checks a right for anything else.
+    Own,
     /// The body names the resource, so the rule of the Kafka request behind it decides.
     InBody,
     Cluster(Operation),
@@ -66,52 +70,35 @@ pub(super) async fn admit(
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
+    let proof = request.extensions().get::<Proof>().cloned();
     let mut pass = None;
-    let proof = request.extensions_mut().remove::<Proof>();
     if proof.is_some() || !gateway.client.authorizer().allows_all(&caller) {
-        let (mut head, body) = request.into_parts();
-        let path = RawPathParams::from_request_parts(&mut head, &()).await;
-        let path = path.map_err(|rejection| Problem::invalid(format!("invalid path: {}", rejection.body_text())))?;
-        let checked = pass.insert(Arc::new(Pass {
-            caller: caller.clone(),
-            proof,
-            rule,
-            path,
-        }));
-        checked.check(&gateway)?;
-        record_change(&gateway, &caller, rule, &head);
-        let body = match body.is_end_stream() {
-            true => body,
-            false => checked.clone().guard_pieces(gateway.clone(), body),
-        };
-        request = Request::from_parts(head, body);
+        let (checked, guarded) = Pass::issue(&gateway, caller.clone(), proof, rule, request).await?;
+        (pass, request) = (Some(checked), guarded);
     }
-    let is_read = request.method() == Method::GET;
+    let is_read = request.method() == Method::GET || request.uri().path().ends_with("/poll");
     guard::require_content_type(&request)?;
-    // These changes rely on checks that only our controller and our leaders make.
+    refuse_on_worker(&gateway, rule)?;
+    let quotas = gateway.client.quotas();
+    let response = match quotas.filter(|_| !matches!(rule, Rule::Open | Rule::Own) && !gateway.is_forwarded(&request)) {
+        Some(quotas) => Box::pin(quotas::run_within(quotas, &caller, request, next)).await,
+        None => next.run(request).await,
+    };
+    match pass {
+        Some(pass) => pass.guard_response(gateway, response, is_read),
+        None => Ok(response),
+    }
+}
+
+/// These changes rely on checks that only our controller and our leaders make.
+fn refuse_on_worker(gateway: &Shared, rule: Rule) -> Result<(), Problem> {
     if matches!(rule, Rule::Cluster(Operation::Alter | Operation::ClusterAction))
         && gateway.plugins.worker_id().is_some()
     {
         let detail = "this node is a worker, which does not manage the cluster beside it; use Apache Kafka's own tools";
         return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, "not_a_broker", detail));
     }
-    let response = match gateway
-        .client
-        .quotas()
-        .filter(|_| rule != Rule::Open && !gateway.is_forwarded(&request))
-    {
-        Some(quotas) => Box::pin(quotas::run_within(quotas, &caller, request, next)).await,
-        None => next.run(request).await,
-    };
-    let Some(pass) = pass else { return Ok(response) };
-    let kind = response.headers().get(CONTENT_TYPE);
-    Ok(if kind.is_some_and(|it| it == "text/event-stream") {
-        response.map(|events| pass.guard_events(gateway, events))
-    } else if is_read && response.body().size_hint().exact().is_none() {
-        response.map(|export| pass.guard_pieces(gateway, export))
-    } else {
-        response
-    })
+    Ok(())
 }
 
 /// Records a change of a processor, a pipeline or a module. Other changes are recorded as the Kafka requests behind them.
@@ -122,8 +109,15 @@ fn record_change(gateway: &Shared, caller: &CallContext, rule: Rule, head: &Part
     );
     let is_trial = head.method == Method::POST && head.uri.path().ends_with("/test");
     if is_own && !head.method.is_safe() && !is_trial {
-        let (operation, query) = (format!("{} {}", head.method, head.uri.path()), head.uri.query());
-        let detail = query.map(|query| json!({ "query": query })).into();
+        let operation = format!("{} {}", head.method, head.uri.path());
+        // Any other parameter is a mistake, and its value may be a secret.
+        let known = head.extensions.get::<MatchedPath>();
+        let known = known
+            .map(|route| query_parameters(route.as_str(), &head.method))
+            .unwrap_or_default();
+        let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
+        let pairs = Vec::from_iter(pairs.filter(|pair| known.contains(&pair.split('=').next().unwrap_or_default())));
+        let detail = (!pairs.is_empty()).then(|| json!({ "query": pairs.join("&") })).into();
         gateway
             .client
             .authorizer()
@@ -137,12 +131,64 @@ struct Pass {
     proof: Option<Proof>,
     rule: Rule,
     path: RawPathParams,
+    issued_at: Instant,
 }
 
 impl Pass {
+    /// Checks the request, and returns it with a body that goes on checking.
+    async fn issue(
+        gateway: &Gateway,
+        caller: CallContext,
+        proof: Option<Proof>,
+        rule: Rule,
+        request: Request,
+    ) -> Result<(Arc<Self>, Request), Problem> {
+        let (mut head, mut body) = request.into_parts();
+        let path = RawPathParams::from_request_parts(&mut head, &()).await;
+        let path = path.map_err(|rejection| Problem::invalid(format!("invalid path: {}", rejection.body_text())))?;
+        let pass = Arc::new(Pass {
+            caller,
+            proof,
+            rule,
+            path,
+            issued_at: Instant::now(),
+        });
+        pass.check(gateway)?;
+        record_change(gateway, &pass.caller, rule, &head);
+        if !body.is_end_stream() {
+            body = pass.clone().guard_pieces(gateway.clone(), body);
+        }
+        Ok((pass, Request::from_parts(head, body)))
+    }
+
+    fn guard_response(
+        self: Arc<Self>,
+        gateway: Gateway,
+        response: Response,
+        is_read: bool,
+    ) -> Result<Response, Problem> {
+        if response
+            .headers()
+            .get(CONTENT_TYPE)
+            .is_some_and(|it| it == "text/event-stream")
+        {
+            return Ok(response.map(|events| self.guard_events(gateway, events)));
+        }
+        if is_read && response.body().size_hint().exact().is_none() {
+            return Ok(response.map(|export| self.guard_pieces(gateway, export)));
+        }
+        // A read may have waited for records that were written after the caller's right or login had ended.
+        if is_read && self.issued_at.elapsed() > RECHECK_INTERVAL {
+            let receipt = response.extensions().get::<Receipt>();
+            self.check(&gateway)
+                .inspect_err(|_| receipt.into_iter().for_each(Receipt::mark_broken))?;
+        }
+        Ok(response)
+    }
+
     fn check(&self, gateway: &Shared) -> Result<(), Problem> {
         if let Some(proof) = &self.proof {
-            gateway.authenticator.confirm(&self.caller, proof)?;
+            gateway.authenticator.confirm(&self.caller.principal.name, proof)?;
         }
         let named = |wanted: &str| {
             self.path
@@ -216,7 +262,7 @@ impl Shared {
     ) -> Result<(), E> {
         let on_topic = |operation, name: &str| check(operation, Resource::Topic(name));
         match rule {
-            Rule::Open | Rule::Filtered | Rule::InBody => Ok(()),
+            Rule::Open | Rule::Filtered | Rule::Own | Rule::InBody => Ok(()),
             Rule::Cluster(operation) => check(operation, Resource::Cluster),
             Rule::Topic(operation) => on_topic(operation, named("topic")),
             Rule::Group(operation) => check(operation, Resource::Group(named("group"))),

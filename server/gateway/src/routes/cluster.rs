@@ -118,7 +118,9 @@ pub(crate) async fn health(
 
 async fn survey(gateway: &Gateway, context: &CallContext) -> Result<ClusterState, Problem> {
     let mut state = gateway.client.cluster_state(context).await?;
-    gateway.plugins.add_worker_faults(&mut state);
+    gateway
+        .plugins
+        .add_worker_faults(&mut state, &gateway.authenticator.logins.accounts);
     Ok(state)
 }
 

@@ -174,7 +174,7 @@ pub(crate) async fn poll(
     for topic in &topics {
         gateway.client.topic(&context, topic).await?;
     }
-    let consumer = gateway.consumers.get_or_create(&id, context, settings).await?;
+    let consumer = gateway.consumers.get_or_create(&id, context.clone(), settings).await?;
     if consumer.settings.isolation != settings.isolation {
         let reason = "differs from that of the poll that created this consumer; delete the consumer first";
         return Err(Problem::field("isolation_level", reason));
@@ -185,6 +185,7 @@ pub(crate) async fn poll(
         Err(crate::consumers::Error::Unknown(..)) => return Err(consumer.rebalancing().into()),
         page => page?,
     };
+    consumer.authorize(&context, &page)?;
     let formats = Formats::new(wanted.key_format, wanted.value_format);
     let mut records = Vec::new();
     for (TopicPartition { topic, partition }, stored) in &page.records {

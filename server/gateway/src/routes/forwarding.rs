@@ -2,7 +2,6 @@
 //!
 //! The entry node has checked `Host` and `Origin`. The receiver checks the caller's rights again, and does not forward the request.
 
-use std::fmt::Write;
 use std::hash::{BuildHasher, RandomState};
 
 use axum::body::Body;
@@ -17,6 +16,7 @@ use client::CallContext;
 use model::BrokerId;
 
 use super::parameters::caller_of;
+use crate::base_url::percent_encoded;
 use crate::bodies::SmallBody;
 use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
 use crate::gateway::{Gateway, Shared};
@@ -163,19 +163,6 @@ pub(super) fn path_of(id: &ConsumerId) -> String {
         Api::Native => format!("/api/v1/groups/{group}/consumers/{name}"),
         Api::RestProxy => format!("/consumers/{group}/instances/{name}"),
     }
-}
-
-/// Encodes all but the unreserved characters of RFC 3986.
-pub(super) fn percent_encoded(segment: &str) -> String {
-    let mut encoded = String::with_capacity(segment.len());
-    for byte in segment.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 /// A unique name that tells other nodes where the consumer runs.

@@ -83,6 +83,8 @@ struct ApplyParameters {
     /// `PATH=SHA256`: the uploaded module for a path in the text. Without it, a path keeps the module that it has.
     #[param(required = false)]
     module: Vec<String>,
+    /// The user as whom the pipeline runs, such as `User:ada`. Only a super user may name another than the caller.
+    owner: Option<String>,
 }
 
 impl ApplyParameters {
@@ -96,7 +98,8 @@ impl ApplyParameters {
                 "dry_run" => read.dry_run = flag?,
                 "replay" => read.replay = flag?,
                 "module" => read.module.push(value),
-                _ => return Err(invalid("is unknown, expected one of dry_run, replay, module")),
+                "owner" => read.owner = Some(value),
+                _ => return Err(invalid("is unknown, expected one of dry_run, replay, module, owner")),
             }
         }
         Ok(read)
@@ -136,6 +139,7 @@ pub(crate) async fn apply(
     sent: PipelineBody,
 ) -> Result<(StatusCode, Json<PipelinePlan>), Problem> {
     let how = ApplyParameters::read(pairs)?;
+    let context = super::accounts::as_owner(&gateway, context, how.owner.as_deref())?;
     let text = PipelineText {
         name,
         bytes: sent.body.bytes.clone(),

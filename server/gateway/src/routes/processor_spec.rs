@@ -88,6 +88,9 @@ pub(crate) struct ProcessorSpec<'a> {
     /// Values for the module's parameters, by name.
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<&'a RawValue>,
+    /// The user as whom the processor runs, such as `User:ada`. Only a super user may name another than the caller.
+    #[schema(value_type = Option<String>)]
+    pub(super) owner: Option<&'a RawValue>,
 }
 
 /// Controls when windows emit results.

@@ -200,7 +200,7 @@ impl Processor {
             max_future_ms: deployment.max_future_ms,
             allow: deployment.allow.clone(),
             config: without_pipeline_secrets(gateway, deployment, shown_config(&deployment.config, module)),
-            owner: deployment.owner.as_ref().map(|it| format!("{}:{}", it.kind, it.name)),
+            owner: deployment.owner.as_ref().map(|it| it.principal()),
             dead_letter_topic: name.dead_letter_topic().to_string(),
             changelog_topic: name.changelog_topic().to_string(),
             previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
@@ -253,9 +253,11 @@ pub(crate) async fn deploy(
     body: SmallBody,
 ) -> Result<(StatusCode, Json<Processor>), Problem> {
     let spec: ProcessorSpec<'_> = body.parse()?;
+    let owner: Option<String> = crate::fields::optional("owner", spec.owner)?;
+    let owner = super::accounts::as_owner(&gateway, context.clone(), owner.as_deref())?;
     let (stored, deployment) = gateway
         .plugins
-        .deploy(&context, &name, spec.read()?, spec.omitted())
+        .deploy(&owner, &name, spec.read()?, spec.omitted())
         .await?;
     Ok((
         status_of(stored),

@@ -9,7 +9,7 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use client::{CallContext, HTTP_CLIENT_ID};
-use futures_util::StreamExt;
+use futures_util::TryStreamExt;
 use network::quotas::{Budget, Quotas, timed};
 use security::quotas::QuotaKind;
 use tokio::time::sleep;
@@ -32,7 +32,7 @@ pub(super) async fn run_within(quotas: &Quotas, caller: &CallContext, mut reques
     if let Some(budget) = produced {
         // A stream waits between its records, because a record has a time limit.
         request.extensions_mut().insert(budget.clone());
-        request = request.map(|body| charged(body, budget, false));
+        request = request.map(|body| charged(body, budget));
     }
     let (response, busy) = timed(next.run(request)).await;
     if let Some(budget) = time {
@@ -40,7 +40,7 @@ pub(super) async fn run_within(quotas: &Quotas, caller: &CallContext, mut reques
     }
     match (fetched, response.body().size_hint().exact()) {
         (None, _) => response,
-        (Some(budget), None) => response.map(|body| charged(body, budget, true)),
+        (Some(budget), None) => response.map(|body| slowed(body, budget)),
         (Some(budget), Some(size)) => {
             budget.charge(usize::try_from(size).unwrap_or(usize::MAX));
             response
@@ -70,14 +70,21 @@ fn refusal(caller: &CallContext, budget: &Budget) -> Option<Response> {
     Some(([(RETRY_AFTER, seconds.to_string())], problem.retryable()).into_response())
 }
 
-fn charged(body: Body, budget: Budget, waits: bool) -> Body {
-    Body::from_stream(body.into_data_stream().then(move |piece| {
-        let delay = budget.charge(piece.as_ref().map_or(0, |it| it.len()));
+fn charged(body: Body, budget: Budget) -> Body {
+    Body::from_stream(body.into_data_stream().inspect_ok(move |piece| {
+        budget.charge(piece.len());
+    }))
+}
+
+/// Each piece waits until the quota covers it.
+fn slowed(body: Body, budget: Budget) -> Body {
+    Body::from_stream(body.into_data_stream().and_then(move |piece| {
+        let delay = budget.charge(piece.len());
         async move {
-            if waits && !delay.is_zero() {
+            if !delay.is_zero() {
                 sleep(delay).await;
             }
-            piece
+            Ok(piece)
         }
     }))
 }

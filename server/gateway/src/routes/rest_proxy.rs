@@ -2,7 +2,6 @@
 //!
 //! `docs/rest-proxy.md` lists the routes. They are not part of the OpenAPI document.
 
-mod base_url;
 mod call;
 mod jackson;
 mod v2;

@@ -12,10 +12,12 @@ use model::{Gather, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::report::TASKS_TOPIC;
 use plugin::validator::VALIDATORS_TOPIC;
+use security::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Rule;
 use super::configs::{Config, config_text, shown};
 use super::parameters::{Caller, NamedTopic, Parameters, WritableTopic, checked_limit, topic_name};
 use crate::bodies::SmallBody;
@@ -105,6 +107,7 @@ pub(crate) struct TopicDetail {
     id: String,
     internal: bool,
     partitions: Vec<PartitionDetail>,
+    /// Empty without the right DescribeConfigs.
     configs: Vec<Config>,
 }
 
@@ -232,7 +235,12 @@ pub(crate) async fn describe(
     let (starts, ends, configs, mut compaction) = tokio::join!(
         bounds(&gateway.client, &context, &topic, OffsetSpec::Earliest),
         bounds(&gateway.client, &context, &topic, OffsetSpec::Latest),
-        gateway.client.describe_configs(&context, &resource, None),
+        async {
+            match gateway.allows(&context, Rule::Topic(Operation::DescribeConfigs), name.as_str()) {
+                true => gateway.client.describe_configs(&context, &resource, None).await,
+                false => Ok(Vec::new()),
+            }
+        },
         compaction(&gateway, &name),
     );
     let stable = gateway.client.last_stable_offsets(&context, &ends).await;
@@ -313,6 +321,7 @@ pub(super) fn is_own_topic(name: &TopicName) -> bool {
         TASKS_TOPIC,
         VALIDATORS_TOPIC,
         crate::idempotency::TOPIC,
+        security::tokens::TOKENS_TOPIC,
     ]
     .contains(&name.as_str())
 }

@@ -120,6 +120,6 @@ fn not_ready(detail: String) -> Problem {
 
 fn document(problem: Problem) -> Response {
     let mut response = problem.with_request_id(&next_request_id()).document();
-    add_challenge(&mut response);
+    add_challenge(&mut response, false);
     response
 }

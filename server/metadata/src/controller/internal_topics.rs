@@ -38,7 +38,7 @@ struct InternalTopic {
     default_configs: &'static [(&'static str, Source)],
 }
 
-static INTERNAL_TOPICS: [InternalTopic; 9] = [
+static INTERNAL_TOPICS: [InternalTopic; 10] = [
     InternalTopic {
         name: "__consumer_offsets",
         partitions: Source::BrokerKey("offsets.topic.num.partitions"),
@@ -96,6 +96,17 @@ static INTERNAL_TOPICS: [InternalTopic; 9] = [
             ("retention.bytes", Source::Fixed("-1")),
             ("retention.ms", Source::Fixed("3600000")),
             ("segment.ms", Source::Fixed("3600000")),
+        ],
+    },
+    InternalTopic {
+        name: security::tokens::TOKENS_TOPIC,
+        partitions: Source::Fixed("1"),
+        replication_factor_key: "offsets.topic.replication.factor",
+        cleanup_policy: "compact",
+        default_configs: &[
+            ("max.message.bytes", Source::Fixed("1048588")),
+            // A replica that lacks a tombstone would bring a revoked token back.
+            ("unclean.leader.election.enable", Source::Fixed("false")),
         ],
     },
     InternalTopic {

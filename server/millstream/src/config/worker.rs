@@ -7,7 +7,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use config::{BrokerSettings, Scope, ServerProperties, Setting, all, asks_for_security, hint, lookup};
+use config::security::{ClientAuth, HTTP_LISTENER, SecuritySettings};
+use config::{
+    AUTHORIZER, AUTHORIZER_KEYS, BrokerSettings, STANDARD_AUTHORIZER, Scope, ServerProperties, Setting, all, hint,
+    lookup,
+};
 use model::BrokerId;
 use quorum::exchange::LOG_FOLDER;
 
@@ -16,6 +20,8 @@ use crate::directories::draw;
 
 /// A worker has an HTTP API and nothing else of a broker.
 const KEY_PREFIX: &str = "millstream.http.";
+const TLS_PREFIX: &str = "listener.name.http.ssl.";
+const LOGINS_KEY: &str = "millstream.http.authentication";
 const ID_FILE: &str = "worker.id";
 const ID_FILE_BYTES_MAX: u64 = 64;
 /// Six digits set a worker's id apart from those of brokers. The group detects two that are equal.
@@ -34,8 +40,8 @@ pub(crate) struct WorkerArgs {
 }
 
 impl WorkerArgs {
-    /// Only the settings of the HTTP API mean anything.
-    pub(crate) fn settings(&self) -> anyhow::Result<BrokerSettings> {
+    /// Only the settings of the HTTP API mean anything. With logins, the worker also has an authorizer.
+    pub(crate) fn settings(&self) -> anyhow::Result<(BrokerSettings, SecuritySettings)> {
         for setting in &self.settings {
             check_key(&setting.name)?;
         }
@@ -43,14 +49,36 @@ impl WorkerArgs {
         let environment = ServerProperties::single_node().with_environment(std::env::vars_os())?;
         let inherited = environment.values().clone().into_iter();
         let inherited = inherited.map(|(name, value)| Setting { name, value });
-        let properties = ServerProperties::single_node()
-            .with_settings(inherited.filter(|it| it.name.starts_with(KEY_PREFIX)))
+        let mut properties = ServerProperties::single_node()
+            .with_settings(inherited.filter(|it| {
+                [KEY_PREFIX, TLS_PREFIX]
+                    .iter()
+                    .any(|prefix| it.name.starts_with(prefix))
+            }))
             .with_settings(self.settings.iter().cloned());
+        let values = properties.values();
+        if values
+            .get(LOGINS_KEY)
+            .is_some_and(|it| !["", "none"].contains(&it.trim()))
+        {
+            let (name, value) = (AUTHORIZER.to_owned(), STANDARD_AUTHORIZER.to_owned());
+            properties = properties.with_settings([Setting { name, value }]);
+        } else if let Some(key) = AUTHORIZER_KEYS.iter().find(|it| values.contains_key(**it)) {
+            bail!("{key} needs {LOGINS_KEY}=required");
+        }
+        let configs = properties.load()?.configs;
+        let settings = BrokerSettings::resolve(&configs)?;
+        let security = SecuritySettings::resolve(&configs, &settings)?;
+        let tls = security.listeners.get(HTTP_LISTENER).and_then(|it| it.tls.as_ref());
         ensure!(
-            !asks_for_security(properties.values()),
-            "a worker's HTTP API has no TLS and no logins: keep it on loopback, behind a proxy that has them"
+            security.http.oauth.is_none() && tls.is_none_or(|it| it.client_auth == ClientAuth::None),
+            "a worker takes no client certificates and no tokens: its callers log in with their Kafka passwords"
         );
-        Ok(BrokerSettings::resolve(&properties.load()?.configs)?)
+        ensure!(
+            settings.http_listeners.iter().all(|it| it.has_tls == tls.is_some()),
+            "a worker's listeners must be all https or all http, like those of the other workers"
+        );
+        Ok((settings, security))
     }
 }
 
@@ -60,13 +88,13 @@ fn check_key(name: &str) -> anyhow::Result<()> {
             .map(|key| key.name)
             .filter(|key| key.starts_with(KEY_PREFIX)),
     );
-    if keys.contains(&name) {
+    if keys.contains(&name) || name.starts_with(TLS_PREFIX) || AUTHORIZER_KEYS.contains(&name) {
         return Ok(());
     }
     let advice = match hint(Scope::Broker, name) {
         _ if name == "bootstrap.servers" => "use --bootstrap".to_owned(),
         _ if ["security.", "sasl.", "ssl."].iter().any(|it| name.starts_with(it)) => {
-            "put it into the file of --command-config".to_owned()
+            format!("for Kafka, put it into the file of --command-config; for HTTPS, use {TLS_PREFIX}*")
         }
         _ if lookup(Scope::Broker, name).is_some() => "that key configures a broker, and a worker runs none".to_owned(),
         Some(hint) if hint.contains(KEY_PREFIX) => hint,

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
-use client::http::Connection;
+use client::http::fetch_document;
 use config::security::OAuthSettings;
-use http_body_util::{BodyExt, Limited};
-use hyper::header::{ACCEPT, HOST};
 use hyper::{Request, Uri};
 use network::{Connector, TokenVerifier};
 use security::jwt::KeySet;
@@ -19,7 +17,6 @@ use tracing::warn;
 
 use crate::config::read_bounded;
 
-const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Anybody can send a token with an unknown key id, and must not make the node flood its provider.
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
@@ -46,15 +43,7 @@ impl TokenKeys {
             verifier.set_keys(Some(parse(&read_bounded(Path::new(path))?)?));
             Source::File(path.to_owned())
         } else {
-            // The settings allow `http` only on loopback.
-            let tls = settings
-                .keys_url
-                .starts_with("https:")
-                .then(|| Tls::load(&settings.keys_tls));
-            Source::Provider(
-                settings.keys_url.parse()?,
-                Connector::new(tls.transpose()?.map(Arc::new), None),
-            )
+            Source::Provider(settings.keys_url.parse()?, connector(settings)?)
         };
         let settings = settings.clone();
         Ok(TokenKeys {
@@ -99,26 +88,23 @@ impl TokenKeys {
                 return parse(&tokio::task::spawn_blocking(move || read_bounded(Path::new(&path))).await??);
             }
         };
-        let authority = url.authority().context("the URL has no host")?;
-        let default_port = if connector.is_secure() { 443 } else { 80 };
-        let (host, port) = (
-            authority.host().trim_matches(['[', ']']),
-            authority.port_u16().unwrap_or(default_port),
-        );
-        let mut connection = Connection::open(connector, (host, port), host).await?;
-        let request = Request::get(url.path_and_query().map_or("/", |it| it.as_str()));
-        let request = request
-            .header(HOST, authority.as_str())
-            .header(ACCEPT, "application/json");
-        let response = connection.send(request.body(Bytes::new())?).await?;
+        let response = fetch_document(connector, Request::get(url).body(Bytes::new())?).await?;
         ensure!(
             response.status().is_success(),
             "the provider has answered {}",
             response.status()
         );
-        let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
-        parse(&body.map_err(|error| anyhow!(error))?.to_bytes())
+        parse(response.body())
     }
+}
+
+/// For the provider's `https` URLs. The settings allow `http` only on loopback, where a machine may have no trust store.
+pub(super) fn connector(settings: &OAuthSettings) -> anyhow::Result<Connector> {
+    let needs_tls = [&settings.keys_url, &settings.issuer]
+        .iter()
+        .any(|it| it.starts_with("https:"));
+    let tls = needs_tls.then(|| Tls::load(&settings.keys_tls)).transpose()?;
+    Ok(Connector::new(tls.map(Arc::new), None))
 }
 
 fn parse(document: &[u8]) -> anyhow::Result<KeySet> {

@@ -43,20 +43,20 @@ impl Http {
         settings: &BrokerSettings,
         allowed_hosts: AllowedHosts,
         authorizer: Authorizer,
-        protection: Option<Arc<Protection>>,
+        protection: Arc<Protection>,
     ) -> anyhow::Result<Self> {
         let readiness = watch::Sender::new(Readiness::Starting("reading the log directories".to_owned()));
         let (stop, quorum) = (watch::Sender::new(false), Arc::<OnceLock<ControllerHandle>>::default());
         let (source, counted) = (quorum.clone(), kafka.clone());
         let parts = ProbeParts {
-            logins: protection.as_ref().map(|it| it.http_logins.clone()).unwrap_or_default(),
+            logins: protection.http_logins.clone(),
             is_broker: settings.roles.broker,
             build: build(),
             readiness: readiness.subscribe(),
             figures: Arc::new(move || {
                 let mut all = source.get().map(figures::quorum).unwrap_or_default();
                 all.extend(counted.iter().flat_map(figures::of_listener));
-                all.extend(protection.iter().flat_map(|it| it.figures()));
+                all.extend(protection.figures());
                 all
             }),
             limits: limits(settings),

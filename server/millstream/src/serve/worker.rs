@@ -12,22 +12,27 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use cli::options::ClusterArgs;
 use config::BrokerSettings;
+use config::security::HTTP_LISTENER;
 use gateway::{Figure, Figures, GatewayParts, Readiness};
 use processors::{Plugins, Worker, WorkerError, WorkerParts};
 use security::Authorizer;
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::broker_role::{COMPILED_FOLDER, HISTORY_FILE};
 use super::http::{self, Http};
+use super::mirrored_acls::MirroredAcls;
 use super::{StopSignals, announce, block_on};
+use crate::audit::AuditWriter;
 use crate::config::worker::{IdFile, WorkerArgs};
 use crate::directories::draw;
 use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts, bind_http};
 use crate::plugin_host::LazyHost;
+use crate::protection::Protection;
 use crate::telemetry;
 
 const READINESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,13 +40,27 @@ const READINESS_INTERVAL: Duration = Duration::from_millis(100);
 /// Runs a worker until it receives a stop signal.
 pub(crate) fn run(cluster: &ClusterArgs, args: WorkerArgs) -> anyhow::Result<()> {
     telemetry::install();
-    block_on(serve(cluster, args.settings()?, &args.data_dir))
+    let (settings, security) = args.settings()?;
+    let protection = Arc::new(Protection::load(security, &settings)?);
+    if protection.authorizer.has_policy() {
+        ensure!(
+            cluster.credentials.to_brokers().login().is_some(),
+            "a worker checks passwords by logging in to Kafka, so --command-config must name a listener with PLAIN or SCRAM"
+        );
+        telemetry::hide_quotes();
+    }
+    block_on(serve(cluster, settings, protection, &args.data_dir))
 }
 
-async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path) -> anyhow::Result<()> {
+async fn serve(
+    cluster: &ClusterArgs,
+    settings: BrokerSettings,
+    protection: Arc<Protection>,
+    directory: &Path,
+) -> anyhow::Result<()> {
     let (mut signals, id_file) = (StopSignals::install()?, IdFile::open(directory)?);
     let listeners = Listeners {
-        http: bind_http(&settings.http_listeners, Arc::default).await?,
+        http: bind_http(&settings.http_listeners, || protection.gate(HTTP_LISTENER)).await?,
         ..Listeners::default()
     };
     let addresses: Result<Vec<_>, _> = listeners.http.iter().map(|it| it.socket.local_addr()).collect();
@@ -49,9 +68,13 @@ async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path
         addresses.context("cannot read the address of a listener")?,
         listeners.http_url(),
     );
-    // The API lends the worker's login to every caller.
-    let exposed = addresses.iter().find(|it| !it.ip().is_loopback());
-    if let Some(address) = exposed.filter(|_| cluster.credentials.to_brokers().is_secure()) {
+    // Without logins, the API lends the worker's own to every caller.
+    let (authorizer, exposed) = (
+        &protection.authorizer,
+        addresses.iter().find(|it| !it.ip().is_loopback()),
+    );
+    if let Some(address) = exposed.filter(|_| cluster.credentials.to_brokers().is_secure() && !authorizer.has_policy())
+    {
         warn!(
             "the HTTP API at {address} has no authentication: anyone who can connect to it has this worker's rights in Kafka"
         );
@@ -66,12 +89,22 @@ async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path
         Vec::new(),
         &settings,
         hosts.clone(),
-        Authorizer::OPEN,
-        None,
+        authorizer.clone(),
+        protection.clone(),
     )?;
-    let Some(worker) = join(cluster, &addresses, &id_file, &http, &mut signals).await? else {
+    tokio::spawn(protection.clone().follow(None, settings.clone()));
+    let Some(worker) = join(cluster, authorizer, &addresses, &id_file, &http, &mut signals).await? else {
         return Ok(());
     };
+    let audit = authorizer.audit().map(|it| AuditWriter::start(it.clone(), None));
+    let acls = MirroredAcls {
+        client: worker.client().clone(),
+        accounts: protection.accounts.clone(),
+        fault: watch::Sender::new(None),
+    };
+    if authorizer.has_policy() {
+        acls.refresh(true).await;
+    }
 
     let host = Arc::new(LazyHost::new(directory.join(COMPILED_FOLDER)));
     let runtime = worker.start_runtime(host, directory.to_owned());
@@ -79,7 +112,7 @@ async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path
     http.open(GatewayParts {
         client: worker.client().clone(),
         plugins: plugins.clone(),
-        figures: figures(plugins.clone()),
+        figures: figures(plugins.clone(), protection.clone()),
         compaction: Arc::new(|_| BTreeMap::new()),
         build: http::build(),
         readiness: http.readiness.subscribe(),
@@ -92,7 +125,8 @@ async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path
     let failure = tokio::select! {
         () = signals.received() => None,
         failure = worker.failed() => Some(failure),
-        never = report_readiness(&plugins, &http) => match never {},
+        never = report_readiness(&plugins, &acls, &http) => match never {},
+        never = acls.follow(), if authorizer.has_policy() => match never {},
     };
 
     http.readiness.send_replace(Readiness::Stopping);
@@ -100,6 +134,9 @@ async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path
     http.close().await;
     runtime.stop().await;
     worker.leave().await;
+    if let Some(writer) = audit {
+        writer.stop().await;
+    }
     match failure {
         None => {
             info!("shut down cleanly");
@@ -116,6 +153,7 @@ async fn serve(cluster: &ClusterArgs, settings: BrokerSettings, directory: &Path
 /// Waits for Kafka as long as it takes. Returns `None` if a stop signal comes first.
 async fn join(
     cluster: &ClusterArgs,
+    authorizer: &Authorizer,
     listeners: &[SocketAddr],
     id_file: &IdFile,
     http: &Http,
@@ -126,6 +164,7 @@ async fn join(
         let worker = Worker::start(WorkerParts {
             bootstrap: cluster.bootstrap.clone(),
             connector: cluster.credentials.to_brokers(),
+            authorizer: authorizer.clone(),
             id,
             process: draw()?.to_string(),
             listeners: listeners.to_vec(),
@@ -152,20 +191,21 @@ async fn join(
 }
 
 /// Unlike a broker, a worker can serve nothing without its cluster, so it does not stay ready.
-async fn report_readiness(plugins: &Plugins, http: &Http) -> Infallible {
+async fn report_readiness(plugins: &Plugins, acls: &MirroredAcls, http: &Http) -> Infallible {
     loop {
-        http.readiness.send_replace(match plugins.worker_fault() {
-            Some(fault) => Readiness::Disconnected(fault),
-            None if plugins.is_caught_up() => Readiness::Ready,
-            None => Readiness::Starting("loading modules and deployments".to_owned()),
-        });
+        http.readiness
+            .send_replace(match plugins.worker_fault().or_else(|| acls.fault.borrow().clone()) {
+                Some(fault) => Readiness::Disconnected(fault),
+                None if plugins.is_caught_up() => Readiness::Ready,
+                None => Readiness::Starting("loading modules and deployments".to_owned()),
+            });
         sleep(READINESS_INTERVAL).await;
     }
 }
 
-fn figures(plugins: Arc<Plugins>) -> Figures {
+fn figures(plugins: Arc<Plugins>, protection: Arc<Protection>) -> Figures {
     Arc::new(move || {
-        vec![
+        let own = [
             Figure::gauge(
                 "millstream_worker_connected",
                 "1 while Kafka confirms that this worker is a member of its group.",
@@ -176,7 +216,8 @@ fn figures(plugins: Arc<Plugins>) -> Figures {
                 "Workers that shared the tasks at the last rebalance.",
                 plugins.workers().len() as f64,
             ),
-        ]
+        ];
+        own.into_iter().chain(protection.figures()).collect()
     })
 }
 

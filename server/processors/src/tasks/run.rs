@@ -17,7 +17,6 @@ use plugin::operation::WindowSpec;
 use plugin::report::TaskAssignment;
 use plugin::running::TaskPhase;
 use plugin::{Deployment, Logs, Measurements, ProcessorName};
-use security::Operation;
 use security::quotas::QuotaKind;
 use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;
@@ -256,25 +255,7 @@ impl Job {
 
     /// A task uses its tables and its changelog as the node, and a fetch may have waited since before a right was removed.
     fn check_rights(&self) -> Result<(), Halt> {
-        let (client, changelog) = (&self.parts.client, &self.changelog.topic);
-        if client.authorizer().allows_all(&self.owner) {
-            return Ok(());
-        }
-        let read = self
-            .deployment
-            .inputs()
-            .chain(self.deployment.lookup_topics())
-            .chain([changelog]);
-        let dead_letters = self.name.dead_letter_topic();
-        let written = self
-            .deployment
-            .written_topics()
-            .map(|(_, topic)| topic)
-            .chain([changelog, &dead_letters]);
-        let mut rights = read
-            .map(|topic| (Operation::Read, topic))
-            .chain(written.map(|topic| (Operation::Write, topic)));
-        let allowed = rights.try_for_each(|(operation, topic)| client.authorize(&self.owner, operation, topic));
+        let allowed = crate::owner::check_rights(&self.parts.client, &self.owner, &self.name, &self.deployment);
         allowed.map_err(|error| Halt::Again(describe(&error)))
     }
 

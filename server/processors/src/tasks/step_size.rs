@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn steps_grow_only_with_a_backlog_and_a_quick_plugin() {
-        let mut size = StepSize::new(1);
+        let mut size = StepSize::new(1, None);
         size.on_step(100, Duration::ZERO);
         size.on_step(ROWS_MIN, QUICK);
         assert_eq!((size.rows(), size.bytes()), (ROWS_MIN, BYTES_MIN));
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn overlapping_windows_take_fewer_rows() {
-        let size = StepSize::new(1_000);
+        let size = StepSize::new(1_000, None);
         assert_eq!((size.min, size.max), (16, 65));
     }
 }

@@ -34,11 +34,11 @@ const SETTINGS_INTERVAL: Duration = Duration::from_secs(30);
 const POLICY_KEY: &str = "cleanup.policy";
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-type Settings = &'static [(&'static str, &'static str)];
+pub(super) type Settings = &'static [(&'static str, &'static str)];
 
 const OF_CHANGES: Settings = &[(POLICY_KEY, "compact"), (MESSAGE_BYTES_KEY, "1114112")];
 /// The settings that a Millstream controller would fill in.
-const INTERNAL_TOPICS: [(&str, Settings); 4] = [
+pub(super) const INTERNAL_TOPICS: [(&str, Settings); 4] = [
     (PLUGINS_TOPIC, OF_CHANGES),
     (DEPLOYMENTS_TOPIC, OF_CHANGES),
     (TASKS_TOPIC, &reporter::TOPIC_CONFIGS),

@@ -101,6 +101,8 @@ pub(crate) struct PlanFile {
     /// Modules that are not uploaded yet. Whether they accept their `config` is checked only afterwards.
     #[serde(default)]
     new_modules: Vec<NewModule>,
+    /// The user as whom the pipelines would run. Only a super user may name another than the caller.
+    owner: Option<String>,
 }
 
 /// What a module declares.
@@ -193,6 +195,7 @@ pub(crate) async fn plan_file(
     body: JsonBody<REQUEST_BYTES_MAX>,
 ) -> Result<Json<FilePlan>, Problem> {
     let wanted: PlanFile = body.parse()?;
+    let context = crate::routes::accounts::as_owner(&gateway, context, wanted.owner.as_deref())?;
     let mut file = PipelineFile {
         text: wanted.text,
         modules: BTreeMap::new(),

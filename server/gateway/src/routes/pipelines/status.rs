@@ -75,6 +75,9 @@ pub(crate) struct PipelineStatus {
     to: String,
     #[schema(value_type = ProcessorGuarantee)]
     guarantee: Guarantee,
+    /// The user as whom it runs, such as `User:ada`. Null if it was applied without a login.
+    #[schema(required)]
+    owner: Option<String>,
     /// The SHA-256 for each `module` in the text.
     modules: BTreeMap<String, String>,
     /// The reasons why results are missing or wrong.
@@ -275,6 +278,10 @@ pub(crate) async fn status(
         from: record.from.to_string(),
         to: record.to.to_string(),
         guarantee: record.guarantee,
+        owner: found
+            .stages
+            .iter()
+            .find_map(|it| Some(it.processor.deployed.deployment.owner.as_ref()?.principal())),
         modules: record.modules.clone(),
         faults: found.faults(now).into_iter().map(PipelineFault::show).collect(),
         warnings: warnings.chain(transactions).collect(),

@@ -66,6 +66,8 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
                     "{request}: {text}"
                 );
             }
+            // These routes need logins, which the scenarios in tests/cluster have.
+            Rule::Own => assert!(!text.contains(SECRET), "{request}: {text}"),
             Rule::Filtered => {
                 User::Ada.until(node, &request, Value::Null, SECRET).await;
                 let (status, text) = User::Mallory.http(node, &request, Value::Null).await;

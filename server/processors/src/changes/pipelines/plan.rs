@@ -311,6 +311,15 @@ impl Change {
     /// Leaves out the stages that stay as they are, so that their tasks go on.
     fn keep_state(&mut self, stored: &StoredPipeline, earlier: &[(ProcessorName, Deployment)]) {
         self.plan.action = PlanAction::Update;
+        let user_of = |stage: &Deployment| owner::of(stage).principal;
+        let next = self.stages.first().map(|(_, it)| user_of(it));
+        let former = earlier
+            .iter()
+            .map(|(_, it)| user_of(it))
+            .find(|it| Some(it) != next.as_ref());
+        if let Some((next, former)) = next.zip(former) {
+            self.plan.changes.push(format!("it runs as {next} instead of {former}"));
+        }
         self.stages.retain_mut(|(name, stage)| {
             let Some((_, known)) = earlier.iter().find(|(known, _)| *known == *name) else {
                 return true;
@@ -324,7 +333,8 @@ impl Change {
                 owner: known.owner.clone(),
                 ..stage.clone()
             };
-            alike != *known
+            // The same user at another address is no reason to restart a task.
+            alike != *known || user_of(stage) != user_of(known)
         });
         if !self.stages.is_empty() {
             return;

@@ -11,12 +11,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::media::{Body, Embedded, answer};
+use crate::base_url::base_url;
 use crate::consumers::{Api, ConsumerId, Delivery, Reset, Search, Settings, Source, TOPICS_MAX, idle_timeout};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::routes::forwarding::{generated_name, path_of, search};
 use crate::routes::parameters::{Parameters, topic_name};
-use crate::routes::rest_proxy::base_url::base_url;
 use crate::routes::rest_proxy::call::Call;
 
 const WAIT_MS_DEFAULT: u64 = 1000;

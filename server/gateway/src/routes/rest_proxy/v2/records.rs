@@ -22,7 +22,7 @@ use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
-use crate::routes::parameters::Parameters;
+use crate::routes::parameters::{Caller, Parameters};
 use crate::routes::rest_proxy::call::Call;
 
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -75,6 +75,7 @@ struct ShownHeader {
 
 pub(super) async fn of_instance(
     State(gateway): State<Gateway>,
+    Caller(caller): Caller,
     id: ConsumerId,
     Parameters(wanted): Parameters<ReadParameters>,
     method: Method,
@@ -107,6 +108,7 @@ pub(super) async fn of_instance(
     let page = consumer
         .read(&wanted.limits(consumer.settings.wait), wanted.received)
         .await?;
+    consumer.authorize(&caller, &page)?;
     let mut records = show(&gateway, &page, format, &wanted).await;
     if wanted.received.is_some() {
         let ends = consumer.offer(&page)?;

@@ -12,10 +12,9 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
+use crate::base_url::{base_url, percent_encoded};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
-use crate::routes::forwarding::percent_encoded;
-use crate::routes::rest_proxy::base_url::base_url;
 use crate::routes::rest_proxy::call::Call;
 
 /// Lists have no pages in v3.

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use client::Topic;
 use client::admin::NewTopic;
 use model::{BrokerId, Gather, PartitionIndex, TopicName};
+use security::Operation;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -23,16 +24,15 @@ use crate::routes::rest_proxy::call::is_internal;
 use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::changeable;
 
-/// Without an authorizer, every operation on a topic is allowed.
-const OPERATIONS: [&str; 8] = [
-    "READ",
-    "WRITE",
-    "CREATE",
-    "DELETE",
-    "ALTER",
-    "DESCRIBE",
-    "DESCRIBE_CONFIGS",
-    "ALTER_CONFIGS",
+const OPERATIONS: [(Operation, &str); 8] = [
+    (Operation::Read, "READ"),
+    (Operation::Write, "WRITE"),
+    (Operation::Create, "CREATE"),
+    (Operation::Delete, "DELETE"),
+    (Operation::Alter, "ALTER"),
+    (Operation::Describe, "DESCRIBE"),
+    (Operation::DescribeConfigs, "DESCRIBE_CONFIGS"),
+    (Operation::AlterConfigs, "ALTER_CONFIGS"),
 ];
 
 #[derive(Default, Deserialize)]
@@ -158,7 +158,14 @@ fn described(scope: &Scope, topic: &Topic, details: &Details) -> Value {
     let mut document = document(scope, &topic.name, topic.partitions.len(), factor.unwrap_or(0));
     document["is_internal"] = (topic.internal || is_internal(&topic.name)).into();
     if details.include_authorized_operations {
-        document["authorized_operations"] = json!(OPERATIONS);
+        let (authorizer, resource) = (
+            scope.client().authorizer(),
+            security::Resource::Topic(topic.name.as_str()),
+        );
+        let allowed = OPERATIONS
+            .iter()
+            .filter(|(it, _)| authorizer.allows(&scope.context, *it, resource));
+        document["authorized_operations"] = allowed.map(|(_, name)| *name).collect();
     }
     document
 }

@@ -1,0 +1,242 @@
+//! Single sign-on with the code flow of OpenID Connect, and PKCE (RFC 7636).
+//!
+//! ```text
+//!   browser ── GET /login/sso ──► node: a cookie with a random secret, and a redirect to the provider
+//!   browser ── GET /login/callback?code&state ──► any node ── code, secret ──► provider: an ID token
+//! ```
+//! The state, the nonce and the PKCE challenge all derive from the cookie's secret. No node keeps anything in between.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
+use axum::http::{Request, StatusCode};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use client::http::fetch_document;
+use config::security::{OidcClient, is_safe_url};
+use network::{Connector, TokenVerifier};
+use security::scram::{Algorithm, is_equal};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+
+use super::unauthenticated;
+use crate::base_url::percent_encoded;
+use crate::problem::Problem;
+
+/// `profile` and `email` bring the claims that commonly name a user.
+const SCOPE: &str = "openid profile email";
+const ENDPOINTS_AGE_MAX: Duration = Duration::from_secs(3600);
+/// Anybody can start a login, and must not make the node flood its provider.
+const REQUESTS_MAX: usize = 4;
+
+/// The identity provider.
+pub struct SignOn {
+    client: OidcClient,
+    issuer: String,
+    connector: Connector,
+    verifier: Arc<TokenVerifier>,
+    endpoints: Mutex<Option<(Endpoints, Instant)>>,
+    requests: Semaphore,
+}
+
+#[derive(Clone, Deserialize)]
+struct Endpoints {
+    authorization_endpoint: String,
+    token_endpoint: String,
+}
+
+/// One login, as its cookie holds it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Attempt {
+    secret: String,
+    /// The URL of this node as the browser knows it, without a slash at the end.
+    pub(crate) server: String,
+    /// The page to come back to, below `/ui/`.
+    pub(crate) page: String,
+}
+
+impl Attempt {
+    /// `None` if a part could not stand in a header, or would lead elsewhere.
+    pub(crate) fn new(server: &str, page: &str) -> Option<Self> {
+        let attempt = Attempt {
+            secret: URL_SAFE_NO_PAD.encode(tls::random()),
+            server: server.trim_end_matches('/').to_owned(),
+            page: page.to_owned(),
+        };
+        attempt.is_valid().then_some(attempt)
+    }
+
+    pub(crate) fn encode(&self) -> String {
+        URL_SAFE_NO_PAD.encode(serde_json::to_vec(self).expect("texts are JSON"))
+    }
+
+    pub(crate) fn decode(cookie: &str) -> Option<Self> {
+        let attempt: Attempt = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(cookie).ok()?).ok()?;
+        attempt.is_valid().then_some(attempt)
+    }
+
+    /// The path prefix of a reverse proxy.
+    pub(crate) fn prefix(&self) -> &str {
+        let rest = self.server.split_once("://").map_or("", |(_, rest)| rest);
+        rest.find('/').map_or("", |at| &rest[at..])
+    }
+
+    fn is_valid(&self) -> bool {
+        /// A browser keeps a cookie of 4,096 bytes.
+        const BYTES_MAX: usize = 2_500;
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-._~%:[]".contains(&byte);
+        ["http://", "https://"].iter().any(|it| self.server.starts_with(it))
+            && self.server.bytes().all(is_plain)
+            && self.page.bytes().all(|byte| byte.is_ascii_graphic())
+            && self.server.len() + self.page.len() <= BYTES_MAX
+    }
+
+    fn derived(&self, purpose: &str) -> String {
+        URL_SAFE_NO_PAD.encode(Algorithm::Sha256.sign(self.secret.as_bytes(), purpose.as_bytes()))
+    }
+
+    fn redirect_uri(&self) -> String {
+        format!("{}/api/v1/login/callback", self.server)
+    }
+}
+
+impl SignOn {
+    /// `connector` is for `https` URLs.
+    #[must_use]
+    pub fn new(client: OidcClient, issuer: String, connector: Connector, verifier: Arc<TokenVerifier>) -> Self {
+        SignOn {
+            client,
+            issuer,
+            connector,
+            verifier,
+            endpoints: Mutex::default(),
+            requests: Semaphore::new(REQUESTS_MAX),
+        }
+    }
+
+    /// Where the browser logs in.
+    pub(crate) async fn authorization_url(&self, attempt: &Attempt) -> Result<String, Problem> {
+        let endpoint = self.endpoints().await?.authorization_endpoint;
+        let query = form(&[
+            ("response_type", "code"),
+            ("client_id", &self.client.id),
+            ("redirect_uri", &attempt.redirect_uri()),
+            ("scope", SCOPE),
+            ("state", &attempt.derived("state")),
+            ("nonce", &attempt.derived("nonce")),
+            (
+                "code_challenge",
+                &URL_SAFE_NO_PAD.encode(Sha256::digest(&attempt.secret)),
+            ),
+            ("code_challenge_method", "S256"),
+        ]);
+        Ok(format!(
+            "{endpoint}{}{query}",
+            if endpoint.contains('?') { '&' } else { '?' }
+        ))
+    }
+
+    /// The user that the provider has logged in.
+    pub(crate) async fn finish(&self, attempt: &Attempt, state: &str, code: &str) -> Result<String, Problem> {
+        if !is_equal(state.as_bytes(), attempt.derived("state").as_bytes()) {
+            return Err(unauthenticated("this answer belongs to another login; log in again"));
+        }
+        let (id, redirect_uri) = (&self.client.id, attempt.redirect_uri());
+        let mut fields = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &redirect_uri),
+            ("code_verifier", &attempt.secret),
+        ];
+        let mut request = Request::post(self.endpoints().await?.token_endpoint)
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        match &self.client.secret {
+            // RFC 6749, 2.3.1
+            Some(secret) => {
+                let pair = format!("{}:{}", percent_encoded(id), percent_encoded(secret.expose()));
+                request = request.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(pair)));
+            }
+            None => fields.push(("client_id", id)),
+        }
+        let answer = self.ask(request.body(form(&fields).into())).await?;
+        let Some(token) = answer["id_token"].as_str() else {
+            return Err(refused(answer["error"].as_str().unwrap_or("no_id_token")));
+        };
+        let bearer = self.verifier.verify_for(token, id).await;
+        let bearer = bearer.map_err(|error| unauthenticated(format!("the provider's ID token is refused: {error}")))?;
+        match bearer.nonce == Some(attempt.derived("nonce")) {
+            true => Ok(bearer.user),
+            false => Err(unauthenticated("the provider's ID token belongs to another login")),
+        }
+    }
+
+    async fn endpoints(&self) -> Result<Endpoints, Problem> {
+        let known = self.endpoints.lock().await.clone();
+        if let Some((endpoints, _)) = known.filter(|(_, since)| since.elapsed() < ENDPOINTS_AGE_MAX) {
+            return Ok(endpoints);
+        }
+        let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
+        let document = self.ask(Request::get(&url).body(Bytes::new())).await?;
+        let is_usable = |url: &str| is_safe_url(url) && url.bytes().all(|byte| byte.is_ascii_graphic());
+        let endpoints = Endpoints::deserialize(&document).ok();
+        let endpoints = endpoints.filter(|it| is_usable(&it.authorization_endpoint) && is_usable(&it.token_endpoint));
+        let endpoints = endpoints.ok_or_else(|| unreachable(format!("{url} names no https endpoints")))?;
+        *self.endpoints.lock().await = Some((endpoints.clone(), Instant::now()));
+        Ok(endpoints)
+    }
+
+    /// An error of the provider is JSON too.
+    async fn ask(&self, request: axum::http::Result<Request<Bytes>>) -> Result<Value, Problem> {
+        let _permit = self.requests.acquire().await;
+        let response = fetch_document(&self.connector, request.map_err(unreachable)?).await;
+        let response = response.map_err(unreachable)?;
+        let status = response.status();
+        serde_json::from_slice(response.body())
+            .map_err(|_| unreachable(format!("it has answered {status} without JSON")))
+    }
+}
+
+/// `error` is a code of RFC 6749. Any other text could be made up, and is not repeated.
+pub(crate) fn refused(error: &str) -> Problem {
+    let is_code = error.len() <= 40 && error.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
+    let code = if is_code { error } else { "unknown_error" };
+    unauthenticated(format!("the identity provider has refused the login with {code}"))
+}
+
+fn unreachable(cause: impl std::fmt::Display) -> Problem {
+    let detail = format!("cannot use the identity provider: {cause}");
+    Problem::new(StatusCode::BAD_GATEWAY, "provider_unavailable", detail)
+}
+
+fn form(fields: &[(&str, &str)]) -> String {
+    Vec::from_iter(
+        fields
+            .iter()
+            .map(|(name, value)| format!("{name}={}", percent_encoded(value))),
+    )
+    .join("&")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_attempt_holds_only_what_can_stand_in_a_cookie_and_a_redirect() {
+        let attempt = Attempt::new("https://[::1]:8443/kafka/", "topics?filter=a;b").unwrap();
+        assert_eq!(Attempt::decode(&attempt.encode()).unwrap().prefix(), "/kafka");
+        assert_eq!(Attempt::new("http://a", "").unwrap().prefix(), "");
+        for (server, page) in [
+            ("javascript:a", ""),
+            ("http://a/; Domain=b", ""),
+            ("http://a", "b\r\nc: d"),
+        ] {
+            assert!(Attempt::new(server, page).is_none(), "{server} {page}");
+        }
+    }
+}

@@ -1,1 +1,0 @@
-import{An as e,Ht as t}from"./shared-BPc9F0rK.js";import{l as n,n as r}from"./describe-CVcy4xl0.js";function i({text:i}){let[a]=e();return t(n(r(i),a))}export{i as t};
