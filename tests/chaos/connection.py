@@ -2,11 +2,11 @@
 
 import collections
 import contextlib
-import select
 import socket
 import struct
 import time
 
+import protection
 import wire
 from machines import BROKER_PORT, address
 from messages import Codec
@@ -14,7 +14,7 @@ from messages import Codec
 TOPIC, PARTITIONS = "chaos", 6
 GROUP = "readers"
 VALUE_BYTES = 100
-RETRY_SECONDS, CONNECT_SECONDS, RESPONSE_SECONDS = 0.05, 0.2, 10
+RETRY_SECONDS, CONNECT_SECONDS, HANDSHAKE_SECONDS, RESPONSE_SECONDS = 0.05, 0.2, 1, 10
 PRODUCE_TIMEOUT_MS = 4000
 FETCH_BYTES = 64 << 10
 FAILURES = (OSError, wire.Refused)
@@ -54,9 +54,12 @@ def committed_values(data, aborted_transactions):
 
 
 class Connection(contextlib.AbstractContextManager):
-    def __init__(self, node_id, is_obsolete=lambda: False, port=BROKER_PORT):
+    def __init__(self, node_id, is_obsolete=lambda: False, port=BROKER_PORT, party="client"):
         self._socket = socket.create_connection((address(node_id), port), timeout=CONNECT_SECONDS)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if context := protection.contexts.get(party):
+            self._socket.settimeout(HANDSHAKE_SECONDS)
+            self._socket = context.wrap_socket(self._socket, server_hostname=address(node_id))
         self._is_obsolete = is_obsolete
         self._codec, self._received = None, b""
         self._decoded, self._response = None, None
@@ -71,17 +74,20 @@ class Connection(contextlib.AbstractContextManager):
     def send(self, api, version, **fields):
         self._codec = Codec(api, version)
         frame = self._codec.encode_request(fields)
+        self._socket.settimeout(CONNECT_SECONDS)
         self._socket.sendall(struct.pack(">i", len(frame)) + frame)
 
     def _receive(self):
         deadline = time.monotonic() + RESPONSE_SECONDS
+        self._socket.settimeout(RETRY_SECONDS)
         while len(self._received) < (size := 4 + int.from_bytes(self._received[:4])):
-            if select.select([self._socket], [], [], RETRY_SECONDS)[0]:
+            try:
                 if not (part := self._socket.recv(FETCH_BYTES)):
                     raise ConnectionError(f"the connection closed during {self._codec.api}")
                 self._received += part
-            elif self._is_obsolete() or time.monotonic() > deadline:
-                raise TimeoutError(f"no response to {self._codec.api}")
+            except TimeoutError:
+                if self._is_obsolete() or time.monotonic() > deadline:
+                    raise TimeoutError(f"no response to {self._codec.api}") from None
         frame, self._received = self._received[4:size], self._received[size:]
         # The watchers get the same metadata ten times a second, and decoding it is the test's largest cost.
         if (received := (self._codec.api, self._codec.version, frame)) != self._decoded:

@@ -12,10 +12,11 @@ import faults
 import pipeline
 import probes
 import processors
+import protection
 import server as harness
 import writers
 from connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
-from consumers import CommittedReader, Member
+from consumers import CLIENT_SETTINGS, CommittedReader, Member
 from history import History
 from machines import CONTROLLER_PORT, NODE_IDS, Machine
 from probes import COORDINATORS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
@@ -57,8 +58,14 @@ class Experiment:
         self.history = history = History(output / "history.jsonl")
         self.evidence = checkers.Evidence(history, available_within=options.available_within)
         disk_bytes = DISK_BYTES + DISK_BYTES_PER_SECOND * options.seconds
-        self.machines = [Machine(node_id, output, disk_bytes, SETTINGS | options.settings) for node_id in NODE_IDS]
         self.view = view = probes.View(history)
+        settings, self.stranger = dict.fromkeys(NODE_IDS, SETTINGS), None
+        if options.secure:
+            protection.issue_certificates()
+            CLIENT_SETTINGS.update(protection.LIBRDKAFKA)
+            settings = {node_id: SETTINGS | protection.node_settings(node_id) for node_id in NODE_IDS}
+            self.stranger = probes.Stranger(history)
+        self.machines = [Machine(it, output, disk_bytes, settings[it] | options.settings) for it in NODE_IDS]
         self.watchers = [probes.Watcher(node_id, history, view) for node_id in NODE_IDS]
         self.probes = [probes.PartitionProbe(partition, history, view) for partition in range(PARTITIONS)]
         self.probes += [probes.CoordinatorProbe(partition, history, view) for partition in range(COORDINATORS)]
@@ -84,7 +91,7 @@ class Experiment:
             self._inject_faults()
             self._drain()
         finally:
-            for actor in filter(None, (*self.watchers, *self.clients)):
+            for actor in filter(None, (*self.watchers, *self.clients, self.stranger)):
                 actor.stopping = True
             for machine in self.machines:
                 machine.kill()
@@ -112,11 +119,21 @@ class Experiment:
         for machine in self.machines:
             machine.boot()
             machine.start()
+        if self.stranger:
+            self._wait("the clients have ACLs", self._create_acls)
+            self.stranger.start()
+            self._wait("the stranger is denied", lambda: not self.stranger.denials)
         for watcher in self.watchers:
             watcher.start()
         self._wait("the topics are created", self._create_topics)
         self._wait("the group has offsets", self._commit_start)
         self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
+
+    def _create_acls(self):
+        for node_id in NODE_IDS:
+            with Connection(node_id, party="node") as node:
+                for result in node.call("create_acls", 1, Creations=protection.CLIENT_ACLS)["Results"]:
+                    accepted("create ACLs", result)
 
     def _create_topics(self):
         segment_ms = max(SEGMENT_MS_MIN, self.options.seconds * 1000 // SEGMENTS_MAX)

@@ -19,6 +19,7 @@ OFFSETS_TOPIC, TRANSACTIONS_TOPIC = "__consumer_offsets", "__transaction_state"
 # Of each of the two topics.
 COORDINATORS = 3
 METADATA_SECONDS, ROUND_SECONDS, INSPECTION_SECONDS = 0.1, 0.5, 1
+TOPIC_AUTHORIZATION_FAILED = 29
 CLOSED_STATES = "Empty", "CompleteCommit", "CompleteAbort", "Dead"
 
 
@@ -84,6 +85,25 @@ class Watcher(Actor):
                 view.learn(node.partitions())
                 time.sleep(METADATA_SECONDS)
         time.sleep(RETRY_SECONDS)
+
+
+class Stranger(Actor):
+    """Has no ACL, and tries to write to every node. A node that starts must not let it in before it knows the ACLs."""
+
+    def __init__(self, history):
+        super().__init__("stranger", history)
+        self.denials = 0
+
+    def step(self):
+        for node_id in NODE_IDS:
+            with contextlib.suppress(OSError), Connection(node_id, party="stranger") as node:
+                node.send_batch(0, wire.batch(encode("stranger:0")))
+                try:
+                    raise AssertionError(f"node {node_id} has stored its record at offset {node.receive_offset()}")
+                except wire.Refused as refused:
+                    assert refused.code == TOPIC_AUTHORIZATION_FAILED, f"node {node_id} answers: {refused}"
+                    self.denials += 1
+        time.sleep(METADATA_SECONDS)
 
 
 class Probe(Actor):

@@ -5,6 +5,7 @@ import http.client
 import json
 
 import pipeline
+import protection
 import server as harness
 from machines import HTTP_PORT, address
 
@@ -20,7 +21,9 @@ GRACE_MS = 365 * 86_400_000
 def api(node_id, method, path, body=None):
     """Returns the parsed response. An error status raises ConnectionError, so that the caller tries again."""
     headers = {"content-type": "application/wasm" if isinstance(body, bytes) else "application/json"}
-    with contextlib.closing(http.client.HTTPConnection(address(node_id), HTTP_PORT, timeout=RESPONSE_SECONDS)) as node:
+    tls = {"context": protection.contexts["client"]} if protection.contexts else {}
+    connect = http.client.HTTPSConnection if tls else http.client.HTTPConnection
+    with contextlib.closing(connect(address(node_id), HTTP_PORT, timeout=RESPONSE_SECONDS, **tls)) as node:
         node.request(method, f"/api/v1/{path}", json.dumps(body) if isinstance(body, dict) else body, headers)
         response = node.getresponse()
         text = response.read().decode()

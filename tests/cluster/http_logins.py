@@ -107,6 +107,9 @@ def a_limited_token_has_only_its_rights_also_through_another_node(cluster, _admi
         equal(403, status, f"the status of {method} {path}")
         contains(refusal, "this token of User:admin lacks")
     equal([], second.https(limited).api("GET", "tokens")["tokens"], "the tokens that it lists")
+    # With a password of its choice, it would have all of its owner's rights.
+    altering = with_token(root.api("POST", "tokens", {"name": "altering", "rights": [right("Alter", "cluster", "kafka-cluster")]}))
+    contains(second.https(altering).request("PUT", "users/admin", {"password": "chosen-by-the-token"})[1], "token_not_allowed")
 
     # The user's own consumer reads more than the token may.
     instance = "/consumers/billing-v2/instances/clerk"
@@ -123,7 +126,7 @@ def a_limited_token_has_only_its_rights_also_through_another_node(cluster, _admi
     variables = {"MILLSTREAM_TOKEN": text + "\r\n", "MILLSTREAM_URL": f"https://{second.host}:8080"}
     refused = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True)
     contains(refused.stderr, "this token of User:admin lacks")
-    secured.run(f"token revoke {listed[0]['id']}")
+    secured.run(f"token revoke {listed[-1]['id']}")
     expect_everywhere(secured, limited, 401, "a revoked token")
 
 
