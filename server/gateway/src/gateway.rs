@@ -41,7 +41,7 @@ pub struct Limits {
     pub header_wait_max: Duration,
     /// How long a kept connection may take to send the headers of its next request; `None` for no limit.
     pub idle_max: Option<Duration>,
-    /// Maximum open connections. Further connections wait to be accepted.
+    /// Maximum open connections that have begun a request. Further ones wait.
     pub connections_max: usize,
     /// Maximum open event streams.
     pub streams_max: usize,

@@ -44,6 +44,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Buffer limit per connection for bodies and pipelined responses. It is raised to the header limit if that is larger.
 const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
+/// Connections that have sent no request cost little. They have a bound of their own, so that they do not keep other clients out.
+const SILENT_CONNECTIONS_MAX: usize = 8192;
 /// How long a request waits for a starting broker. A single node usually needs less.
 const START_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a connection that closes waits for the client to close its side.
@@ -97,7 +99,8 @@ pub struct Server {
 struct Front {
     probes: Probes,
     api: watch::Sender<Option<(Gateway, Router)>>,
-    room: Arc<Semaphore>,
+    room: Semaphore,
+    silent: Arc<Semaphore>,
 }
 
 impl Server {
@@ -107,7 +110,8 @@ impl Server {
     /// If a listener's address cannot be read.
     pub fn start(listeners: Vec<Listener>, parts: ProbeParts, stop: watch::Receiver<bool>) -> io::Result<Self> {
         let front = Arc::new(Front {
-            room: Arc::new(Semaphore::new(parts.limits.connections_max.max(1))),
+            room: Semaphore::new(parts.limits.connections_max.max(1)),
+            silent: Arc::new(Semaphore::new(SILENT_CONNECTIONS_MAX)),
             probes: Probes::new(parts),
             api: watch::Sender::new(None),
         });
@@ -212,15 +216,17 @@ async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver
         let accepted = tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
-            accepted = next(&listener.socket, &front.room) => accepted,
+            accepted = next(&listener.socket, &front.silent) => accepted,
         };
         match accepted {
             Ok((stream, permit)) => {
-                let served = connection(stream, listener.gate.clone(), front.clone(), stop.clone());
-                connections.spawn(async move {
-                    served.await;
-                    drop(permit);
-                });
+                connections.spawn(admit(
+                    stream,
+                    permit,
+                    listener.gate.clone(),
+                    front.clone(),
+                    stop.clone(),
+                ));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an HTTP connection");
@@ -248,7 +254,14 @@ async fn next(listener: &TcpListener, room: &Arc<Semaphore>) -> io::Result<(TcpS
     Ok((stream, permit))
 }
 
-async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
+/// Serves a connection once it has passed the handshake, has begun a request, and finds room.
+async fn admit(
+    stream: TcpStream,
+    silent: OwnedSemaphorePermit,
+    gate: Arc<Gate>,
+    front: Arc<Front>,
+    mut stop: watch::Receiver<bool>,
+) {
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
@@ -259,7 +272,7 @@ async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut s
         opened = timeout(front.limits().header_wait_max, gate.open(stream)) => opened,
         () = stopped(&mut stop) => return,
     };
-    let (stream, certified) = match opened {
+    let (mut stream, certified) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(Refusal::Plaintext(stream))) => return drop(timeout(LINGER_MAX, ask_for_tls(stream)).await),
         Ok(Err(Refusal::Closed)) | Err(_) => return,
@@ -268,15 +281,40 @@ async fn connection(stream: TcpStream, gate: Arc<Gate>, front: Arc<Front>, mut s
             return tracing::info!(%remote, "refused an HTTP connection: {refusal}");
         }
     };
-    let has_tls = gate.tls.is_some();
-    let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
-    let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
-    let (front, requests) = (&*front, &AtomicU64::new(0));
-    let ends = &ConnectionEnds {
+    let admitted = async {
+        let input = timeout(front.limits().header_wait_max, stream.wait_for_input()).await;
+        input.ok()?.ok()?;
+        front.room.acquire().await.ok()
+    };
+    let _permit = tokio::select! {
+        biased;
+        permit = admitted => match permit {
+            Some(permit) => permit,
+            None => return tracing::debug!(%remote, "closing HTTP connection that sent no request"),
+        },
+        () = stopped(&mut stop) => return,
+    };
+    drop(silent);
+    let ends = ConnectionEnds {
         caller: front.probes.parts.authorizer.identify(remote).via(Interface::Http),
         certified,
         local,
     };
+    // The box keeps the task of a silent connection small.
+    Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, stop)).await;
+}
+
+async fn connection(
+    stream: Socket,
+    ends: &ConnectionEnds,
+    has_tls: bool,
+    front: &Front,
+    mut stop: watch::Receiver<bool>,
+) {
+    let remote = ends.caller.address;
+    let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
+    let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
+    let requests = &AtomicU64::new(0);
     let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);

@@ -16,6 +16,7 @@ use rustls::{ClientConfig, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use crate::read_ahead::ReadAhead;
 use crate::store::{self, Contents};
 use crate::trust::{Trust, parse};
 use crate::{Error, Socket};
@@ -87,7 +88,9 @@ impl Tls {
     pub async fn accept(&self, stream: TcpStream) -> io::Result<Socket> {
         let config = self.0.load().server.clone();
         let config = config.ok_or_else(|| io::Error::other("the listener has no key store"))?;
-        Ok(Socket::secure(TlsAcceptor::from(config).accept(stream).await?.into()))
+        Ok(Socket::secure(
+            TlsAcceptor::from(config).accept(ReadAhead::new(stream)).await?.into(),
+        ))
     }
 
     /// `host` is the name or the address that the server's certificate must have.
@@ -97,7 +100,7 @@ impl Tls {
     pub async fn connect(&self, stream: TcpStream, host: &str) -> io::Result<Socket> {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
         let connector = TlsConnector::from(self.0.load().client.clone());
-        let connected = connector.connect(name, stream).await;
+        let connected = connector.connect(name, ReadAhead::new(stream)).await;
         let connected =
             connected.map_err(|error| io::Error::new(error.kind(), format!("the TLS handshake failed: {error}")));
         Ok(Socket::secure(connected?.into()))

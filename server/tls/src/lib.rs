@@ -7,6 +7,7 @@ mod context;
 mod error;
 mod jks;
 mod pem;
+mod read_ahead;
 mod socket;
 mod store;
 mod subject;

@@ -4,10 +4,11 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+use crate::read_ahead::ReadAhead;
 use crate::subject::rfc_2253;
 use crate::trust::parse;
 
@@ -16,7 +17,7 @@ pub struct Socket(Kind);
 
 enum Kind {
     Plain(TcpStream),
-    Secure(Box<TlsStream<TcpStream>>),
+    Secure(Box<TlsStream<ReadAhead>>),
 }
 
 /// Calls a method of either kind of stream.
@@ -35,7 +36,7 @@ impl Socket {
         Socket(Kind::Plain(stream))
     }
 
-    pub(crate) fn secure(stream: TlsStream<TcpStream>) -> Self {
+    pub(crate) fn secure(stream: TlsStream<ReadAhead>) -> Self {
         Socket(Kind::Secure(Box::new(stream)))
     }
 
@@ -43,7 +44,18 @@ impl Socket {
     pub fn tcp(&self) -> &TcpStream {
         match &self.0 {
             Kind::Plain(stream) => stream,
-            Kind::Secure(stream) => stream.get_ref().0,
+            Kind::Secure(stream) => &stream.get_ref().0.tcp,
+        }
+    }
+
+    /// Waits until the other side has sent something or has closed, and reads nothing.
+    ///
+    /// # Errors
+    /// If the connection has failed.
+    pub async fn wait_for_input(&mut self) -> io::Result<()> {
+        match &mut self.0 {
+            Kind::Plain(stream) => stream.peek(&mut [0]).await.map(drop),
+            Kind::Secure(stream) => stream.fill_buf().await.map(drop),
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use config::security::{ClientAuth, Source, Store, TlsSettings};
 use model::{Secret, Timestamp};
 use proptest::prelude::*;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::authority::Authority;
@@ -69,6 +70,31 @@ async fn both_sides_check_the_issuer_and_the_time_and_the_client_checks_the_host
             assert!(outcome.contains(expected), "{outcome}");
         }
     }
+}
+
+#[tokio::test]
+async fn messages_of_any_size_arrive_whole_and_then_the_end() {
+    let authority = Authority::new("ours", days_ago(0)).unwrap();
+    let tls = Tls::load(&settings(&issue(&authority, "node", 0), authority.certificate())).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let accepted = listener.accept().await.unwrap().0;
+    let (mut server, mut client) = tokio::try_join!(tls.accept(accepted), tls.connect(stream, "localhost")).unwrap();
+    // With the 22 bytes of TLS, 4,074 bytes just fill the first read.
+    for size in [1, 4074, 1, 4075, 70_000, 3_000_000, 1] {
+        let (sent, mut received) = (Vec::from_iter((0..size).map(|it| (it % 251) as u8)), vec![0; size]);
+        let write = async { client.write_all(&sent).await.and(client.flush().await) };
+        let read = async {
+            server
+                .wait_for_input()
+                .await
+                .and(server.read_exact(&mut received).await)
+        };
+        tokio::try_join!(write, read).unwrap();
+        assert!(received == sent, "{size} bytes");
+    }
+    client.shutdown().await.unwrap();
+    assert_eq!(server.read(&mut [0]).await.unwrap(), 0);
 }
 
 #[tokio::test]

@@ -188,3 +188,15 @@ async fn a_kept_connection_closes_after_the_idle_time_or_when_its_slot_is_needed
         closed(&mut kept_connection(&server).await).await;
     }
 }
+
+#[tokio::test]
+async fn silent_connections_keep_no_client_out() {
+    let limits = Limits {
+        header_wait_max: Duration::from_secs(3600),
+        connections_max: 1,
+        ..Limits::default()
+    };
+    let server = TestServer::open(limits).await;
+    let _silent = server.connect().await;
+    kept_connection(&server).await;
+}
