@@ -18,6 +18,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ),
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),
     ("demo", &["tests/acceptance/demo.py"], &[]),
+    ("fuzz", &["tests/fuzz/run"], &[]),
     ("go-modules", &["tests/clients/go/module-tests"], &[]),
     (
         "pipelines",

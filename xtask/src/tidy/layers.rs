@@ -119,6 +119,7 @@ const LAYERS: &[Layer] = &[
         ],
     ),
     top("millstream"),
+    top("fuzz"),
     top("simulator"),
     top("xtask"),
 ];
@@ -150,7 +151,7 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let described = std::fs::read_to_string(root.join("server/README.md")).context("read server/README.md")?;
     for name in crates
         .keys()
-        .filter(|name| !["simulator", "xtask"].contains(&name.as_str()))
+        .filter(|name| !["fuzz", "simulator", "xtask"].contains(&name.as_str()))
     {
         if !described.contains(&format!("\n- **{name}**")) {
             findings.push(format!("server/README.md: no line for the crate {name}"));

@@ -11,7 +11,7 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let (mut findings, mut listed) = (Vec::new(), BTreeSet::new());
     for (name, dependencies) in crates(root)? {
         let folder = match name.as_str() {
-            "simulator" => "tests/simulator".to_owned(),
+            "fuzz" | "simulator" => format!("tests/{name}"),
             "xtask" => name.clone(),
             _ => format!("server/{name}"),
         };

@@ -1,0 +1,254 @@
+#!/usr/bin/env python3
+"""Measures what TLS, ACLs and logins cost, and what a crowd without a login does to a client with one.
+
+    tests/bench/security.py [tls] [acls] [rest] [crowd]
+
+The binary is $MILLSTREAM, or this checkout's release build. `acls` and `rest` count instructions, and need valgrind.
+"""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import resource
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from sides import harness
+
+harness.use_venv()
+import wire  # noqa: E402
+from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
+from messages import Codec  # noqa: E402
+
+import cost  # noqa: E402
+import crowd  # noqa: E402
+import measure  # noqa: E402
+from clients import CLIENT_SECONDS_MAX  # noqa: E402
+
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+PAGE_CACHE = {"millstream.acks.durability": "replicated"}
+ROUNDS, RECORDS_PER_GIB = 3, 1 << 20
+ACLS, REQUESTS = 10_000, 5_000
+LATENCY_RATE, LATENCY_SECONDS, CONNECTION_SAMPLES = 200, 15, 1000
+JSON = {"content-type": "application/json"}
+
+
+def command(bootstrap, *words, text=None):
+    words = [harness.binary(), "--bootstrap", bootstrap, *words]
+    return subprocess.run(words, input=text, check=True, capture_output=True, text=True).stdout.strip()
+
+
+def with_tls(server, directory, protocol):
+    """Adds a listener with TLS, and returns a client's settings for it."""
+    subprocess.run([harness.binary(), "security", "init", directory, "--node=127.0.0.1"], check=True, capture_output=True)
+    address = f"127.0.0.1:{harness.claim_port()}"
+    listeners = f"PLAINTEXT://{server.bootstrap},{protocol}://{address}"
+    server.settings |= {
+        "listeners": f"{listeners},CONTROLLER://127.0.0.1:{server.port + 1}",
+        "advertised.listeners": listeners,
+        "listener.security.protocol.map": f"PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,{protocol}:{protocol}",
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": directory / "127.0.0.1/node.pem",
+    }
+    return {"bootstrap.servers": address, "security.protocol": protocol, "ssl.ca.location": str(directory / "ca.pem")}
+
+
+@contextlib.contextmanager
+def running(server):
+    try:
+        server.start()
+        harness.wait_for(lambda: "Server started" in server.log_tail(400) or "Kafka clients: " in server.log_tail(400), "a start")
+        yield server
+    finally:
+        server.kill()
+
+
+def write_gib(client, topic):
+    producer, value = Producer(client | {"batch.size": 128 << 10, "acks": "all", "queue.buffering.max.messages": 0}), bytes(1024)
+    for _ in range(16):
+        for _ in range(RECORDS_PER_GIB // 16):
+            producer.produce(topic, value)
+        assert producer.flush(CLIENT_SECONDS_MAX) == 0
+
+
+def read_gib(client, topic):
+    with contextlib.closing(Consumer(client | {"group.id": "unused", "fetch.queue.backoff.ms": 10, "enable.auto.commit": False})) as consumer:
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        left = RECORDS_PER_GIB
+        while left:
+            read = consumer.consume(min(left, 10_000), CLIENT_SECONDS_MAX)
+            assert read and not read[-1].error(), f"{left} records are missing"
+            left -= len(read)
+
+
+def tls(directory):
+    samples = {}
+    for server in (harness.Millstream(directory / "ours", PAGE_CACHE), harness.Kafka(directory / "kafka")):
+        client = with_tls(server, directory / "secure", "SSL")
+        with running(server):
+            # The first round warms Kafka up.
+            for topic in map(str, range(1 + ROUNDS)):
+                command(server.bootstrap, "topic", "create", topic, "--partitions=1")
+                for name, work in [("produce", write_gib), ("consume", read_gib)]:
+                    before = measure.cpu_seconds(server.process_id()) - measure.compiler_seconds(server.process_id())
+                    work(client, topic)
+                    after = measure.cpu_seconds(server.process_id()) - measure.compiler_seconds(server.process_id())
+                    samples.setdefault((name, server.name), []).append(after - before)
+                command(server.bootstrap, "topic", "delete", topic, "--yes")
+    for name in ("produce", "consume"):
+        ours, kafka = (statistics.median(samples[name, side][1:]) for side in ("millstream", "kafka"))
+        print(f"{name} over TLS: {ours:.2f} CPU s per GiB, Kafka {kafka:.2f}: {ours / kafka:.2f}× (at most 0.5×)")
+
+
+@contextlib.contextmanager
+def counted_node(directory, settings):
+    node = cost.Node(directory, harness.binary())
+    node.prefix = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={directory}/callgrind"]
+    node.settings = PAGE_CACHE | settings
+    with running(node):
+        command(node.bootstrap, "topic", "create", "orders", "--partitions=1")
+        yield node
+
+
+def instructions_per_request(node, send):
+    send(REQUESTS // 10)
+    return cost.instructions(node, lambda: send(REQUESTS))["million instructions"] * 1e6 / REQUESTS
+
+
+def acls(directory):
+    def entry(user, name, is_prefix):
+        fields = {"ResourceName": name, "ResourcePatternType": 4 if is_prefix else 3, "Principal": f"User:{user}"}
+        return fields | {"ResourceType": 2, "Host": "*", "Operation": 4, "PermissionType": 3}
+
+    # A hundred users write to `orders` too. Half of the other entries are prefixes that begin like it.
+    entries = [entry(f"user-{it}", "orders" if it % 100 == 0 else f"orders-{it}", it % 2) for it in range(1, ACLS)]
+    found = {}
+    for name, settings in [("open", {}), ("ACLs", AUTHORIZER | {"super.users": "User:ANONYMOUS"})]:
+        with counted_node(directory / name, settings) as node:
+            if settings:
+                with crowd.Connection(node.bootstrap) as connection:
+                    for part in (entries[: ACLS // 2], [*entries[ACLS // 2 :], entry("ANONYMOUS", "orders", False)]):
+                        results = connection.call(Codec("create_acls", 1), Creations=part)["Results"]
+                        assert not any(it["ErrorCode"] for it in results), results[0]
+                node.stop()
+                node.settings = PAGE_CACHE | AUTHORIZER
+                node.start()
+            for records in (1, 150):
+                found[name, records] = instructions_per_request(node, lambda count: write_batches(node, records, count))
+    for records in (1, 150):
+        without, with_acls = found["open", records], found["ACLs", records]
+        print(f"a produce request with {records} × 100 bytes: {without:,.0f} instructions without an authorizer, ", end="")
+        print(f"{with_acls:,.0f} with {ACLS:,} ACLs: {with_acls / without - 1:+.1%} (at most +3%)")
+
+
+def write_batches(node, records, count):
+    data = [{"Name": "orders", "PartitionData": [{"Index": 0, "Records": wire.batch_of([(None, bytes(100))] * records)}]}]
+    codec = Codec("produce", 9)
+    with crowd.Connection(node.bootstrap) as connection:
+        for _ in range(count):
+            [result] = connection.call(codec, Acks=-1, TimeoutMs=30_000, TopicData=data)["Responses"][0]["PartitionResponses"]
+            assert result["ErrorCode"] == 0, result
+
+
+def post(node, path, body, login, count=1):
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port)) as connection:
+        for _ in range(count):
+            connection.request("POST", f"/api/v1/{path}", json.dumps(body).encode(), JSON | login)
+            response = connection.getresponse()
+            text = response.read()
+            assert response.status < 300, text
+    return json.loads(text)
+
+
+def rest(directory):
+    def measured(node, login):
+        body = {"records": [{"value": {"id": 12345, "text": "x" * 78}}]}
+        return instructions_per_request(node, lambda count: post(node, "topics/orders/records", body, login, count))
+
+    with counted_node(directory / "open", {}) as node:
+        without = measured(node, {})
+    with counted_node(directory / "secured", AUTHORIZER | {"super.users": "User:ANONYMOUS"}) as node:
+        command(node.bootstrap, "acl", "allow", "ada", "--producer", "--topic=orders")
+        password = command(node.bootstrap, "user", "set", "ada")
+        basic = {"authorization": "Basic " + base64.b64encode(f"ada:{password}".encode()).decode()}
+        token = {"authorization": "Bearer " + post(node, "tokens", {"name": "bench"}, basic)["token"]}
+        for name, login in [("Basic", basic), ("a token", token)]:
+            count = measured(node, login)
+            print(f"a REST write of one record with {name}: {count:,.0f} instructions, open {without:,.0f}: {count / without:.2f}× (at most 1.15×)")
+
+
+def p99_ms(producer):
+    seconds, begin = [], time.monotonic()
+
+    def delivered(error, message):
+        assert error is None, error
+        seconds.append(message.latency())
+
+    for number in range(LATENCY_RATE * LATENCY_SECONDS):
+        time.sleep(max(0, begin + number / LATENCY_RATE - time.monotonic()))
+        producer.produce("orders", bytes(100), on_delivery=delivered)
+        producer.poll(0)
+    assert producer.flush(CLIENT_SECONDS_MAX) == 0
+    return statistics.quantiles(seconds, n=100)[98] * 1000
+
+
+def p99_ms_of_new_connections(node, password):
+    seconds, login = [], {"authorization": "Basic " + base64.b64encode(f"ada:{password}".encode()).decode()}
+    for _ in range(1 + CONNECTION_SAMPLES):
+        time.sleep(LATENCY_SECONDS / CONNECTION_SAMPLES)
+        begin = time.monotonic()
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", node.http_port, context=crowd.TLS)) as connection:
+            connection.request("POST", "/api/v1/topics/orders/records", b'{"records": [{"value": 1}]}', JSON | login)
+            assert connection.getresponse().status == 200
+        seconds.append(time.monotonic() - begin)
+    return statistics.quantiles(seconds[1:], n=100)[98] * 1000
+
+
+def crowded(directory):
+    node = harness.Millstream(directory / "node", AUTHORIZER | {"super.users": "User:ANONYMOUS;User:ada"})
+    client = with_tls(node, directory / "secure", "SASL_SSL")
+    node.settings |= {"sasl.enabled.mechanisms": "SCRAM-SHA-512", "millstream.http.listeners": f"https://127.0.0.1:{node.http_port}"}
+    with running(node):
+        command(node.bootstrap, "topic", "create", "orders", "--partitions=1")
+        login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "ada", "sasl.password": command(node.bootstrap, "user", "set", "ada")}
+        producer = Producer(client | login | {"linger.ms": 0, "acks": "all", "socket.nagle.disable": True})
+        producer.produce("orders", b"first")
+        producer.flush(CLIENT_SECONDS_MAX)
+        os.sync()
+
+        def latencies():
+            return p99_ms(producer), p99_ms_of_new_connections(node, login["sasl.password"])
+
+        quiet, before = latencies(), measure.resident_mebibytes(node.process_id(), "VmHWM")
+        # The crowd stands for other machines, so it gets only the CPU time that is left over.
+        words = ["nice", "-n19", sys.executable, crowd.__file__, client["bootstrap.servers"], f"127.0.0.1:{node.http_port}"]
+        with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as others:
+            assert others.stdout.readline() == "open\n"
+            busy, files = latencies(), len(os.listdir(f"/proc/{node.process_id()}/fd"))
+            print(others.communicate("")[0], end="")
+        peak = measure.resident_mebibytes(node.process_id(), "VmHWM")
+        for name, alone, beside in zip(("a producer", "REST on new connections"), quiet, busy, strict=True):
+            print(f"p99 of {name}: {alone:.2f} ms alone, {beside:.2f} ms beside them: {beside / alone:.2f}× (at most 2×)")
+        print(f"peak memory: {before:.0f} MiB alone, {peak:.0f} MiB with them and {files:,} open files")
+
+
+def main():
+    sections = {"tls": tls, "acls": acls, "rest": rest, "crowd": crowded}
+    if not set(sys.argv[1:]) <= set(sections):
+        sys.exit(__doc__)
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    cost.hide_auxiliary_vector()
+    for name in sys.argv[1:] or sections:
+        with tempfile.TemporaryDirectory(prefix="millstream-bench-security-") as directory:
+            sections[name](pathlib.Path(directory))
+
+
+if __name__ == "__main__":
+    main()
