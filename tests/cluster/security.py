@@ -207,7 +207,7 @@ def a_processor_has_the_current_rights_of_its_owner(cluster, _admin):
         secured.settle()
         write()
         until(
-            lambda: root.api("GET", "processors/team.rekey/status")["tasks"][0],
+            lambda: api.api("GET", "processors/team.rekey/status")["tasks"][0],
             f"the task backs off without {right}",
             lambda task: task["state"] == "backing_off" and f"User:team lacks the right {right} on topic {topic}" in task["reason"],
         )

@@ -83,10 +83,13 @@ pub enum Impact {
 }
 
 impl ProcessorStatus {
-    /// Replaces the reasons of its tasks, because they can quote records.
+    /// Replaces the reasons of its tasks, because they can quote records. An owner who may no longer read must still learn that.
     pub fn hide_reasons(&mut self) {
+        let owner = self.deployed.deployment.owner.as_ref();
+        let denial = owner.map(|it| format!("{} lacks the right ", it.principal()));
         for task in &mut self.tasks {
             let of_phase = match &mut task.phase {
+                TaskPhase::BackingOff { reason } if denial.as_ref().is_some_and(|it| reason.starts_with(it)) => None,
                 TaskPhase::BackingOff { reason } | TaskPhase::Stopped { reason } => Some(reason),
                 _ => None,
             };

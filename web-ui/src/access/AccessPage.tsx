@@ -18,7 +18,7 @@ export function AccessPage() {
   const [describes, describesConfigs, isWorker] = [useRight("Describe", CLUSTER), useRight("DescribeConfigs", CLUSTER), useIsWorker()];
   const [isLoggingIn, setLoggingIn] = useState(false);
   const loggingOut = useMutation({
-    mutationFn: () => responseBody(api.POST("/api/v1/logout", { headers: { "content-type": "application/json" } })),
+    mutationFn: () => responseBody(api.POST("/api/v1/logout", { body: {} })),
     // A new page has nothing left of this user's data.
     onSuccess: () => location.assign(uiRoot),
   });

@@ -36,7 +36,8 @@ for (const [width, colorScheme] of [[1600, "light"], [390, "dark"]]) {
     await checkLayout(page);
     await page.locator('main a[href="#produce"]').press("Enter");
     await field(page, "topic").fill(topic);
-    await page.reload();
+    // The page reloads itself, because the browser process may not know its new address yet.
+    await Promise.all([page.waitForEvent("load"), page.evaluate(() => void setTimeout(() => location.reload()))]);
     await press(page, "Send");
     await shown(page, '"offset": 0');
     await page.getByText("Fields of records").click();

@@ -19,9 +19,11 @@ use crate::authentication::sign_on::{self, Attempt, SignOn};
 use crate::authentication::tokens::NewToken;
 use crate::authentication::{Proof, unauthenticated};
 use crate::base_url::base_url;
+use crate::bodies::SmallBody;
 use crate::gateway::{Gateway, Shared};
 use crate::problem::{Document, Problem};
 use crate::routes::parameters::{Caller, Parameters};
+use crate::routes::processors::expect_nothing;
 
 /// The caller is not known yet, so the body does not get the memory of those who are.
 const BODY_BYTES_MAX: usize = 8 << 10;
@@ -127,9 +129,15 @@ pub(crate) async fn log_in(
 #[schema_attributes::operation(
     tag = "security",
     operation_id = "log_out",
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 204, description = "The session has ended"))
 )]
-pub(crate) async fn log_out(State(gateway): State<Gateway>, headers: HeaderMap) -> Result<Response, Problem> {
+pub(crate) async fn log_out(
+    State(gateway): State<Gateway>,
+    headers: HeaderMap,
+    body: SmallBody,
+) -> Result<Response, Problem> {
+    expect_nothing(&body)?;
     // The request may have logged in with a password that the browser remembers.
     if let Some(session) = gateway.authenticator.session(&headers).await? {
         gateway.authenticator.tokens.revoke(session.stored.id()).await?;

@@ -207,7 +207,12 @@ pub(crate) async fn revoke(
 ) -> Result<StatusCode, Problem> {
     let found = visible(&gateway, &caller).await?.into_iter().find(|it| it.id() == id);
     // The path is not repeated, because it may be a token's secret by mistake.
-    let token = found.ok_or_else(|| Problem::not_found("unknown_token", "no token has this id"))?;
+    let token = found.ok_or_else(|| {
+        Problem::not_found(
+            "unknown_token",
+            "no token has this id; the list of tokens shows the id beside each name",
+        )
+    })?;
     if !is_own(&caller, &token) {
         let allowed = gateway
             .client
