@@ -1,5 +1,7 @@
 """TLS, logins and ACLs, as Kafka clients, HTTP clients and operators meet them."""
 
+import contextlib
+import itertools
 import json
 import logging
 import re
@@ -11,6 +13,7 @@ from cluster import COMBINED, WAIT_SECONDS, until, until_equal
 from confluent_kafka import KafkaError, Producer
 from identity_provider import AUDIENCE, ISSUER, Issuer, in_base64
 from kafka.net.sasl.oauth import AbstractTokenProvider
+from messages import SCHEMAS, schema
 from processors import at_once
 from steps import kafka_tools
 from steps.errors import Refused
@@ -267,6 +270,34 @@ def a_streaming_write_ends_with_its_password(cluster, _admin):
     _, text = node.https(shop).request("POST", "topics/orders/records", lines(), {"content-type": "application/x-ndjson"})
     contains(text, "the password has changed")
     equal(['"before"'], values(root, "orders"), "the records")
+
+
+def with_lists(fields, depth):
+    """Values in which the lists have one entry down to this depth, and are empty below it."""
+    values = {it.name: "__cluster_metadata" for it in fields if it.name in ("Topic", "TopicName") and it.kind == "string"}
+    for field in (it for it in fields if it.children and it.name != "struct"):
+        if not field.kind.startswith("[]"):
+            values[field.name] = with_lists(field.children, depth)
+        elif depth > 0:
+            values[field.name] = [with_lists(field.children, depth - 1)]
+    return values
+
+
+@scenario
+def requests_with_empty_lists_never_stop_a_controller(cluster, admin):
+    """As in CVE-2026-83525."""
+    [node] = cluster.form(combined=1)
+    apis = [it.stem.removesuffix("_request") for it in SCHEMAS.glob("*_request.txt")]
+    by_key = {int(schema(f"{it}_request").options["key"]): it for it in apis}
+    answered = set()
+    for served in node.call_controller("api_versions", 0)["ApiKeys"]:
+        api = by_key[served["ApiKey"]]
+        for version, depth in itertools.product(range(served["MinVersion"], served["MaxVersion"] + 1), range(3)):
+            with contextlib.suppress(ConnectionError):
+                node.call_controller(api, version, **with_lists(schema(f"{api}_request").children, depth))
+                answered.add(api)
+    equal(set(), {"vote", "begin_quorum_epoch", "end_quorum_epoch", "alter_partition", "fetch_snapshot"} - answered, "the unanswered APIs")
+    admin.create("orders", [1]).write("first")
 
 
 @scenario
