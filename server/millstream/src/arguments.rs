@@ -175,7 +175,7 @@ mod tests {
                 .unwrap_or_default()
                 .replace("\\\n", "");
             for example in help
-                .split(['\n', '|', '<'])
+                .split(['\n', '|', '<', '>'])
                 .filter(|part| part.trim().starts_with("millstream "))
             {
                 assert!(Cli::try_parse_from(example.split_whitespace()).is_ok(), "{example}");

@@ -168,9 +168,7 @@ pub(super) async fn a_processor_has_the_rights_of_its_owner(cluster: &Cluster) {
         admin
             .until(node, "POST /api/v1/topics/secret/records", records, "offset")
             .await;
-        admin.until(node, status, Value::Null, reason).await;
-        let (_, seen) = User::Ada.http(node, status, Value::Null).await;
-        assert!(operation != Operation::Read || !seen.contains(reason), "{seen}");
+        User::Ada.until(node, status, Value::Null, reason).await;
         cluster.revoke(&[]);
         admin
             .until(
