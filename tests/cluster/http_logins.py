@@ -57,6 +57,8 @@ def a_token_works_on_every_node_until_it_or_its_password_ends(cluster, _admin):
     secured.settle()
     secured.run("topic produce orders", "first\n")
     revoked, kept = (first.https(ada).api("POST", "tokens", {"name": name}) for name in ("revoked", "kept"))
+    writer = {"name": "writer", "rights": [right("Write", "topic", "orders")]}
+    contains(first.https(ada).request("POST", "tokens", writer)[1], "User:ada lacks that right")
     brief = first.https(ada).api("POST", "tokens", {"name": "brief", "expires_in_ms": 1})
     for node in secured.nodes:
         api = node.https(with_token(kept))
@@ -126,7 +128,8 @@ def a_limited_token_has_only_its_rights_also_through_another_node(cluster, _admi
     variables = {"MILLSTREAM_TOKEN": text + "\r\n", "MILLSTREAM_URL": f"https://{second.host}:8080"}
     refused = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True)
     contains(refused.stderr, "this token of User:admin lacks")
-    secured.run(f"token revoke {listed[-1]['id']}")
+    await_event(root, token=listed[-1]["id"], result="denied", resource="salaries")
+    secured.run("token revoke reader")
     expect_everywhere(secured, limited, 401, "a revoked token")
 
 

@@ -78,6 +78,7 @@ def http_and_processors_count_for_their_user_at_the_node_that_they_enter(cluster
     rekey = {"input": "orders", "output": "copies", "rekey": {"field": "user"}, "from": "earliest"}
     secured.nodes[0].https(bob).api("PUT", "processors/copy", rekey)
     until(lambda: root.request("GET", "processors/copy/logs")[1], "the task waits", lambda it: "slows this task" in it)
+    until(lambda: root.request("GET", "processors/copy/status")[1], "the status warns", lambda it: '"throttled"' in it)
     root.api("POST", RECORDS, BATCH)
     assert length("copies") <= count, "the task has read on"
     secured.run("quota remove --user bob --client-id processor:copy")

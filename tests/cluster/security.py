@@ -188,6 +188,9 @@ def a_processor_has_the_current_rights_of_its_owner(cluster, _admin):
     secured.settle()
     api, root = secured.nodes[0].https(owner), secured.nodes[0].https(secured.admin)
     rekey = {"input": "orders", "output": "team.by-user", "rekey": {"field": "user"}, "from": "earliest"}
+    status, text = api.request("PUT", "processors/team.rekey", rekey | {"output": "theirs"})
+    equal(403, status, "the status of a deployment without its rights")
+    contains(text, "Read on topic orders; Write, Create on topic theirs")
     equal(403, api.status("PUT", "processors/team.rekey", rekey), "the status of a deployment without Read")
     equal([], api.api("GET", "topics")["topics"], "the topics after the refusal")
     secured.run("acl allow team --operation Read --topic orders")
@@ -215,6 +218,7 @@ def a_processor_has_the_current_rights_of_its_owner(cluster, _admin):
             lambda task: task["state"] == "backing_off" and f"User:team lacks the right {right} on topic {topic}" in task["reason"],
         )
         assert written[-1] not in values(root, "team.by-user"), f"a record was copied without {right}"
+        until(lambda: faults(secured), "the health shows it", lambda it: "processor_fault" in it)
         secured.run(f"acl {resume} team --topic {topic} --operation {right}")
         until_equal(written, lambda: list(dict.fromkeys(values(root, "team.by-user"))), f"the output with {right}")
 

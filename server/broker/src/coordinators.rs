@@ -34,7 +34,7 @@ pub(crate) struct Coordinators {
 impl Coordinators {
     pub(crate) fn new(broker: Arc<Broker>) -> Self {
         let groups = Arc::new(Led::new(broker.clone(), OFFSETS_TOPIC));
-        let peers = Arc::new(Peers::new(broker.clone()));
+        let peers = Arc::new(Peers::new(broker.clone(), "transactions"));
         Coordinators {
             markers: Arc::new(MarkerWriter::new(broker.clone(), groups.clone(), peers.clone())),
             transactions: Led::new(broker.clone(), TRANSACTIONS_TOPIC),

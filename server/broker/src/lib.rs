@@ -26,6 +26,7 @@ mod housekeeping;
 mod in_sync_changes;
 mod internal_topics;
 mod leader_hints;
+mod lease;
 mod lifecycle;
 mod metadata_listener;
 mod mover;

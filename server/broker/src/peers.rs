@@ -32,15 +32,15 @@ pub(crate) enum PeerError {
     Refused(ErrorCode),
 }
 
-/// Pooled connections for the requests of transactions. Each has its own, because it waits for a commit.
+/// Pooled connections. Each request has its own, because that of a transaction waits for a commit.
 pub(crate) struct Peers {
     broker: Arc<Broker>,
     pool: Pool,
 }
 
 impl Peers {
-    pub(crate) fn new(broker: Arc<Broker>) -> Self {
-        let pool = Pool::eager(connector(&broker, "transactions"));
+    pub(crate) fn new(broker: Arc<Broker>, purpose: &str) -> Self {
+        let pool = Pool::eager(connector(&broker, purpose));
         Peers { broker, pool }
     }
 

@@ -315,15 +315,6 @@ pub(crate) fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[][..], Vec::as_slice)
 }
 
-/// For a value in a query.
-pub(crate) fn percent_encoded(text: &str) -> String {
-    let encoded = text.bytes().map(|byte| match byte.is_ascii_alphanumeric() {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    });
-    encoded.collect()
-}
-
 /// Parses a base URL: a scheme, a host, and optionally the path prefix of a reverse proxy.
 pub(crate) fn base_url(text: &str) -> Result<Uri, String> {
     let url: Uri = text.parse().map_err(|error| format!("invalid URL: {error}"))?;

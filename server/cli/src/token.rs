@@ -2,13 +2,14 @@
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
+use client::http::percent_encoded;
 use hyper::Method;
 use security::acl::ALLOW;
 use serde_json::{Value, json};
 
 use crate::acl::Rights;
 use crate::duration::duration_argument;
-use crate::http::{HttpArgs, Payload, items, percent_encoded};
+use crate::http::{HttpArgs, Payload, items};
 use crate::options::{ClusterArgs, OutputArgs};
 use crate::output::{Table, joined, print_json, print_line, tell};
 use crate::wasm::show::{cell, text, time};
@@ -51,7 +52,8 @@ enum Verb {
     },
     /// Revoke a token.
     Revoke {
-        /// The token's id, as `token list` shows it.
+        /// The token's id, or its name if no other token in `token list` has it.
+        #[arg(value_name = "TOKEN")]
         id: String,
     },
 }
@@ -95,6 +97,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, TokenArgs { api, verb }: TokenArg
                 .print()
         }
         Verb::Revoke { id } => {
+            let id = id_of(items(&api.get(PATH).await?["tokens"]), id)?;
             api.send(
                 Method::DELETE,
                 &format!("{PATH}/{}", percent_encoded(&id)),
@@ -104,6 +107,21 @@ pub(crate) async fn run(cluster: &ClusterArgs, TokenArgs { api, verb }: TokenArg
             tell(&format!("revoked token {id}"));
             Ok(())
         }
+    }
+}
+
+/// Anything but the name of one token is taken for an id.
+fn id_of(tokens: &[Value], given: String) -> anyhow::Result<String> {
+    let named = Vec::from_iter(tokens.iter().filter(|it| it["name"] == given).map(|it| text(it, "id")));
+    match &named[..] {
+        _ if tokens.iter().any(|it| it["id"] == given) => Ok(given),
+        [] => Ok(given),
+        [id] => Ok(id.to_string()),
+        ids => anyhow::bail!(
+            "{} tokens have this name; give the id of one: {}",
+            ids.len(),
+            joined(ids, ", ")
+        ),
     }
 }
 

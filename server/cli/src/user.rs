@@ -58,8 +58,12 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
             } else {
                 User::new_password()
             };
+            let existed = client.list_users(&context).await?.iter().any(|it| it.name == name);
             client.set_password(&context, &name, &password).await?;
-            tell(&format!("user {name} has its new password"));
+            tell(&match existed {
+                true => format!("replaced the password of user {name}; its API tokens and sessions have ended"),
+                false => format!("created user {name}"),
+            });
             if password_stdin {
                 Ok(())
             } else {

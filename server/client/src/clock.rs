@@ -1,8 +1,9 @@
-//! The wall clock, and the durations in requests.
+//! The clocks, and the durations in requests.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use model::Timestamp;
+pub use network::lease::monotonic;
 
 /// A time before 1970 is returned as 1970.
 #[must_use]

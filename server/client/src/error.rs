@@ -8,6 +8,8 @@ use network::CallError;
 use protocol::ApiKey;
 use security::Denial;
 
+const TOPIC_RIGHTS_HINT: &str = "the user lacks a right on this topic, such as Read to consume or Write to produce";
+const GROUP_RIGHTS_HINT: &str = "the user lacks a right on this group, such as Read to consume";
 const NO_COORDINATOR_HINT: &str = "if this persists, check that offsets.topic.replication.factor (for transactions, \
     transaction.state.log.replication.factor) does not exceed the number of brokers";
 const TOO_FEW_REPLICAS_HINT: &str = "the partition has fewer in-sync replicas than min.insync.replicas";
@@ -143,6 +145,8 @@ impl Error {
             (_, Some(ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend)) => {
                 Some(TOO_FEW_REPLICAS_HINT.to_owned())
             }
+            (_, Some(ErrorCode::TopicAuthorizationFailed)) => Some(TOPIC_RIGHTS_HINT.to_owned()),
+            (_, Some(ErrorCode::GroupAuthorizationFailed)) => Some(GROUP_RIGHTS_HINT.to_owned()),
             (_, None) => Some(format!("error code {code}")),
             _ => None,
         };

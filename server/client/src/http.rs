@@ -1,5 +1,6 @@
 //! An HTTP connection, for the command line, for other nodes and for identity providers.
 
+use std::fmt::Write as _;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +18,20 @@ use tokio::net::ToSocketAddrs;
 
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Encodes all but the unreserved characters of RFC 3986.
+#[must_use]
+pub fn percent_encoded(segment: &str) -> String {
+    let mut encoded = String::with_capacity(segment.len());
+    for byte in segment.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+    }
+    encoded
+}
 
 /// Sends a request with an absolute URL to an identity provider, on a connection of its own. `secure` is for an `https` URL.
 ///

@@ -23,7 +23,7 @@ use network::{Connector, TokenVerifier};
 use security::acl::Hosts;
 use security::scram::Credential;
 use security::tokens::{Kind, Stored, Token};
-use security::{Accounts, Authorizer, Interface, Principal};
+use security::{Accounts, Authorizer, Interface, Outdated, Principal};
 use tokio::time::{Instant, sleep};
 
 use crate::consumers::FORWARDED_TO;
@@ -83,7 +83,7 @@ pub(crate) struct Authenticator {
 impl Authenticator {
     pub(crate) fn new(logins: Logins) -> Self {
         Authenticator {
-            tokens: Arc::new(TokenStore::new(logins.accounts.clone())),
+            tokens: Arc::new(TokenStore::new(logins.accounts.clone(), logins.authorizer.clone())),
             passwords: Passwords::new(logins.accounts.clone()),
             cluster_passwords: OnceLock::new(),
             logins,
@@ -131,6 +131,7 @@ impl Authenticator {
         if let Some((principal, proof)) = self.check_headers(head, address).await? {
             let mut caller = as_user(&principal);
             if let Proof::Token(token) = &proof {
+                caller.token = token.number.filter(|_| token.stored.kind == Kind::Api);
                 caller.limit.clone_from(&token.limit);
             }
             return Ok((caller, Some(proof)));
@@ -316,6 +317,10 @@ fn is_open(path: &str) -> bool {
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     matches!(path, "/" | "/openapi.json") || OPEN_FOLDERS.iter().any(is_in)
+}
+
+pub(crate) fn outdated(cause: Outdated) -> Problem {
+    Problem::unavailable("outdated_acls", cause.to_string())
 }
 
 pub(crate) fn unauthenticated(detail: impl Into<String>) -> Problem {

@@ -2,8 +2,6 @@
 //!
 //! The result only goes back to the sender of the headers. The node never connects to it.
 
-use std::fmt::Write;
-
 use axum::http::HeaderMap;
 use axum::http::uri::Authority;
 
@@ -48,17 +46,4 @@ pub(crate) fn base_url(headers: &HeaderMap) -> String {
         host.host(),
         prefix.unwrap_or_default().trim_end_matches('/')
     )
-}
-
-/// Encodes all but the unreserved characters of RFC 3986.
-pub(crate) fn percent_encoded(segment: &str) -> String {
-    let mut encoded = String::with_capacity(segment.len());
-    for byte in segment.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }

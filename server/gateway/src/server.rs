@@ -20,12 +20,12 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use network::{Gate, Refusal};
+use network::{Gate, Lobby, Refusal, Seat};
 use security::Interface;
 use tls::Socket;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -44,8 +44,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Buffer limit per connection for bodies and pipelined responses. It is raised to the header limit if that is larger.
 const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
-/// Connections that have sent no request cost little. They have a bound of their own, so that they do not keep other clients out.
-const SILENT_CONNECTIONS_MAX: usize = 8192;
+/// One in this many connections may be in the middle of its first request's head. Clients that stall there keep no others out.
+const PARTIAL_SHARE: usize = 4;
 /// How long a request waits for a starting broker. A single node usually needs less.
 const START_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a connection that closes waits for the client to close its side.
@@ -100,7 +100,7 @@ struct Front {
     probes: Probes,
     api: watch::Sender<Option<(Gateway, Router)>>,
     room: Semaphore,
-    silent: Arc<Semaphore>,
+    partial: Semaphore,
 }
 
 impl Server {
@@ -111,7 +111,7 @@ impl Server {
     pub fn start(listeners: Vec<Listener>, parts: ProbeParts, stop: watch::Receiver<bool>) -> io::Result<Self> {
         let front = Arc::new(Front {
             room: Semaphore::new(parts.limits.connections_max.max(1)),
-            silent: Arc::new(Semaphore::new(SILENT_CONNECTIONS_MAX)),
+            partial: Semaphore::new(parts.limits.connections_max.div_ceil(PARTIAL_SHARE).max(1)),
             probes: Probes::new(parts),
             api: watch::Sender::new(None),
         });
@@ -211,23 +211,17 @@ impl Front {
 
 /// Accepts connections on one listener. Returns once they have all closed after shutdown.
 async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
-    let mut connections = JoinSet::new();
+    let (mut connections, mut lobby) = (JoinSet::new(), Lobby::default());
     loop {
         let accepted = tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
-            accepted = next(&listener.socket, &front.silent) => accepted,
+            accepted = listener.socket.accept() => accepted,
         };
         match accepted {
-            Ok((stream, permit)) => {
-                connections.spawn(admit(
-                    stream,
-                    permit,
-                    listener.gate.clone(),
-                    front.clone(),
-                    stop.clone(),
-                ));
-            }
+            Ok((stream, _)) => lobby.spawn(&mut connections, |seat| {
+                admit(stream, seat, listener.gate.clone(), front.clone(), stop.clone())
+            }),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an HTTP connection");
                 sleep(ACCEPT_PAUSE).await;
@@ -243,25 +237,8 @@ async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver
     }
 }
 
-/// Waits for a connection permit, then accepts a connection.
-async fn next(listener: &TcpListener, room: &Arc<Semaphore>) -> io::Result<(TcpStream, OwnedSemaphorePermit)> {
-    let permit = room
-        .clone()
-        .acquire_owned()
-        .await
-        .expect("the semaphore is never closed");
-    let (stream, _) = listener.accept().await?;
-    Ok((stream, permit))
-}
-
 /// Serves a connection once it has passed the handshake, has begun a request, and finds room.
-async fn admit(
-    stream: TcpStream,
-    silent: OwnedSemaphorePermit,
-    gate: Arc<Gate>,
-    front: Arc<Front>,
-    mut stop: watch::Receiver<bool>,
-) {
+async fn admit(stream: TcpStream, seat: Seat, gate: Arc<Gate>, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
@@ -282,26 +259,36 @@ async fn admit(
         }
     };
     let admitted = async {
-        let input = timeout(front.limits().header_wait_max, stream.wait_for_input()).await;
-        input.ok()?.ok()?;
-        front.room.acquire().await.ok()
+        let begun = async {
+            let has_head = stream
+                .peek(|piece| piece.windows(4).any(|it| it == b"\r\n\r\n"))
+                .await
+                .ok()?;
+            Some(if has_head {
+                None
+            } else {
+                front.partial.acquire().await.ok()
+            })
+        };
+        let partial = timeout(front.limits().header_wait_max, begun).await.ok()??;
+        Some((partial, front.room.acquire().await.ok()?))
     };
-    let _permit = tokio::select! {
+    let (partial, _permit) = tokio::select! {
         biased;
-        permit = admitted => match permit {
-            Some(permit) => permit,
+        permits = admitted => match permits {
+            Some(permits) => permits,
             None => return tracing::debug!(%remote, "closing HTTP connection that sent no request"),
         },
         () = stopped(&mut stop) => return,
     };
-    drop(silent);
+    drop(seat);
     let ends = ConnectionEnds {
         caller: front.probes.parts.authorizer.identify(remote).via(Interface::Http),
         certified,
         local,
     };
     // The box keeps the task of a silent connection small.
-    Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, stop)).await;
+    Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, partial, stop)).await;
 }
 
 async fn connection(
@@ -309,12 +296,13 @@ async fn connection(
     ends: &ConnectionEnds,
     has_tls: bool,
     front: &Front,
+    partial: Option<SemaphorePermit<'_>>,
     mut stop: watch::Receiver<bool>,
 ) {
     let remote = ends.caller.address;
     let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
     let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
-    let requests = &AtomicU64::new(0);
+    let (requests, partial) = (&AtomicU64::new(0), &Mutex::new(partial));
     let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
@@ -324,7 +312,9 @@ async fn connection(
             let scheme = request.headers_mut().entry("x-forwarded-proto");
             scheme.or_insert(HeaderValue::from_static("https"));
         }
-        requests.fetch_add(1, Ordering::Relaxed);
+        if requests.fetch_add(1, Ordering::Relaxed) == 0 {
+            partial.lock().unwrap_or_else(PoisonError::into_inner).take();
+        }
         replace_receipt(None);
         Box::pin(async move {
             let answer = front.answer(request.map(Body::new), ends.clone()).await;

@@ -28,6 +28,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 const HOUR_MS: i64 = 3_600_000;
 const ACLS_REMEDY: &str = "Set authorizer.class.name and super.users on that broker as on the others, and restart it. If the \
     cluster is meant to be open, delete the ACLs while its nodes have an authorizer.";
+const LEASE_REMEDY: &str = "Restore its connection to the controllers, or start a majority of the brokers. It then serves all \
+    users again by itself.";
 const CERTIFICATE_REMEDY: &str = "Replace the store's file with a valid one. The node loads it within 10 seconds. Do this \
     before the node restarts.";
 
@@ -80,7 +82,7 @@ impl Protection {
                 allows_without_acls: acls.allows_without_acls,
             };
             let audit = Audit::new(node.node_id, tls::random(), client::clock::now);
-            Authorizer::audited(Arc::new(policy), Arc::new(audit), acls.is_enforced)
+            Authorizer::audited(policy, Arc::new(audit), acls.is_enforced)
         });
         let jwts = verifier(settings.http.oauth.as_ref(), &mut token_keys)?;
         let http_logins = Logins {
@@ -151,6 +153,16 @@ impl Protection {
         if !self.authorizer.has_policy() && self.accounts.has_acls() {
             let detail = format!("The cluster has ACLs, but broker {broker} has no authorizer and allows everything.");
             faults.push(fault(FaultKind::UnenforcedAcls, detail, ACLS_REMEDY));
+        }
+        if self
+            .authorizer
+            .lease()
+            .is_some_and(|it| it.has_ended(client::clock::monotonic()))
+        {
+            let detail = format!(
+                "Broker {broker} is cut off from the controllers, so its users and ACLs may be out of date. It serves only super users."
+            );
+            faults.push(fault(FaultKind::OutdatedAcls, detail, LEASE_REMEDY));
         }
         let ending = self.gates.iter().filter_map(|(name, gate)| {
             let validity = gate.tls.as_ref()?.validity()?;

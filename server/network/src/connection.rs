@@ -24,7 +24,7 @@ use protocol::header::{HeaderError, decode_request_header};
 use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, DecodeError, Reader, Request};
-use security::{CallContext, Interface};
+use security::{CallContext, Interface, Outdated};
 use tls::Socket;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -36,6 +36,8 @@ use crate::dispatch::{Answer, Dispatch, DispatchFuture, RequestContext};
 use crate::frame::{FrameError, FrameReader, LENGTH_BYTES, write_frames};
 use crate::gate::{Gate, Refusal};
 use crate::idle_timer::{IdleTimer, Silence};
+use crate::lease::{await_renewal, monotonic};
+use crate::lobby::Seat;
 use crate::metrics::{ConnectionMetrics, ListenerMetrics};
 use login::Session;
 
@@ -84,6 +86,9 @@ enum ConnectionError {
     Idle,
     #[error("{0}")]
     Login(String),
+    /// Clients give up after a denial, but after a closed connection they try another broker.
+    #[error(transparent)]
+    Outdated(#[from] Outdated),
 }
 
 impl ConnectionError {
@@ -91,7 +96,7 @@ impl ConnectionError {
     fn is_caused_by_request(&self) -> bool {
         match self {
             Self::Frame(error) => !matches!(error, FrameError::Io(_)),
-            Self::Header(_) | Self::Unsupported { .. } | Self::Body { .. } | Self::Login(_) => true,
+            Self::Header(_) | Self::Unsupported { .. } | Self::Body { .. } | Self::Login(_) | Self::Outdated(_) => true,
             Self::Encode(_) | Self::Write(_) | Self::Unread | Self::Idle => false,
         }
     }
@@ -181,7 +186,7 @@ impl<N: Dispatch> Connection<N> {
             metrics,
             gate,
             session,
-            frames: FrameReader::new(socket, frame_bytes_max),
+            frames: FrameReader::new(socket, frame_bytes_max).expecting(Socket::expect_bytes),
             idle_timer,
             limits,
             answers: Answers::default(),
@@ -191,15 +196,18 @@ impl<N: Dispatch> Connection<N> {
         })
     }
 
-    /// Serves requests until the client disconnects, violates the protocol or times out, or the node stops.
-    pub(crate) async fn run(mut self) {
+    /// Serves requests until the client disconnects, violates the protocol or times out, or the node stops. The connection keeps its
+    /// `seat` until the client has logged in.
+    pub(crate) async fn run(mut self, seat: Seat) {
         let listener = self.metrics.listener().clone();
         let client = self.caller.address;
-        match self.serve().await {
+        match self.serve(seat).await {
             Ok(()) => debug!(%listener, %client, "connection ended"),
             Err(ConnectionError::Frame(FrameError::Io(error))) => debug!(%listener, %client, %error, "connection lost"),
             Err(ConnectionError::Idle) => debug!(%listener, %client, "connection idle"),
-            Err(error @ ConnectionError::Login(_)) => self.metrics.refused_connection(&error),
+            Err(error @ (ConnectionError::Login(_) | ConnectionError::Outdated(_))) => {
+                self.metrics.refused_connection(&error)
+            }
             Err(error) => {
                 let cause = std::error::Error::source(&error)
                     .map(ToString::to_string)
@@ -213,8 +221,8 @@ impl<N: Dispatch> Connection<N> {
         }
     }
 
-    async fn serve(&mut self) -> Result<(), ConnectionError> {
-        let served = self.serve_requests().await;
+    async fn serve(&mut self, seat: Seat) -> Result<(), ConnectionError> {
+        let served = self.serve_requests(seat).await;
         if served.as_ref().err().is_none_or(ConnectionError::is_caused_by_request) {
             self.finish().await?;
             self.await_client_close().await;
@@ -222,7 +230,7 @@ impl<N: Dispatch> Connection<N> {
         served
     }
 
-    async fn serve_requests(&mut self) -> Result<(), ConnectionError> {
+    async fn serve_requests(&mut self, seat: Seat) -> Result<(), ConnectionError> {
         let mut wait = self.limits.first_request_wait_max;
         if matches!(self.session, Session::Awaited) {
             let logging_in = async {
@@ -241,6 +249,7 @@ impl<N: Dispatch> Connection<N> {
             }
             wait = self.limits.idle_max;
         }
+        drop(seat);
         while self.serve_request(wait).await? {
             wait = self.limits.idle_max;
         }
@@ -342,6 +351,11 @@ impl<N: Dispatch> Connection<N> {
         };
         if matches!(request, Request::SaslHandshake(_) | Request::SaslAuthenticate(_)) {
             return Box::pin(self.start_login(asked, request)).await.map(|()| true);
+        }
+        let (authorizer, caller) = (self.node.authorizer(), &self.caller);
+        let check_lease = || authorizer.check_lease(caller, monotonic);
+        if check_lease().is_err() && asked.api_key != ApiKey::ApiVersions {
+            Box::pin(await_renewal(check_lease)).await?;
         }
         if let Some(budgets) = self.budgets(&context, &request) {
             return Box::pin(self.start_within(budgets, asked, context, request)).await;

@@ -50,6 +50,8 @@ pub struct FrameReader<R> {
     read_bytes: usize,
     /// Bytes have arrived since the last [`FrameReader::take_progress`].
     has_progress: bool,
+    /// Tells the stream how many bytes the next frame still lacks.
+    expect: fn(&mut R, usize),
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -60,7 +62,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             frame_bytes_max,
             read_bytes: READ_BYTES_MIN,
             has_progress: false,
+            expect: |_, _| {},
         }
+    }
+
+    pub(crate) fn expecting(self, expect: fn(&mut R, usize)) -> Self {
+        FrameReader { expect, ..self }
     }
 
     /// For writing. A connection never reads and writes at the same time.
@@ -87,6 +94,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 None => LENGTH_BYTES,
             };
             self.make_room(wanted);
+            (self.expect)(&mut self.stream, wanted);
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
                 return match self.buffer.len() {
                     0 => Ok(None),

@@ -15,6 +15,7 @@ use crate::admission::{Admission, ConnectionQuotas};
 use crate::connection::{Connection, ConnectionLimits};
 use crate::dispatch::Dispatch;
 use crate::gate::Gate;
+use crate::lobby::Lobby;
 use crate::metrics::ListenerMetrics;
 
 /// The delay after a failed accept, for example when file descriptors run out.
@@ -162,7 +163,7 @@ async fn accept<N: Dispatch>(
     gate: Arc<Gate>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let (name, mut connections) = (metrics.name(), JoinSet::new());
+    let (name, mut connections, mut lobby) = (metrics.name(), JoinSet::new(), Lobby::default());
     loop {
         tokio::select! {
             () = stopped(&mut stop) => break,
@@ -187,9 +188,9 @@ async fn accept<N: Dispatch>(
                     let mut stop = stop.clone();
                     let stop = async move { stopped(&mut stop).await };
                     let (node, metrics, gate, limits) = (node.clone(), metrics.clone(), gate.clone(), limits.clone());
-                    connections.spawn(async move {
+                    lobby.spawn(&mut connections, |seat| async move {
                         if let Some(connection) = Connection::open(node, &metrics, gate, (stream, client), limits, stop).await {
-                            connection.run().await;
+                            connection.run(seat).await;
                         }
                         drop(permit);
                     });

@@ -82,14 +82,19 @@ pub enum Impact {
     Delayed,
 }
 
+/// Whether a task's reason says that its owner lacks a right.
+fn is_denial(deployment: &Deployment, reason: &str) -> bool {
+    let owner = deployment.owner.as_ref();
+    let principal = owner.map_or_else(|| "User:ANONYMOUS".to_owned(), |it| it.principal());
+    reason.starts_with(&format!("{principal} lacks the right "))
+}
+
 impl ProcessorStatus {
     /// Replaces the reasons of its tasks, because they can quote records. An owner who may no longer read must still learn that.
     pub fn hide_reasons(&mut self) {
-        let owner = self.deployed.deployment.owner.as_ref();
-        let denial = owner.map(|it| format!("{} lacks the right ", it.principal()));
         for task in &mut self.tasks {
             let of_phase = match &mut task.phase {
-                TaskPhase::BackingOff { reason } if denial.as_ref().is_some_and(|it| reason.starts_with(it)) => None,
+                TaskPhase::BackingOff { reason } if is_denial(&self.deployed.deployment, reason) => None,
                 TaskPhase::BackingOff { reason } | TaskPhase::Stopped { reason } => Some(reason),
                 _ => None,
             };
@@ -143,6 +148,7 @@ impl ProcessorStatus {
         ];
         let all = self.small_losses(now).into_iter().chain(signs);
         all.filter_map(|it| self.unless_allowed(it))
+            .chain(self.throttled())
             .chain(self.partial_totals(now))
             .chain(self.upstream_fault(now))
             .collect()
@@ -176,6 +182,13 @@ impl ProcessorStatus {
                     "Remove the cause, then resume the processor.",
                 ),
                 _ if self.deployed.deployment.paused => return None,
+                TaskPhase::BackingOff { reason } if is_denial(&self.deployed.deployment, reason) => (
+                    "processor_retrying",
+                    Impact::Stalled,
+                    "waits for a right",
+                    reason.as_str(),
+                    "Grant the right with `millstream acl allow`, and it continues by itself. Or deploy it again with another owner.",
+                ),
                 TaskPhase::BackingOff { reason } => (
                     "processor_retrying",
                     if task.is_stuck { Impact::Stalled } else { Impact::Delayed },
@@ -204,6 +217,17 @@ impl ProcessorStatus {
             })
         });
         faults.min_by_key(|fault| (fault.impact, fault.code))
+    }
+
+    fn throttled(&self) -> Option<Fault> {
+        let (task, key) = self.tasks.iter().find_map(|task| Some((task, task.quota.as_ref()?)))?;
+        Some(Fault {
+            code: "throttled",
+            impact: Impact::Delayed,
+            condition: "is slowed down",
+            detail: format!("Partition {} waits for its owner's quota {key}.", task.partition),
+            remedy: "If its lag grows, raise the quota with `millstream quota set`.".to_owned(),
+        })
     }
 
     fn deleted_unread(&self, now: Timestamp) -> Option<Fault> {

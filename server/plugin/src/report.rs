@@ -64,6 +64,8 @@ struct Stored {
     is_rejecting: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     is_stuck: bool,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    quota: Option<String>,
     last_rejection: Option<String>,
     guest_calls: u64,
     traps: u64,
@@ -115,6 +117,7 @@ impl TaskReport {
             future_rows: status.future_rows,
             is_rejecting: status.is_rejecting,
             is_stuck: status.is_stuck,
+            quota: status.quota,
             last_rejection: status.last_rejection,
             guest_calls: status.guest_calls,
             traps: status.traps,
@@ -152,6 +155,7 @@ impl TaskReport {
             future_rows: stored.future_rows,
             is_rejecting: stored.is_rejecting,
             is_stuck: stored.is_stuck,
+            quota: stored.quota,
             last_rejection: stored.last_rejection,
             guest_calls: stored.guest_calls,
             traps: stored.traps,

@@ -76,6 +76,8 @@ pub struct TaskStatus {
     pub is_rejecting: bool,
     /// Whether it is backing off, and has failed again and again for a long time.
     pub is_stuck: bool,
+    /// The key of a quota that slows it down.
+    pub quota: Option<String>,
     /// The reason for the most recent rejection.
     pub last_rejection: Option<String>,
     /// Module calls since the task started.
@@ -111,6 +113,7 @@ impl TaskStatus {
             future_rows: 0,
             is_rejecting: false,
             is_stuck: false,
+            quota: None,
             last_rejection: None,
             guest_calls: 0,
             traps: 0,

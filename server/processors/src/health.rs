@@ -26,7 +26,7 @@ impl Plugins {
             // The cluster's health needs no right to read any topic.
             if self.client.authorizer().has_policy() {
                 status.hide_reasons();
-                faults = status.faults(crate::clock::now());
+                faults = status.faults(client::clock::now());
             }
             // Each broker has an entry of its own for a processor whose input is missing.
             let reporter = match layout.topic(deployed.deployment.input.as_str()) {
@@ -97,7 +97,7 @@ impl Plugins {
 
     /// Finds a processor's faults, and logs those of its records that are new. No single task can see them.
     pub(crate) fn examine(&self, processor: &Processor) -> (ProcessorStatus, Vec<Fault>) {
-        let (status, now) = (self.status_of(processor.deployed.clone()), crate::clock::now());
+        let (status, now) = (self.status_of(processor.deployed.clone()), client::clock::now());
         let faults = status.faults(now);
         let mut logged = processor.logged_faults.lock().unwrap_or_else(PoisonError::into_inner);
         for fault in faults

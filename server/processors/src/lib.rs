@@ -14,7 +14,6 @@ mod back_off;
 mod changelog_replicas;
 mod changes;
 mod check;
-mod clock;
 pub mod coders;
 mod committer;
 pub mod dead_letters;

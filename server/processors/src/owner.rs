@@ -4,8 +4,8 @@ use client::{CallContext, Client};
 use model::TopicName;
 use plugin::deployment::Owner;
 use plugin::{Deployment, ProcessorName};
-use security::Operation::{Create, Read, Write};
-use security::{Interface, Principal, Resource};
+use security::Operation::{self, Create, Read, Write};
+use security::{Denial, Interface, Principal, Resource};
 
 use crate::error::Error;
 
@@ -16,22 +16,87 @@ pub(crate) async fn adopt(
     name: &ProcessorName,
     deployment: &mut Deployment,
 ) -> Result<(), Error> {
-    let CallContext { principal, address, .. } = caller;
-    deployment.owner = (!principal.is_anonymous() || client.authorizer().has_policy()).then(|| Owner {
-        kind: principal.kind.to_string(),
-        name: principal.name.to_string(),
-        address: address.ip(),
-    });
-    check_rights(client, caller, name, deployment)?;
-    for topic in written_topics(name, deployment) {
-        let may_create = client
-            .authorizer()
-            .grants(caller, Create, Resource::Topic(topic.as_str()));
-        if !may_create && client.topic(&CallContext::node(), &topic).await.is_err() {
-            client.authorize(caller, Create, &topic)?;
+    let mut adoption = Adoption::new(client, caller);
+    adoption.add(name, deployment).await;
+    adoption.finish()
+}
+
+/// Like [`adopt`] for several processors. It names all missing rights together.
+pub(crate) struct Adoption<'a> {
+    client: &'a Client,
+    caller: &'a CallContext,
+    /// By resource, as a message names it.
+    missing: Vec<(String, Vec<Operation>)>,
+    first_denial: Option<Denial>,
+}
+
+impl<'a> Adoption<'a> {
+    pub(crate) fn new(client: &'a Client, caller: &'a CallContext) -> Self {
+        let (missing, first_denial) = (Vec::new(), None);
+        Adoption {
+            client,
+            caller,
+            missing,
+            first_denial,
         }
     }
-    Ok(())
+
+    pub(crate) async fn add(&mut self, name: &ProcessorName, deployment: &mut Deployment) {
+        let (client, CallContext { principal, address, .. }) = (self.client, self.caller);
+        deployment.owner = (!principal.is_anonymous() || client.authorizer().has_policy()).then(|| Owner {
+            kind: principal.kind.to_string(),
+            name: principal.name.to_string(),
+            address: address.ip(),
+        });
+        let prefix = deployment.pipeline().map(|it| format!("{it}."));
+        for topic in read_topics(name, deployment) {
+            self.need(Read, &topic, prefix.as_deref());
+        }
+        for topic in written_topics(name, deployment) {
+            let may_write = self.need(Write, &topic, prefix.as_deref());
+            let may_create = client
+                .authorizer()
+                .grants(self.caller, Create, Resource::Topic(topic.as_str()));
+            // A caller without Write does not learn whether the topic exists.
+            if !may_create && (!may_write || client.topic(&CallContext::node(), &topic).await.is_err()) {
+                self.need(Create, &topic, prefix.as_deref());
+            }
+        }
+    }
+
+    /// Returns whether the caller has the right. A pipeline's internal topics are named by their `prefix`.
+    fn need(&mut self, operation: Operation, topic: &TopicName, prefix: Option<&str>) -> bool {
+        let authorizer = self.client.authorizer();
+        let Err(denial) = authorizer.check(self.caller, operation, Resource::Topic(topic.as_str())) else {
+            return true;
+        };
+        let name = prefix
+            .filter(|it| topic.as_str().starts_with(it))
+            .unwrap_or(topic.as_str());
+        let resource = Resource::Topic(name).to_string();
+        match self.missing.iter_mut().find(|(known, _)| *known == resource) {
+            Some((_, operations)) if operations.contains(&operation) => {}
+            Some((_, operations)) => operations.push(operation),
+            None => self.missing.push((resource, vec![operation])),
+        }
+        self.first_denial.get_or_insert(denial);
+        false
+    }
+
+    pub(crate) fn finish(self) -> Result<(), Error> {
+        let Some(Denial { code, reason }) = self.first_denial else {
+            return Ok(());
+        };
+        let rights = self.missing.iter().map(|(resource, operations)| {
+            let operations = Vec::from_iter(operations.iter().map(|it| format!("{it:?}")));
+            format!("{} on {resource}", operations.join(", "))
+        });
+        let reason = match &self.missing[..] {
+            [(resource, operations)] if operations.len() == 1 && reason.contains(resource) => reason,
+            _ => format!("{reason}; in all, it lacks {}", Vec::from_iter(rights).join("; ")),
+        };
+        Err(client::Error::from(Denial { code, reason }).into())
+    }
 }
 
 /// Fails with the first right that `owner` lacks to run the processor.
@@ -44,16 +109,17 @@ pub(crate) fn check_rights(
     if client.authorizer().allows_all(owner) {
         return Ok(());
     }
-    let changelog = name.changelog_topic();
-    let mut read = deployment
-        .inputs()
-        .chain(deployment.lookup_topics())
-        .chain([&changelog]);
-    read.try_for_each(|topic| client.authorize(owner, Read, topic))?;
+    let read = read_topics(name, deployment);
+    read.iter().try_for_each(|topic| client.authorize(owner, Read, topic))?;
     let written = written_topics(name, deployment);
     written
         .iter()
         .try_for_each(|topic| client.authorize(owner, Write, topic))
+}
+
+fn read_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicName> {
+    let inputs = deployment.inputs().chain(deployment.lookup_topics());
+    inputs.cloned().chain([name.changelog_topic()]).collect()
 }
 
 fn written_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicName> {

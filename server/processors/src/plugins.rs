@@ -148,7 +148,7 @@ impl Plugins {
     ) -> Result<TrialReport, DeploymentError> {
         let module = deployment.module.map(|digest| self.modules.load(&digest)).transpose()?;
         check::check(name, deployment, module.as_deref().map(Module::info), &[])?;
-        crate::trials::run(name, deployment, module.as_deref(), rows, crate::clock::now())
+        crate::trials::run(name, deployment, module.as_deref(), rows, client::clock::now())
     }
 
     /// Reads the state of a task that runs on this node.

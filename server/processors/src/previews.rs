@@ -106,7 +106,7 @@ impl Plugins {
                 input,
                 others,
                 modules: Vec::new(),
-                now: crate::clock::now(),
+                now: client::clock::now(),
             };
             for digest in compiled.stages.iter().flat_map(|(_, stage)| stage.modules()) {
                 sources.modules.push(plugins.modules.load(&digest)?);

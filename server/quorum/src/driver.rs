@@ -304,6 +304,7 @@ impl<D: Disk> Driver<D> {
                 self.accounts.set_acls(security.acl_index.clone());
             }
         }
+        self.renew_lease();
         if status != *self.status.borrow() {
             let before = self.status.send_replace(status.clone());
             if let Some((leader, address)) = &status.leader
@@ -331,6 +332,19 @@ impl<D: Disk> Driver<D> {
                     });
                 }
             }
+        }
+    }
+
+    fn renew_lease(&self) {
+        let (raft, lease) = (self.node.raft(), self.accounts.lease());
+        match raft.caught_up_at() {
+            Some(_) if raft.is_alone(self.node.log()) => lease.hold(),
+            Some(at) => {
+                // The age is measured last, so that a pause between the two clocks shortens the lease.
+                let now = network::lease::monotonic();
+                lease.renew(self.clock.now().monotonic.since(at), now);
+            }
+            None => {}
         }
     }
 

@@ -33,6 +33,8 @@ pub(crate) struct Follower {
     has_epoch_ended: bool,
     /// Set only while this node's log is known to be a prefix of the leader's.
     leader_high_watermark: Option<Offset>,
+    /// When the last two fetches ended, the earlier one first. The leader has answered the last one between these times.
+    answered_at: [Monotonic; 2],
     /// The snapshot being fetched, and the number of bytes received.
     download: Option<(SnapshotId, u64)>,
     check: LogCheck,
@@ -47,6 +49,7 @@ impl Follower {
             membership: Membership::default(),
             has_epoch_ended: false,
             leader_high_watermark: None,
+            answered_at: [now; 2],
             download: None,
             check: LogCheck::Due,
         }
@@ -57,7 +60,7 @@ impl Follower {
             let end = step.log.end().offset;
             local.commit(high_watermark.min(end), step);
             if end >= high_watermark {
-                local.has_caught_up = true;
+                local.caught_up_at = local.caught_up_at.max(Some(self.answered_at[0]));
                 local.update_identity(step, |identity| identity.has_met_fork = false);
                 self.membership.poll(&self.leader, local, step);
             }
@@ -95,6 +98,7 @@ impl Follower {
     pub(crate) fn on_response(&mut self, outcome: Result<Reply, SendError>, local: &mut Local, step: &mut Step<'_>) {
         let tuning = local.options.tuning;
         self.leader_high_watermark = None;
+        self.answered_at = [self.answered_at[1], step.now];
         let is_gone = match outcome {
             Ok(reply) if reply.code == ErrorCode::None => {
                 if !self.has_epoch_ended {

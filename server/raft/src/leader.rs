@@ -88,7 +88,8 @@ impl Leader {
             if !local.may_stand(step.log) {
                 return Some(Transition::Resigned);
             }
-            local.has_caught_up = true;
+            let followed_at = self.replicas.of_majority(step.log, step.now, |it| it.previous_fetch);
+            local.caught_up_at = local.caught_up_at.max(followed_at.or(Some(self.since)));
             local.join(step);
         }
         let timeout = local.options.tuning.fetch_timeout;

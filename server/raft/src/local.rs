@@ -69,8 +69,8 @@ pub(crate) struct Local {
     pub(crate) is_stopping: bool,
     /// Whether this process has seen itself in an up-to-date voter set. If it is removed then, it does not rejoin.
     pub(crate) has_joined: bool,
-    /// Whether this process has had all records that a leader had committed.
-    pub(crate) has_caught_up: bool,
+    /// The last time at which this process is known to have had all records that a leader had committed.
+    pub(crate) caught_up_at: Option<Monotonic>,
     requests: BTreeMap<(Purpose, Address), Slot>,
     requests_sent: u64,
     random: u64,
@@ -87,7 +87,7 @@ impl Local {
             wake_at: None,
             is_stopping: false,
             has_joined: false,
-            has_caught_up: false,
+            caught_up_at: None,
             requests: BTreeMap::new(),
             requests_sent: 0,
             random: seed,

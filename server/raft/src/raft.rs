@@ -161,7 +161,19 @@ impl Raft {
     /// Whether this process has had all records that a leader had committed.
     #[must_use]
     pub fn has_caught_up(&self) -> bool {
-        self.local.has_caught_up
+        self.local.caught_up_at.is_some()
+    }
+
+    /// When that was last the case. Messages that have waited through a freeze of this process do not move it past the freeze.
+    #[must_use]
+    pub fn caught_up_at(&self) -> Option<Monotonic> {
+        self.local.caught_up_at
+    }
+
+    /// Whether this node leads as the only voter, so that nothing is committed without it.
+    #[must_use]
+    pub fn is_alone(&self, log: &dyn Log) -> bool {
+        self.local.is_alone(log)
     }
 
     /// Whether this controller is meant to have a vote, and has none yet.

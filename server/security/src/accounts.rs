@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
 use crate::acl::{Acl, Acls, Finding, Hosts, WILDCARD};
 use crate::authorizer::{Operation, Resource};
 use crate::caller::{CallContext, Principal};
+use crate::lease::Lease;
 use crate::users::Users;
 
 /// A shared handle.
@@ -19,17 +21,33 @@ pub struct Accounts(Arc<Latest>);
 struct Latest {
     /// `None` until the node has caught up, because its stored metadata may allow what has been revoked since.
     acls: ArcSwapOption<Acls>,
+    /// It grows after each change of `acls`.
+    acls_version: AtomicU64,
     users: ArcSwap<Users>,
+    lease: Lease,
 }
 
 impl Accounts {
     pub fn set_acls(&self, acls: Arc<Acls>) {
-        self.0.acls.store(Some(acls));
+        let before = self.0.acls.swap(Some(acls.clone()));
+        if before.is_none_or(|it| !Arc::ptr_eq(&it, &acls)) {
+            self.0.acls_version.fetch_add(1, Ordering::SeqCst);
+        }
     }
 
     /// Only super users pass until the ACLs are set again.
     pub fn forget_acls(&self) {
         self.0.acls.store(None);
+        self.0.acls_version.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn acls_version(&self) -> u64 {
+        self.0.acls_version.load(Ordering::SeqCst)
+    }
+
+    #[must_use]
+    pub fn lease(&self) -> &Lease {
+        &self.0.lease
     }
 
     /// The entries that name this user or all users.

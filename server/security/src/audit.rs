@@ -54,6 +54,8 @@ pub struct Audit {
     seed: [u8; 32],
     clock: fn() -> Timestamp,
     allowed: RwLock<Seen>,
+    /// How often `allowed` has been forgotten.
+    period: AtomicU64,
     refused: RwLock<Seen>,
     /// JSON documents, and their total size.
     queue: Mutex<(Vec<String>, usize)>,
@@ -75,6 +77,7 @@ impl Audit {
             seed,
             clock,
             allowed: RwLock::default(),
+            period: AtomicU64::new(0),
             refused: RwLock::default(),
             queue: Mutex::default(),
             dropped: AtomicU64::new(0),
@@ -93,6 +96,11 @@ impl Audit {
 
     pub fn forget_allowed(&self) {
         *self.allowed.write().unwrap_or_else(PoisonError::into_inner) = Seen::default();
+        self.period.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn period(&self) -> u64 {
+        self.period.load(Ordering::SeqCst)
     }
 
     /// How many events were not recorded.
@@ -123,6 +131,7 @@ impl Audit {
             &principal.name,
             address,
             caller.interface,
+            caller.token,
             operation.code(),
             resource_type,
             name,
@@ -222,7 +231,7 @@ fn about(caller: &CallContext, event: &str, operation: &str, resource: Resource<
     let (resource_type, name) = resource.parts();
     let start = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
     let name = format!("{start}{}", if start == name { "" } else { "*" });
-    json!({
+    let mut event = json!({
         "event": event,
         "principal": caller.principal.to_string(),
         "address": caller.address.ip().to_canonical(),
@@ -230,5 +239,9 @@ fn about(caller: &CallContext, event: &str, operation: &str, resource: Resource<
         "operation": operation,
         "resource_type": name_of(&RESOURCE_TYPES, resource_type),
         "resource": name,
-    })
+    });
+    if let Some(id) = caller.token {
+        event["token"] = format!("{id:016x}").into();
+    }
+    event
 }

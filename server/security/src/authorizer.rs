@@ -4,15 +4,18 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use model::ErrorCode;
+use model::{ErrorCode, Monotonic};
 use protocol::Request;
 use protocol::authorized_operations::{CLUSTER_OPERATIONS, GROUP_OPERATIONS, TOPIC_OPERATIONS};
 
+use crate::accounts::Accounts;
 use crate::acl;
 use crate::apis::TopicNames;
 use crate::audit::{Audit, Reason, changes};
 use crate::caller::{CallContext, Interface, Principal};
-use crate::standard_policy::is_reserved;
+use crate::lease::{Lease, Outdated};
+use crate::recent::{Access, Recent};
+use crate::standard_policy::{StandardPolicy, is_reserved};
 
 /// Kafka's ACL operations, with their codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,6 +68,17 @@ pub enum Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
+    /// The resource that an ACL names. An unknown type stands for the cluster.
+    pub(crate) fn named(resource_type: i8, name: &'a str) -> Self {
+        match resource_type {
+            acl::TOPIC if name == MODULES_TOPIC => Resource::Modules,
+            acl::TOPIC => Resource::Topic(name),
+            acl::GROUP => Resource::Group(name),
+            acl::TRANSACTIONAL_ID => Resource::TransactionalId(name),
+            _ => Resource::Cluster,
+        }
+    }
+
     /// The resource type and the name that ACLs have for it.
     pub(crate) fn parts(self) -> (i8, &'a str) {
         match self {
@@ -101,9 +115,16 @@ pub trait Policy: Send + Sync {
 #[derive(Clone, Default)]
 pub struct Authorizer {
     policy: Option<Arc<dyn Policy>>,
-    audit: Option<Arc<Audit>>,
+    audited: Option<Arc<Audited>>,
     /// In this mode, a denial is only recorded.
     only_audits: bool,
+}
+
+struct Audited {
+    audit: Arc<Audit>,
+    /// Those of the policy.
+    accounts: Accounts,
+    allowed: Recent,
 }
 
 /// A missing right.
@@ -117,7 +138,7 @@ pub struct Denial {
 impl Authorizer {
     pub const OPEN: Authorizer = Authorizer {
         policy: None,
-        audit: None,
+        audited: None,
         only_audits: false,
     };
 
@@ -125,23 +146,48 @@ impl Authorizer {
     pub fn new(policy: Arc<dyn Policy>) -> Self {
         Authorizer {
             policy: Some(policy),
-            audit: None,
+            audited: None,
             only_audits: false,
         }
     }
 
     #[must_use]
-    pub fn audited(policy: Arc<dyn Policy>, audit: Arc<Audit>, is_enforced: bool) -> Self {
+    pub fn audited(policy: StandardPolicy, audit: Arc<Audit>, is_enforced: bool) -> Self {
+        let (accounts, allowed) = (policy.accounts.clone(), Recent::new());
         Authorizer {
-            policy: Some(policy),
-            audit: Some(audit),
+            policy: Some(Arc::new(policy)),
+            audited: Some(Arc::new(Audited {
+                audit,
+                accounts,
+                allowed,
+            })),
             only_audits: !is_enforced,
         }
     }
 
     #[must_use]
     pub fn audit(&self) -> Option<&Arc<Audit>> {
-        self.audit.as_ref()
+        self.audited.as_ref().map(|it| &it.audit)
+    }
+
+    /// `None` unless ACLs are enforced, because every user may do everything then.
+    #[must_use]
+    pub fn lease(&self) -> Option<&Lease> {
+        let audited = self.audited.as_ref().filter(|_| !self.only_audits);
+        audited.map(|it| it.accounts.lease())
+    }
+
+    /// Nodes and super users need no lease, because they must be able to repair the cluster.
+    ///
+    /// # Errors
+    /// If the caller's rights may have been revoked without this node's knowledge.
+    pub fn check_lease(&self, caller: &CallContext, now: impl FnOnce() -> Monotonic) -> Result<(), Outdated> {
+        let checked = self.lease().map_or(Ok(()), |it| it.check(now()));
+        checked.or_else(|it| {
+            self.grants(caller, Operation::ClusterAction, Resource::Cluster)
+                .then_some(())
+                .ok_or(it)
+        })
     }
 
     #[must_use]
@@ -218,20 +264,30 @@ impl Authorizer {
     /// # Errors
     /// If the caller lacks the right.
     pub fn check(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> Result<(), Denial> {
+        let audited = self.audited.as_deref().filter(|_| !caller.is_node);
+        // The version is read before the decision, so a change in between makes the entry useless and not wrong.
+        let recent = audited.and_then(|it| {
+            let version = it.accounts.acls_version() + it.audit.period();
+            Some((&it.allowed, Access::new(caller, operation, resource, version)?))
+        });
+        if recent
+            .as_ref()
+            .is_some_and(|(allowed, access)| allowed.contains(access))
+        {
+            return Ok(());
+        }
         let is_granted = self.grants(caller, operation, resource);
         let is_beyond_limit = !is_granted && !is_within_limit(caller, operation, resource);
         let is_enforced = !self.only_audits || is_beyond_limit;
-        if let Some((audit, policy)) = self
-            .audit
-            .as_ref()
-            .zip(self.policy.as_ref())
-            .filter(|_| !caller.is_node)
-        {
+        if let Some((Audited { audit, .. }, policy)) = audited.zip(self.policy.as_ref()) {
             let explain = || match is_beyond_limit {
                 true => Reason::TokenLimit,
                 false => policy.explain(caller, operation, resource),
             };
             audit.access(caller, (operation, resource), (is_granted, is_enforced), explain);
+        }
+        if let Some((allowed, access)) = recent.filter(|_| is_granted) {
+            allowed.insert(&access);
         }
         if is_granted || !is_enforced {
             return Ok(());
@@ -255,7 +311,7 @@ impl Authorizer {
 
     /// Records what an administrative request is about to change.
     pub fn record_changes(&self, caller: &CallContext, request: &Request, names: TopicNames<'_>) {
-        if self.audit.is_some() {
+        if self.audited.is_some() {
             changes(request, names, &mut |resource, detail| {
                 self.record_change(caller, &request.api_key().to_string(), resource, detail);
             });
@@ -269,14 +325,14 @@ impl Authorizer {
         resource: Resource<'_>,
         detail: serde_json::Value,
     ) {
-        if let Some(audit) = self.audit.as_ref().filter(|_| !caller.is_node) {
+        if let Some(audit) = self.audit().filter(|_| !caller.is_node) {
             audit.change(caller, operation, resource, detail);
         }
     }
 
     /// `user` is only for a name that exists, and `cause` must quote nothing that the client has sent.
     pub fn record_failed_login(&self, interface: Interface, address: IpAddr, user: Option<&str>, cause: &str) {
-        if let Some(audit) = &self.audit {
+        if let Some(audit) = self.audit() {
             audit.failed_login(interface, address, user, cause);
         }
     }

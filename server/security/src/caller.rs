@@ -75,7 +75,9 @@ pub struct CallContext {
     pub principal: Principal,
     pub address: SocketAddr,
     pub interface: Interface,
-    /// That of the API token with which the caller has logged in.
+    /// The id of the API token with which the caller has logged in.
+    pub token: Option<u64>,
+    /// That of the token.
     pub limit: Option<Arc<Limit>>,
     pub(crate) is_node: bool,
 }
@@ -87,6 +89,7 @@ impl CallContext {
             principal,
             address,
             interface: Interface::Kafka,
+            token: None,
             limit: None,
             is_node: false,
         }

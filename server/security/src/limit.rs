@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::accounts::Accounts;
 use crate::acl::{ALLOW, Acl, Acls, LITERAL, PREFIXED, WILDCARD};
+use crate::authorizer::{Operation, Resource};
 use crate::standard_policy::StandardPolicy;
 
 /// An operation on the resources that a name covers, with Kafka's codes. This form is stored.
@@ -26,6 +27,14 @@ impl Right {
             is_prefix: acl.pattern_type == PREFIXED,
             operation: acl.operation,
         }
+    }
+
+    /// `None` if it covers several resources or operations.
+    #[must_use]
+    pub fn single(&self) -> Option<(Operation, Resource<'_>)> {
+        let operation = Operation::ALL.into_iter().find(|it| it.code() == self.operation)?;
+        let resource = Resource::named(self.resource_type, &self.name);
+        (!self.is_prefix && self.name != WILDCARD).then_some((operation, resource))
     }
 
     /// The entry that gives this right to all users.
@@ -75,7 +84,7 @@ mod tests {
     use crate::Operation::{Describe, Read, Write};
     use crate::acl::{ALL_OPERATIONS, TOPIC};
     use crate::audit::Audit;
-    use crate::{Authorizer, CallContext, Principal, Resource};
+    use crate::{Authorizer, CallContext, Principal};
 
     fn limited(user: &str, name: &str, operation: i8) -> CallContext {
         let right = Right {
@@ -89,11 +98,11 @@ mod tests {
         caller
     }
 
-    fn policy() -> Arc<StandardPolicy> {
-        Arc::new(StandardPolicy {
+    fn policy() -> StandardPolicy {
+        StandardPolicy {
             super_users: vec![Principal::user("root")],
             ..Limit::new(Vec::new()).policy
-        })
+        }
     }
 
     #[test]
@@ -101,7 +110,7 @@ mod tests {
         let audit = Audit::new(model::BrokerId::new(1), [0; 32], || model::Timestamp::from_millis(0));
         let (reader, wide) = (limited("root", "a", Read.code()), limited("root", "*", ALL_OPERATIONS));
         for authorizer in [
-            Authorizer::new(policy()),
+            Authorizer::new(Arc::new(policy())),
             Authorizer::audited(policy(), Arc::new(audit), false),
             Authorizer::OPEN,
         ] {
@@ -129,6 +138,6 @@ mod tests {
     #[test]
     fn a_limit_gives_no_right_that_the_user_lacks() {
         let caller = limited("ada", "*", ALL_OPERATIONS);
-        assert!(!Authorizer::new(policy()).allows(&caller, Read, Resource::Topic("a")));
+        assert!(!Authorizer::new(Arc::new(policy())).allows(&caller, Read, Resource::Topic("a")));
     }
 }

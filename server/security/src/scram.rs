@@ -81,7 +81,8 @@ impl Algorithm {
         hmac::sign(&hmac::Key::new(self.hmac(), key), message).as_ref().to_vec()
     }
 
-    fn hash(self, bytes: &[u8]) -> Vec<u8> {
+    #[must_use]
+    pub fn hash(self, bytes: &[u8]) -> Vec<u8> {
         digest::digest(self.hmac().digest_algorithm(), bytes).as_ref().to_vec()
     }
 

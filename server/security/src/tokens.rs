@@ -55,6 +55,8 @@ pub struct Stored {
 #[derive(Debug)]
 pub struct Token {
     pub stored: Stored,
+    /// The id, as a caller carries it.
+    pub number: Option<u64>,
     pub principal: Principal,
     pub limit: Option<Arc<Limit>>,
 }
@@ -103,6 +105,7 @@ impl Tokens {
             return;
         };
         let token = Token {
+            number: u64::from_str_radix(stored.id(), 16).ok(),
             principal: Principal::user(&stored.user),
             limit: stored.rights.clone().map(|rights| Arc::new(Limit::new(rights))),
             stored,

@@ -6,6 +6,7 @@ pub mod authority;
 mod context;
 mod error;
 mod jks;
+mod low_water;
 mod pem;
 mod read_ahead;
 mod socket;

@@ -7,19 +7,27 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-const AHEAD_BYTES_MAX: usize = 64 * 1024;
+use crate::low_water::LowWater;
+
+pub(crate) const AHEAD_BYTES_MAX: usize = 64 * 1024;
 
 /// It has a buffer only while more arrives than one read takes, so an idle connection costs no memory.
 pub(crate) struct ReadAhead {
     pub(crate) tcp: TcpStream,
+    pub(crate) low_water: LowWater,
     ahead: Vec<u8>,
     taken: usize,
 }
 
 impl ReadAhead {
     pub(crate) fn new(tcp: TcpStream) -> Self {
-        let (ahead, taken) = (Vec::new(), 0);
-        ReadAhead { tcp, ahead, taken }
+        let (low_water, ahead, taken) = (LowWater::default(), Vec::new(), 0);
+        ReadAhead {
+            tcp,
+            low_water,
+            ahead,
+            taken,
+        }
     }
 
     fn poll_refill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -37,7 +45,9 @@ impl AsyncRead for ReadAhead {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.ahead.capacity() == 0 {
+            let before = buffer.filled().len();
             ready!(Pin::new(&mut this.tcp).poll_read(context, buffer))?;
+            this.low_water.pass(&buffer.filled()[before..]);
             if buffer.remaining() == 0 {
                 this.ahead.reserve_exact(AHEAD_BYTES_MAX);
             }
@@ -48,6 +58,7 @@ impl AsyncRead for ReadAhead {
         }
         let end = this.ahead.len().min(this.taken + buffer.remaining());
         buffer.put_slice(&this.ahead[this.taken..end]);
+        this.low_water.pass(&this.ahead[this.taken..end]);
         this.taken = end;
         Poll::Ready(Ok(()))
     }

@@ -12,6 +12,9 @@ use crate::read_ahead::ReadAhead;
 use crate::subject::rfc_2253;
 use crate::trust::parse;
 
+/// As much as one TLS record holds.
+const PEEK_BYTES_MAX: usize = 16 * 1024;
+
 /// What is written may wait in a buffer until the socket is flushed.
 pub struct Socket(Kind);
 
@@ -48,14 +51,26 @@ impl Socket {
         }
     }
 
-    /// Waits until the other side has sent something or has closed, and reads nothing.
+    /// Promises that the other side sends this many more bytes without waiting for anything. A read may then wait for all of them.
+    /// It holds until the next call, so call it before each read.
+    pub fn expect_bytes(&mut self, count: usize) {
+        if let Kind::Secure(stream) = &mut self.0 {
+            stream.get_mut().0.low_water.expected = count;
+        }
+    }
+
+    /// Waits until the other side has sent something or has closed, and shows the first piece to `judge`. It reads nothing.
     ///
     /// # Errors
     /// If the connection has failed.
-    pub async fn wait_for_input(&mut self) -> io::Result<()> {
+    pub async fn peek<T>(&mut self, judge: impl FnOnce(&[u8]) -> T) -> io::Result<T> {
         match &mut self.0 {
-            Kind::Plain(stream) => stream.peek(&mut [0]).await.map(drop),
-            Kind::Secure(stream) => stream.fill_buf().await.map(drop),
+            Kind::Plain(stream) => {
+                stream.readable().await?;
+                let mut piece = vec![0; PEEK_BYTES_MAX];
+                stream.peek(&mut piece).await.map(|count| judge(&piece[..count]))
+            }
+            Kind::Secure(stream) => stream.fill_buf().await.map(judge),
         }
     }
 
@@ -70,8 +85,17 @@ impl Socket {
 
 impl AsyncRead for Socket {
     /// Many clients close without TLS's last message. Frames and HTTP messages have lengths, so a cut still shows.
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match either!(self, poll_read(context, buffer)) {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let polled = either!(self.as_mut(), poll_read(context, buffer));
+        if let (Poll::Pending, Kind::Secure(stream)) = (&polled, &mut self.0) {
+            let ReadAhead { tcp, low_water, .. } = stream.get_mut().0;
+            low_water.adjust(tcp);
+        }
+        match polled {
             Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
             polled => polled,
         }

@@ -81,20 +81,33 @@ async fn messages_of_any_size_arrive_whole_and_then_the_end() {
     let accepted = listener.accept().await.unwrap().0;
     let (mut server, mut client) = tokio::try_join!(tls.accept(accepted), tls.connect(stream, "localhost")).unwrap();
     // With the 22 bytes of TLS, 4,074 bytes just fill the first read.
-    for size in [1, 4074, 1, 4075, 70_000, 3_000_000, 1] {
+    let sizes = [1, 4074, 1, 4075, 8192, 20_000, 70_000, 3_000_000, 1];
+    for (size, piece) in sizes.into_iter().flat_map(|size| [(size, size), (size, 1000)]) {
         let (sent, mut received) = (Vec::from_iter((0..size).map(|it| (it % 251) as u8)), vec![0; size]);
-        let write = async { client.write_all(&sent).await.and(client.flush().await) };
+        let write = async {
+            for bytes in sent.chunks(piece) {
+                client.write_all(bytes).await.and(client.flush().await)?;
+                tokio::task::yield_now().await;
+            }
+            std::io::Result::Ok(())
+        };
         let read = async {
-            server
-                .wait_for_input()
-                .await
-                .and(server.read_exact(&mut received).await)
+            let mut count = 0;
+            while count < size {
+                server.expect_bytes(size - count);
+                count += server.read(&mut received[count..]).await?;
+            }
+            Ok(())
         };
         tokio::try_join!(write, read).unwrap();
         assert!(received == sent, "{size} bytes");
     }
-    client.shutdown().await.unwrap();
-    assert_eq!(server.read(&mut [0]).await.unwrap(), 0);
+    server.expect_bytes(100_000);
+    let mut rest = [0];
+    assert_eq!(
+        tokio::try_join!(server.read(&mut rest), client.shutdown()).unwrap().0,
+        0
+    );
 }
 
 #[tokio::test]

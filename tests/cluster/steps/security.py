@@ -117,6 +117,13 @@ class Secured:
     def initialize(self):
         run(harness.binary(), "security", "init", self.directory, *(f"--node={host}" for host in self.hosts))
 
+    def add_broker(self, cluster):
+        self.hosts.append(f"{self.hosts[0].rsplit('.', 1)[0]}.{len(self.hosts) + 1}")
+        self.initialize()
+        self.nodes.append(InitializedNode(cluster, len(self.hosts), self.directory / self.hosts[-1]))
+        cluster.nodes.append(self.nodes[-1])
+        self.start()
+
     def start(self):
         """Starts the nodes that are down."""
         for node in self.nodes:

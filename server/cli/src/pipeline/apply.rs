@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use client::http::percent_encoded;
 use hyper::Method;
 use pipeline::file::{FileError, Pipeline};
 use plugin::Host;
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::file::Source;
 use super::{CHANGE_WAIT, path, show};
-use crate::http::{HttpArgs, HttpClient, HttpError, Payload, items, percent_encoded};
+use crate::http::{HttpArgs, HttpClient, HttpError, Payload, items};
 use crate::options::{ClusterArgs, OutputArgs};
 use crate::output::{ignore_closed_pipe, joined, print_json, tell};
 use crate::wasm::show::text;

@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, ensure};
 use clap::Args;
 use client::Isolation;
+use client::http::percent_encoded;
 use hyper::Method;
 use model::{TopicName, rfc3339};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::config::topic_name;
-use crate::http::{HttpArgs, HttpClient, Payload, items, percent_encoded};
+use crate::http::{HttpArgs, HttpClient, Payload, items};
 use crate::options::{ClusterArgs, IsolationArgs, OutputArgs};
 use crate::output::{counted, print_line, tell};
 use crate::time::time_argument;

@@ -17,7 +17,8 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 10] = [
+const KINDS: [FaultKind; 11] = [
+    FaultKind::OutdatedAcls,
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,

@@ -26,6 +26,7 @@ pub(crate) struct Claim {
     digest: String,
     address: SocketAddr,
     principal: String,
+    token: Option<u64>,
     /// The limit of the caller's token.
     rights: Option<Vec<Right>>,
 }
@@ -34,6 +35,7 @@ impl Claim {
     /// The caller, if this is the body that was signed.
     pub(crate) fn caller(self, body: &[u8]) -> Option<CallContext> {
         let mut caller = CallContext::new(Principal::parse(&self.principal)?, self.address).via(Interface::Http);
+        caller.token = self.token;
         caller.limit = self.rights.map(|rights| Arc::new(Limit::new(rights)));
         (digest(body) == self.digest).then_some(caller)
     }
@@ -45,6 +47,7 @@ pub(crate) fn sign(key: &[u8], caller: &CallContext, head: &mut Parts, body: &[u
         digest: digest(body),
         address: caller.address,
         principal: caller.principal.to_string(),
+        token: caller.token,
         rights: caller.limit.as_ref().map(|it| it.rights().to_vec()),
     };
     let text = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&claim).expect("a claim is JSON"));

@@ -7,16 +7,18 @@ use security::Accounts;
 use security::scram::{Algorithm, Credential, is_equal};
 use tokio::sync::Semaphore;
 
+/// With a password of usual length, it fills only one block of SHA-256.
+const SALT_BYTES: usize = 16;
 const REMEMBERED_MAX: usize = 10_000;
 /// Wrong passwords can keep this many threads busy.
 const HASHING_MAX: usize = 1;
 
-/// By user: a keyed hash of the password, and the credential that it has matched.
+/// By user: a salted hash of the password, and the credential that it has matched.
 type Remembered = HashMap<String, (Vec<u8>, Arc<Credential>)>;
 
 pub(super) struct Passwords {
     accounts: Accounts,
-    key: [u8; 32],
+    salt: [u8; SALT_BYTES],
     remembered: Mutex<Remembered>,
     hashing: Arc<Semaphore>,
 }
@@ -25,7 +27,7 @@ impl Passwords {
     pub(super) fn new(accounts: Accounts) -> Self {
         Passwords {
             accounts,
-            key: tls::random(),
+            salt: *tls::random().first_chunk().expect("there are 32 bytes"),
             remembered: Mutex::default(),
             hashing: Arc::new(Semaphore::new(HASHING_MAX)),
         }
@@ -33,7 +35,7 @@ impl Passwords {
 
     /// The credential that the password matches. An unknown user takes as long as a wrong password.
     pub(super) async fn check(&self, user: &str, password: &str) -> Option<Arc<Credential>> {
-        let digest = Algorithm::Sha256.sign(&self.key, password.as_bytes());
+        let digest = Algorithm::Sha256.hash(&[&self.salt, password.as_bytes()].concat());
         if let Some(credential) = self.recall(user, &digest) {
             return Some(credential);
         }

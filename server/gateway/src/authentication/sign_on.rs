@@ -15,6 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use client::http::fetch_document;
+use client::http::percent_encoded;
 use config::security::{OidcClient, is_safe_url};
 use network::{Connector, TokenVerifier};
 use security::scram::{Algorithm, is_equal};
@@ -25,7 +26,6 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
 use super::unauthenticated;
-use crate::base_url::percent_encoded;
 use crate::problem::Problem;
 
 /// `profile` and `email` bring the claims that commonly name a user.

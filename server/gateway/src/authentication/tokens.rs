@@ -3,24 +3,27 @@
 //! A token's text is `mst_SECRET_OFFSET`. The offset tells a broker whether it must wait for the token's record.
 //!
 //! A broker that has not reached the end of the topic for some time may have missed a revocation, and accepts no token.
+//! Neither does one whose lease has lapsed, until it has asked the leader for the end of the topic.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use bytes::Bytes;
-use client::clock::now;
+use client::clock::{monotonic, now};
 use client::{CallContext, Client, ProduceRecord, Producer};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Secret, TopicName};
+use network::lease::await_renewal;
 use processors::{Follower, Plugins};
 use security::tokens::{Ended, Kind, Stored, TOKENS_MAX, TOKENS_TOPIC, Token, Tokens, USER_TOKENS_MAX};
 use security::tokens::{hash_of, hexadecimal, password_marks};
-use security::{Accounts, Right, Users};
+use security::{Accounts, Authorizer, Right, Users};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
-use super::unauthenticated;
+use super::{outdated, unauthenticated};
 use crate::problem::Problem;
 
 /// It lets scanners for leaked secrets find a token.
@@ -32,6 +35,9 @@ const WRITE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) struct TokenStore {
     accounts: Accounts,
+    authorizer: Authorizer,
+    /// The lapses of the lease after which this broker has caught up.
+    lapses: AtomicU64,
     known: watch::Sender<Known>,
     /// Set on a broker, once it serves the whole API.
     node: OnceLock<Node>,
@@ -68,9 +74,11 @@ pub(crate) struct NewToken {
 }
 
 impl TokenStore {
-    pub(super) fn new(accounts: Accounts) -> Self {
+    pub(super) fn new(accounts: Accounts, authorizer: Authorizer) -> Self {
         TokenStore {
             accounts,
+            authorizer,
+            lapses: AtomicU64::new(0),
             known: watch::Sender::default(),
             node: OnceLock::new(),
             making: Mutex::default(),
@@ -97,6 +105,9 @@ impl TokenStore {
         if !self.is_open() {
             return Err(unauthenticated("only a running broker takes API tokens"));
         }
+        if self.has_lapsed() {
+            Box::pin(self.recover()).await?;
+        }
         let found = |known: &Known| known.tokens.find(kind, secret).filter(|_| known.is_fresh()).cloned();
         let mut token = found(&self.known.borrow());
         if token.is_none() {
@@ -107,6 +118,26 @@ impl TokenStore {
         self.confirm(&token).map(|()| token)
     }
 
+    fn has_lapsed(&self) -> bool {
+        let lease = self.authorizer.lease();
+        lease.is_some_and(|it| it.has_ended(monotonic()) || it.lapses() != self.lapses.load(Ordering::SeqCst))
+    }
+
+    /// The token of a super user may have been revoked too, so no caller is exempt.
+    async fn recover(&self) -> Result<(), Problem> {
+        let Some(lease) = self.authorizer.lease() else {
+            return Ok(());
+        };
+        await_renewal(|| lease.check(monotonic())).await.map_err(outdated)?;
+        let lapses = lease.lapses();
+        let end = self.catch_up().await?;
+        if self.known.borrow().next < end {
+            return Err(unavailable("cannot read"));
+        }
+        self.lapses.fetch_max(lapses, Ordering::SeqCst);
+        Ok(())
+    }
+
     /// Fails once the token has ended.
     pub(super) fn confirm(&self, token: &Token) -> Result<(), Problem> {
         let known = self.known.borrow();
@@ -115,7 +146,9 @@ impl TokenStore {
             .get(token.stored.id())
             .ok_or_else(|| ended(Ended::Unknown))?;
         self.check(&token.stored).map_err(ended)?;
-        known.is_fresh().then_some(()).ok_or_else(|| unavailable("cannot read"))
+        (known.is_fresh() && !self.has_lapsed())
+            .then_some(())
+            .ok_or_else(|| unavailable("cannot read"))
     }
 
     pub(crate) fn check(&self, token: &Stored) -> Result<(), Ended> {
@@ -173,9 +206,10 @@ impl TokenStore {
         self.read_past(offset).await.map(|()| offset)
     }
 
-    async fn catch_up(&self) -> Result<(), Problem> {
+    /// Returns the end of the topic.
+    async fn catch_up(&self) -> Result<Offset, Problem> {
         let Some(node) = self.node.get().filter(|it| it.plugins.has_topic(TOKENS_TOPIC)) else {
-            return Ok(());
+            return Ok(Offset::ZERO);
         };
         let partition = model::TopicPartition {
             topic: topic(),
@@ -186,10 +220,10 @@ impl TokenStore {
             .client
             .position(&context, &partition, client::Start::Latest, isolation);
         let end = within_time(async { Ok(end.await?) }).await?;
-        match Offset::from_wire(end.get() - 1) {
-            Some(last) => self.read_past(last).await,
-            None => Ok(()),
+        if let Some(last) = Offset::from_wire(end.get() - 1) {
+            self.read_past(last).await?;
         }
+        Ok(end)
     }
 
     /// Waits a little for this offset, which may be made up. Fails if the tokens are not up to date then.

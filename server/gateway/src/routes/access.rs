@@ -13,8 +13,10 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use client::CallContext;
+use client::clock::monotonic;
 use futures_util::StreamExt;
 use futures_util::stream::unfold;
+use network::lease::await_renewal;
 use plugin::ProcessorName;
 use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::running::ProcessorStatus;
@@ -26,8 +28,8 @@ use super::forwarding::names_consumer;
 use super::parameters::Caller;
 use super::quotas;
 use super::stream::error_event;
-use crate::authentication::Proof;
 use crate::authentication::forwarded::CALLER;
+use crate::authentication::{Proof, outdated};
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::{Gateway, Shared};
 use crate::guard;
@@ -37,6 +39,8 @@ use crate::receipt::Receipt;
 
 /// How often a silent event stream checks its caller.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// They work without a lease, so that monitoring can show that fault.
+const MONITORING_PATHS: [&str; 3] = ["/metrics", "/api/v1/cluster/health", "/api/v1/cluster/status"];
 
 /// The right that a route needs. The topic, group, transactional id, processor or pipeline is the one in its path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,36 +105,13 @@ fn refuse_on_worker(gateway: &Shared, rule: Rule) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Records a change of a processor, a pipeline or a module. Other changes are recorded as the Kafka requests behind them.
-fn record_change(gateway: &Shared, caller: &CallContext, rule: Rule, head: &Parts) {
-    let is_own = matches!(
-        rule,
-        Rule::Processor(_) | Rule::Pipeline(_) | Rule::Modules(_) | Rule::TopicPlugins
-    );
-    let is_trial = head.method == Method::POST && head.uri.path().ends_with("/test");
-    if is_own && !head.method.is_safe() && !is_trial {
-        let operation = format!("{} {}", head.method, head.uri.path());
-        // Any other parameter is a mistake, and its value may be a secret.
-        let known = head.extensions.get::<MatchedPath>();
-        let known = known
-            .map(|route| query_parameters(route.as_str(), &head.method))
-            .unwrap_or_default();
-        let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
-        let pairs = Vec::from_iter(pairs.filter(|pair| known.contains(&pair.split('=').next().unwrap_or_default())));
-        let detail = (!pairs.is_empty()).then(|| json!({ "query": pairs.join("&") })).into();
-        gateway
-            .client
-            .authorizer()
-            .record_change(caller, &operation, Resource::Cluster, detail);
-    }
-}
-
 /// What has admitted a request.
 struct Pass {
     caller: CallContext,
     proof: Option<Proof>,
     rule: Rule,
     path: RawPathParams,
+    needs_lease: bool,
     issued_at: Instant,
 }
 
@@ -146,15 +127,21 @@ impl Pass {
         let (mut head, mut body) = request.into_parts();
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
         let path = path.map_err(|rejection| Problem::invalid(format!("invalid path: {}", rejection.body_text())))?;
+        let needs_lease = rule != Rule::Open && !MONITORING_PATHS.contains(&head.uri.path());
+        let check_lease = || gateway.client.authorizer().check_lease(&caller, monotonic);
+        if needs_lease && check_lease().is_err() {
+            Box::pin(await_renewal(check_lease)).await.map_err(outdated)?;
+        }
         let pass = Arc::new(Pass {
             caller,
             proof,
             rule,
             path,
+            needs_lease,
             issued_at: Instant::now(),
         });
         pass.check(gateway)?;
-        record_change(gateway, &pass.caller, rule, &head);
+        pass.record_change(gateway, &head);
         if !body.is_end_stream() {
             body = pass.clone().guard_pieces(gateway.clone(), body);
         }
@@ -190,15 +177,46 @@ impl Pass {
         if let Some(proof) = &self.proof {
             gateway.authenticator.confirm(&self.caller.principal.name, proof)?;
         }
-        let named = |wanted: &str| {
-            self.path
-                .iter()
-                .find(|(name, _)| *name == wanted)
-                .map_or("", |(_, value)| value)
-        };
-        let check =
-            |operation, resource: Resource<'_>| gateway.client.authorizer().check(&self.caller, operation, resource);
+        let authorizer = gateway.client.authorizer();
+        if self.needs_lease {
+            authorizer.check_lease(&self.caller, monotonic).map_err(outdated)?;
+        }
+        let check = |operation, resource: Resource<'_>| authorizer.check(&self.caller, operation, resource);
+        let named = |wanted: &str| self.named(wanted);
         Ok(gateway.judge(self.rule, &named, &check).map_err(client::Error::from)?)
+    }
+
+    fn named(&self, wanted: &str) -> &str {
+        let found = self.path.iter().find(|(name, _)| *name == wanted);
+        found.map_or("", |(_, value)| value)
+    }
+
+    /// Records a change of a processor, a pipeline or a module, for the topic that stands for it. Other changes are recorded as the
+    /// Kafka requests behind them.
+    fn record_change(&self, gateway: &Shared, head: &Parts) {
+        let is_trial = head.method == Method::POST && head.uri.path().ends_with("/test");
+        let topic = match self.rule {
+            _ if head.method.is_safe() || is_trial => return,
+            Rule::Processor(_) => Some(format!("{}{CHANGELOG_SUFFIX}", self.named("name"))),
+            Rule::Pipeline(_) => Some(format!("{}.", self.named("name"))),
+            Rule::TopicPlugins => Some(self.named("topic").to_owned()),
+            Rule::Modules(_) => None,
+            _ => return,
+        };
+        let operation = format!("{} {}", head.method, head.uri.path());
+        // Any other parameter is a mistake, and its value may be a secret.
+        let known = head.extensions.get::<MatchedPath>();
+        let known = known
+            .map(|route| query_parameters(route.as_str(), &head.method))
+            .unwrap_or_default();
+        let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
+        let pairs = Vec::from_iter(pairs.filter(|pair| known.contains(&pair.split('=').next().unwrap_or_default())));
+        let detail = (!pairs.is_empty()).then(|| json!({ "query": pairs.join("&") })).into();
+        let resource = topic.as_deref().map_or(Resource::Modules, Resource::Topic);
+        gateway
+            .client
+            .authorizer()
+            .record_change(&self.caller, &operation, resource, detail);
     }
 
     /// Breaks off an upload or a download when the caller's right or login ends.

@@ -13,10 +13,10 @@ use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use client::CallContext;
+use client::http::percent_encoded;
 use model::BrokerId;
 
 use super::parameters::caller_of;
-use crate::base_url::percent_encoded;
 use crate::bodies::SmallBody;
 use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
 use crate::gateway::{Gateway, Shared};

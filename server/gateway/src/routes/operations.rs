@@ -8,6 +8,7 @@ use serde::Serialize;
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
+use crate::authentication::outdated;
 use crate::gateway::Gateway;
 use crate::metrics::Metrics;
 use crate::problem::{Document, Problem};
@@ -36,11 +37,15 @@ pub(crate) async fn live() -> Json<Health> {
     operation_id = "health_ready",
     responses(
         (status = 200, description = "The node is ready for requests", body = Health),
-        (status = 503, description = "The node is starting or stopping", body = Document),
+        (status = 503, description = "The node is starting or stopping, or serves only super users", body = Document),
     )
 )]
 pub(crate) async fn ready(State(gateway): State<Gateway>) -> Result<Json<Health>, Problem> {
-    check_ready(&gateway.readiness.borrow()).map(|()| Json(Health { status: "ready" }))
+    check_ready(&gateway.readiness.borrow())?;
+    if let Some(lease) = gateway.client.authorizer().lease() {
+        lease.check(client::clock::monotonic()).map_err(outdated)?;
+    }
+    Ok(Json(Health { status: "ready" }))
 }
 
 /// Check liveness with OPTIONS
@@ -63,7 +68,7 @@ pub(crate) async fn live_options() -> Json<Health> {
     operation_id = "health_ready_options",
     responses(
         (status = 200, description = "The node is ready", body = Health),
-        (status = 503, description = "The node is starting or stopping", body = Document),
+        (status = 503, description = "The node is starting or stopping, or serves only super users", body = Document),
     )
 )]
 pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health>, Problem> {

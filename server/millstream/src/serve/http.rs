@@ -1,7 +1,8 @@
 //! The node's HTTP listeners, and the readiness that they report.
 //!
 //! A node is ready once it has nothing left to wait for, and then stays ready until it stops. A fault elsewhere in the
-//! cluster must not take a working node out of its load balancer.
+//! cluster must not take a working node out of its load balancer. The gateway makes one exception: a node without a lease on its
+//! ACLs refuses ordinary users.
 
 use std::convert::Infallible;
 use std::future::pending;

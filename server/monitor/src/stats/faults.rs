@@ -145,6 +145,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
             "Some Kafka users can get around the workers' checks".to_owned()
         }
         FaultKind::UnenforcedAcls => format!("Broker {id} ignores the cluster's ACLs"),
+        FaultKind::OutdatedAcls => format!("Broker {id} serves only super users"),
         FaultKind::Certificate => format!("Broker {id} needs a new certificate"),
         FaultKind::UnenforcedValidator => format!("Validators can be bypassed in {}", counted(count, "partition")),
         FaultKind::Processor => "A processor has a fault".to_owned(),

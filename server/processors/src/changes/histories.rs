@@ -40,7 +40,7 @@ impl Writer<'_> {
             deployed.extend(next.clone().map(|next| Deployed {
                 name: name.clone(),
                 deployment: Arc::new(next),
-                since: crate::clock::now(),
+                since: client::clock::now(),
             }));
         }
         Ok(())

@@ -11,9 +11,9 @@ use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartiti
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 
 use super::transactional;
-use crate::clock::now;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
+use client::clock::now;
 
 /// Maximum wait for this node to apply a written record.
 const FOLLOW_WAIT_MAX: Duration = Duration::from_secs(15);

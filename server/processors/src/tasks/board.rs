@@ -14,12 +14,14 @@ use streams::{Refusal, Refused, Rejections, Task};
 use tokio::sync::watch;
 
 use super::queries::Queries;
-use crate::clock::monotonic;
+use client::clock::monotonic;
 
 /// A task that has failed for this long is a fault of the cluster.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 /// A task restores and may run for a moment between two attempts. After this long without a failure, it has recovered.
 const RECOVERED_AFTER: Duration = Duration::from_secs(10);
+/// A task at its quota works and waits in turns. It counts as slowed down for this long after a wait.
+const THROTTLED_FOR: Duration = Duration::from_secs(10);
 
 /// The latest series of failures of a task.
 #[derive(Clone, Copy, Default)]
@@ -47,6 +49,8 @@ impl Failures {
 pub(super) struct TaskEntry {
     status: Mutex<TaskStatus>,
     failures: Mutex<Failures>,
+    /// The key of the quota that the task has last waited for, and when.
+    quota: Mutex<Option<(&'static str, Monotonic)>>,
     /// The input, then the right side of a join.
     pub(super) inputs: Vec<TopicPartition>,
     /// `None` for an entry that stands for no task.
@@ -70,10 +74,19 @@ impl TaskEntry {
 
     pub(super) fn status(&self) -> TaskStatus {
         let is_stuck = self.failures().is_stuck(monotonic());
+        let quota = *self.quota.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = quota.filter(|(_, at)| monotonic().since(*at) < THROTTLED_FOR);
         TaskStatus {
             is_stuck,
+            quota: recent.map(|(key, _)| key.to_owned()),
             ..self.lock().clone()
         }
+    }
+
+    /// Notes that the task waits for a quota. Returns whether it has done so before.
+    pub(super) fn note_quota(&self, key: &'static str) -> bool {
+        let mut quota = self.quota.lock().unwrap_or_else(PoisonError::into_inner);
+        quota.replace((key, monotonic())).is_some()
     }
 
     fn failures(&self) -> MutexGuard<'_, Failures> {
@@ -283,6 +296,7 @@ impl TaskBoard {
         let entry = Arc::new(TaskEntry {
             status: Mutex::new(TaskStatus::new(partition, self.broker, phase)),
             failures: Mutex::default(),
+            quota: Mutex::default(),
             inputs,
             assignment: Mutex::default(),
             results: Mutex::default(),

@@ -95,7 +95,7 @@ impl Job {
     /// Appends to the changelog as one batch, and commits the open transaction. Returns the changelog's new end offset.
     pub(super) async fn append(&mut self, records: Vec<ChangelogRecord>) -> Result<Offset, Halt> {
         let count = i64::try_from(records.len()).expect("a batch's records are bounded");
-        let (input, epochs, now) = (self.ids.input, self.input_epochs, crate::clock::now());
+        let (input, epochs, now) = (self.ids.input, self.input_epochs, client::clock::now());
         let is_large = records.len() > INLINE_RECORDS_MAX;
         let transactional_epoch = self.deployment.is_exactly_once().then(|| self.epoch());
         let encode = move || changelog::batch(input, epochs, transactional_epoch, now, &records);

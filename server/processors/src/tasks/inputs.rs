@@ -186,7 +186,7 @@ impl Job {
         readers: &[Reader],
         deadline: Option<Monotonic>,
     ) -> (usize, Result<Fetched, client::Error>) {
-        let now = crate::clock::monotonic();
+        let now = client::clock::monotonic();
         // A fetch waits whole milliseconds, and must not return before the deadline.
         let wait = deadline
             .map_or(FETCH_WAIT, |deadline| deadline.since(now) + Duration::from_micros(999))

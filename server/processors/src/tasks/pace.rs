@@ -30,7 +30,7 @@ impl Pace {
     /// `time` is `None` once the writer has no backlog.
     pub(super) fn note(&self, writer: &WriterId, time: Option<Timestamp>) {
         self.0
-            .send_modify(|times| times.note(writer, time, crate::clock::monotonic()));
+            .send_modify(|times| times.note(writer, time, client::clock::monotonic()));
     }
 
     /// Waits a little for the other writers of the topic to reach `time`.

@@ -76,7 +76,7 @@ impl Job {
         if answer.is_closed() {
             return Ok(task);
         }
-        task.set_wall_clock(crate::clock::now());
+        task.set_wall_clock(client::clock::now());
         self.on_pool(move || {
             let page = task.query(&query).map_err(|error| match error {
                 streams::QueryError::UnknownStore(_) | streams::QueryError::Cursor => {

@@ -23,12 +23,12 @@ impl Job {
     }
 
     /// How long the task must wait before it reads on.
-    pub(super) fn throttle(&mut self) -> Option<Duration> {
+    pub(super) fn throttle(&self) -> Option<Duration> {
         let delays = KINDS
             .into_iter()
             .filter_map(|kind| Some((self.budget(kind)?.delay(), kind)));
         let (delay, kind) = delays.max().filter(|(delay, _)| !delay.is_zero())?;
-        if !std::mem::replace(&mut self.has_warned_of_quota, true) {
+        if !self.entry.note_quota(kind.key()) {
             let message = format!(
                 "the quota {} of {} slows this task down",
                 kind.key(),

@@ -39,6 +39,8 @@ use crate::back_off::BackOff;
 
 /// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
 const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How often a task that lacks a right looks whether it is back.
+const RIGHTS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A command from the supervisor to a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,7 +114,6 @@ pub(super) struct Job {
     pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
-    pub(super) has_warned_of_quota: bool,
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
 }
@@ -145,7 +146,7 @@ impl Job {
                         self.log(Level::Warn, message, Vec::new());
                     }
                     self.entry.set_phase(TaskPhase::BackingOff { reason });
-                    match self.pause_for(wait).await {
+                    match self.await_retry(wait).await {
                         Ok(()) => continue,
                         Err(halt) => halt,
                     }
@@ -163,6 +164,18 @@ impl Job {
             }
             return;
         }
+    }
+
+    /// A missing right costs nothing to check, so the task need not sit out a long backoff after it has returned.
+    async fn await_retry(&mut self, wait: Duration) -> Result<(), Halt> {
+        if self.check_rights().is_ok() {
+            return self.pause_for(wait).await;
+        }
+        let end = Instant::now() + wait;
+        while self.check_rights().is_err() && Instant::now() < end {
+            self.pause_for(RIGHTS_INTERVAL).await?;
+        }
+        Ok(())
     }
 
     /// Restores the task and runs it until it is interrupted.
@@ -255,6 +268,12 @@ impl Job {
 
     /// A task uses its tables and its changelog as the node, and a fetch may have waited since before a right was removed.
     fn check_rights(&self) -> Result<(), Halt> {
+        let leased = self
+            .parts
+            .client
+            .authorizer()
+            .check_lease(&self.owner, client::clock::monotonic);
+        leased.map_err(|error| Halt::Again(error.to_string()))?;
         let allowed = crate::owner::check_rights(&self.parts.client, &self.owner, &self.name, &self.deployment);
         allowed.map_err(|error| Halt::Again(describe(&error)))
     }
@@ -393,7 +412,7 @@ impl Job {
 
     fn log_time_zone_rules(&self) {
         if let Some(WindowSpec::Calendar { .. }) = self.deployment.operation.window {
-            let (level, advice) = match Calendar::has_old_rules(crate::clock::now()) {
+            let (level, advice) = match Calendar::has_old_rules(client::clock::now()) {
                 true => (Level::Warn, ", which are over a year old; upgrade Millstream"),
                 false => (Level::Info, ""),
             };
@@ -403,8 +422,8 @@ impl Job {
     }
 
     async fn call(&self, mut task: Task, call: Call, size: &mut StepSize) -> Result<(Task, Call, Vec<Effect>), Halt> {
-        task.set_wall_clock(crate::clock::now());
-        task.set_clock(crate::clock::monotonic());
+        task.set_wall_clock(client::clock::now());
+        task.set_clock(client::clock::monotonic());
         task.set_partition_count(self.partition_count());
         self.set_writer_partitions(&mut task);
         let (before, traps) = (task.counters().processed, task.calls().traps);
@@ -565,7 +584,7 @@ impl Job {
     }
 
     pub(super) fn log(&self, level: Level, message: String, fields: Vec<(String, String)>) {
-        let now = crate::clock::now();
+        let now = client::clock::now();
         self.logs.push(now, self.partition(), level, message, fields);
     }
 }

@@ -131,7 +131,7 @@ impl Resources for TaskResources<'_> {
     }
 
     fn clock(&self) -> Option<fn() -> Timestamp> {
-        Some(crate::clock::now)
+        Some(client::clock::now)
     }
 }
 
@@ -157,7 +157,7 @@ impl Job {
 
     /// Deletes the records of a repartition topic that no restore needs. Only the run does that, so it never outlives a replay.
     pub(super) async fn trim_input(&mut self) {
-        if writers(&self.deployment).is_empty() || crate::clock::monotonic() < self.stage.trims_at {
+        if writers(&self.deployment).is_empty() || client::clock::monotonic() < self.stage.trims_at {
             return;
         }
         // The status has the position of the last commit.
@@ -180,7 +180,7 @@ impl Job {
             }
             Ok(Err(_)) | Err(_) => {}
         }
-        self.stage.trims_at = crate::clock::monotonic().plus(TRIM_INTERVAL);
+        self.stage.trims_at = client::clock::monotonic().plus(TRIM_INTERVAL);
     }
 
     /// Whether the task must wait for the other writers of its repartition topic.
@@ -188,7 +188,7 @@ impl Job {
         let Some(writer) = self.deployment.stage.as_ref().and_then(|stage| stage.writes_as) else {
             return false;
         };
-        let now = crate::clock::monotonic();
+        let now = client::clock::monotonic();
         if now >= self.stage.judges_at {
             let (deployments, output) = (&self.parts.deployments, &self.deployment.output);
             let mut processors = deployments.processors().into_iter().map(|it| it.deployed);

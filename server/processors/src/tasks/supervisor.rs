@@ -334,7 +334,6 @@ impl Supervision {
             result_bytes: wanted.identity.result_bytes,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
-            has_warned_of_quota: false,
             stage: StageRun::default(),
             upstream: UpstreamWatch::default(),
         };

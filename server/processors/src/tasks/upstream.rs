@@ -76,7 +76,7 @@ impl Job {
         if watch.chain.processors.is_empty() {
             return None;
         }
-        let now = crate::clock::monotonic();
+        let now = client::clock::monotonic();
         watch.end_round(task);
         watch.take_mark(task.time_mark(), now);
         let is_idle = task.time_mark().is_none() && task.idle_deadline().is_some_and(|at| at <= now);

@@ -18,6 +18,8 @@ pub struct ReplicaProgress {
     /// The end of the records that the replica has synced.
     pub log_end: Option<Offset>,
     pub last_fetch: Option<Monotonic>,
+    /// When the fetch before the last one arrived. The replica has still followed this leader after that time.
+    pub(super) previous_fetch: Option<Monotonic>,
     /// The last time at which the leader had no more records than the replica has now.
     pub last_caught_up: Option<Monotonic>,
     leader_end_at_last_fetch: Offset,
@@ -57,7 +59,7 @@ impl Replicas {
             progress.last_caught_up = progress.last_fetch;
         }
         progress.log_end = matched.or(progress.log_end);
-        progress.last_fetch = Some(now);
+        progress.previous_fetch = progress.last_fetch.replace(now);
         progress.leader_end_at_last_fetch = leader_end;
     }
 
@@ -68,6 +70,7 @@ impl Replicas {
         ReplicaProgress {
             log_end: Some(log.synced_offset()),
             last_fetch: Some(now),
+            previous_fetch: Some(now),
             last_caught_up: Some(now),
             leader_end_at_last_fetch: Offset::ZERO,
         }

@@ -3,7 +3,7 @@
 use protocol::{Request, Text};
 use serde_json::{Value, json};
 
-use crate::acl::{Acl, OPERATIONS, name_of};
+use crate::acl::{Acl, OPERATIONS, RESOURCE_TYPES, name_of};
 use crate::apis::{TopicNames, config_resource};
 use crate::authorizer::Resource::{self, Cluster, Group, Topic};
 
@@ -34,11 +34,12 @@ pub(crate) fn changes(request: &Request, names: TopicNames<'_>, each: &mut dyn F
                 resource_type: it.resource_type, name: it.resource_name.clone(), pattern_type: it.resource_pattern_type,
                 principal: it.principal.clone(), host: it.host.clone(), operation: it.operation, permission: it.permission_type,
             };
-            each(Cluster, acl.document());
+            each(Resource::named(acl.resource_type, &acl.name), acl.document());
         },
         // A null matches every value.
-        Request::DeleteAcls(it) => it.filters.iter().for_each(|it| each(Cluster, json!({
-            "principal": it.principal_filter.as_deref(), "operation": name_of(&OPERATIONS, it.operation), "name": it.resource_name_filter.as_deref(),
+        Request::DeleteAcls(it) => it.filters.iter().for_each(|it| each(it.resource_name_filter.as_ref().map_or(Cluster, |name| Resource::named(it.resource_type_filter, name)), json!({
+            "principal": it.principal_filter.as_deref(), "operation": name_of(&OPERATIONS, it.operation), "host": it.host_filter.as_deref(),
+            "resource_type": name_of(&RESOURCE_TYPES, it.resource_type_filter), "name": it.resource_name_filter.as_deref(),
         }))),
         Request::AlterUserScramCredentials(it) => {
             it.upsertions.iter().for_each(|it| each(Cluster, json!({"user": &*it.name, "password": "set"})));

@@ -7,11 +7,16 @@ use protocol::messages::incremental_alter_configs_request::*;
 
 use super::*;
 use crate::acl::{ALLOW, Acls, PREFIXED, TOPIC};
-use crate::{Accounts, Authorizer, Principal, StandardPolicy};
+use crate::lease::LEASE;
+use crate::{Accounts, Authorizer, Limit, Principal, StandardPolicy};
 
 /// Ada may read the topics that begin with `a`.
 fn audited(is_enforced: bool) -> (Authorizer, Arc<Audit>, CallContext) {
-    let (accounts, mut acls) = (Accounts::default(), Acls::default());
+    audited_with(Accounts::default(), is_enforced)
+}
+
+fn audited_with(accounts: Accounts, is_enforced: bool) -> (Authorizer, Arc<Audit>, CallContext) {
+    let mut acls = Acls::default();
     acls.insert(Acl {
         resource_type: TOPIC,
         name: "a".into(),
@@ -24,16 +29,12 @@ fn audited(is_enforced: bool) -> (Authorizer, Arc<Audit>, CallContext) {
     accounts.set_acls(Arc::new(acls));
     let policy = StandardPolicy {
         accounts,
-        super_users: Vec::new(),
+        super_users: vec![Principal::user("root")],
         allows_without_acls: false,
     };
     let audit = Arc::new(Audit::new(BrokerId::new(7), [0; 32], || Timestamp::from_millis(5)));
     let ada = CallContext::new(Principal::user("ada"), "10.0.0.1:1".parse().unwrap());
-    (
-        Authorizer::audited(Arc::new(policy), audit.clone(), is_enforced),
-        audit,
-        ada,
-    )
+    (Authorizer::audited(policy, audit.clone(), is_enforced), audit, ada)
 }
 
 fn fields(audit: &Audit, name: &str) -> Vec<Value> {
@@ -71,6 +72,49 @@ fn each_access_is_recorded_once_for_its_period() {
     assert_eq!(results(), ["denied"]);
     audit.forget_allowed();
     assert_eq!(results(), ["allowed"]);
+}
+
+#[test]
+fn an_allowed_access_is_remembered_only_for_its_caller_and_until_the_acls_change() {
+    let accounts = Accounts::default();
+    let (authorizer, audit, ada) = audited_with(accounts.clone(), true);
+    let may_read = |caller: &CallContext, resource| authorizer.check(caller, Operation::Read, resource).is_ok();
+    let (topic, mut token) = (Resource::Topic("a"), ada.clone());
+    assert!(may_read(&ada, topic) && !may_read(&ada, Resource::Group("a")));
+    assert!(authorizer.check(&ada, Operation::Write, topic).is_err());
+    // There are more users than slots, so some share that of Ada.
+    let other = |number: u32| CallContext::new(Principal::user(&number.to_string()), ada.address);
+    assert!(!(0..100_000).any(|number| may_read(&other(number), topic)));
+    audit.take();
+    token.token = Some(0xab);
+    assert!(may_read(&token, topic));
+    assert_eq!(fields(&audit, "token"), ["00000000000000ab"]);
+    token.limit = Some(Arc::new(Limit::new(Vec::new())));
+    for id in [Some(0xac), None] {
+        token.token = id;
+        assert!(!may_read(&token, topic));
+    }
+    assert!(may_read(&ada, topic));
+    accounts.set_acls(Arc::default());
+    assert!(!may_read(&ada, topic));
+}
+
+#[test]
+fn without_a_lease_only_super_users_are_served_unless_acls_are_not_enforced() {
+    for is_enforced in [true, false] {
+        let accounts = Accounts::default();
+        let (authorizer, _, ada) = audited_with(accounts.clone(), is_enforced);
+        let (root, start) = (
+            CallContext::new(Principal::user("root"), ada.address),
+            model::Monotonic::from_millis(0),
+        );
+        accounts.lease().renew(std::time::Duration::ZERO, start);
+        let served = |now| [&ada, &root].map(|caller| authorizer.check_lease(caller, || now).is_ok());
+        assert_eq!(
+            [served(start), served(start.plus(LEASE))],
+            [[true, true], [!is_enforced, true]]
+        );
+    }
 }
 
 #[test]

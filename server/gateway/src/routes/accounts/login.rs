@@ -7,7 +7,6 @@ use axum::http::header::{CACHE_CONTROL, LOCATION};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use client::CallContext;
-use config::security::HttpAuthentication;
 use model::Secret;
 use security::tokens::Kind;
 use serde::{Deserialize, Serialize};
@@ -80,10 +79,9 @@ pub(crate) struct CallbackParameters {
     responses((status = 200, description = "The ways to log in", body = LoginMethods))
 )]
 pub(crate) async fn methods(State(gateway): State<Gateway>) -> Json<LoginMethods> {
-    let logins = &gateway.authenticator.logins;
     Json(LoginMethods {
-        password: logins.authentication != HttpAuthentication::None,
-        single_sign_on: logins.sign_on.is_some(),
+        password: gateway.authenticator.has_logins(),
+        single_sign_on: gateway.authenticator.logins.sign_on.is_some(),
     })
 }
 

@@ -180,6 +180,16 @@ pub(crate) async fn create(
             "need an authorizer: set authorizer.class.name on every node",
         ));
     }
+    // Such a token would be refused at its first use. A pattern or `All` may be meant as an upper bound.
+    for (operation, resource) in wanted.rights.iter().flatten().filter_map(security::Right::single) {
+        if !gateway.client.authorizer().allows(&caller, operation, resource) {
+            let reason = format!(
+                "cannot have {operation:?} on {resource}, because {} lacks that right",
+                caller.principal
+            );
+            return Err(Problem::field("rights", reason));
+        }
+    }
     let (text, stored) = gateway
         .authenticator
         .make_token(&caller.principal.name, proof, wanted)

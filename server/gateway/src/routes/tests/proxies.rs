@@ -190,13 +190,18 @@ async fn a_kept_connection_closes_after_the_idle_time_or_when_its_slot_is_needed
 }
 
 #[tokio::test]
-async fn silent_connections_keep_no_client_out() {
+async fn silent_and_stalled_connections_keep_no_client_out() {
     let limits = Limits {
         header_wait_max: Duration::from_secs(3600),
-        connections_max: 1,
+        connections_max: 2,
         ..Limits::default()
     };
     let server = TestServer::open(limits).await;
-    let _silent = server.connect().await;
+    let mut others = Vec::new();
+    for start in ["", "", "GET / HTTP/1.1\r\n", "GET", "G"] {
+        let mut connection = server.connect().await;
+        connection.write_all(start.as_bytes()).await.unwrap();
+        others.push(connection);
+    }
     kept_connection(&server).await;
 }

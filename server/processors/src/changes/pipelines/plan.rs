@@ -85,9 +85,11 @@ impl<'a> Planner<'a> {
     /// With `is_replay`, the pipeline starts over even if it could keep its state.
     pub(super) async fn plan(&mut self, mut candidate: Candidate, is_replay: bool) -> Result<Change, Error> {
         let plugins: &'a Plugins = self.plugins;
+        let mut adoption = owner::Adoption::new(&plugins.client, self.caller);
         for (name, stage) in &mut candidate.compiled.stages {
-            owner::adopt(&plugins.client, self.caller, name, stage).await?;
+            adoption.add(name, stage).await;
         }
+        adoption.finish()?;
         self.check_cluster(&candidate)?;
         let current = plugins.pipeline(&candidate.name);
         let shapes = self.check_topics(&candidate, current.as_ref()).await?;
@@ -146,7 +148,7 @@ impl<'a> Planner<'a> {
             all.push(Deployed {
                 name: name.clone(),
                 deployment: Arc::new(stage.clone()),
-                since: crate::clock::now(),
+                since: client::clock::now(),
             });
         }
         check_count(all.len())?;

@@ -7,12 +7,13 @@ use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use client::Node;
+use client::http::percent_encoded;
 use model::{TopicName, TopicPartition};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
-use crate::base_url::{base_url, percent_encoded};
+use crate::base_url::base_url;
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::routes::rest_proxy::call::Call;
