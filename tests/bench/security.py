@@ -35,7 +35,7 @@ AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.Sta
 PAGE_CACHE = {"millstream.acks.durability": "replicated"}
 ROUNDS, RECORDS_PER_GIB = 3, 1 << 20
 ACLS, REQUESTS = 10_000, 5_000
-LATENCY_RATE, LATENCY_SECONDS, CONNECTION_SAMPLES = 200, 15, 1000
+LATENCY_SECONDS, LATENCY_SAMPLES, CONNECTION_SAMPLES = 20, 4000, 1000
 JSON = {"content-type": "application/json"}
 
 
@@ -183,31 +183,41 @@ def rest(directory):
             print(f"a REST write of one record with {name}: {count:,.0f} instructions, open {without:,.0f}: {count / without:.2f}× (at most 1.15×)")
 
 
-def p99_ms(producer):
+def p99_ms(request, count):
     seconds, begin = [], time.monotonic()
-
-    def delivered(error, message):
-        assert error is None, error
-        seconds.append(message.latency())
-
-    for number in range(LATENCY_RATE * LATENCY_SECONDS):
-        time.sleep(max(0, begin + number / LATENCY_RATE - time.monotonic()))
-        producer.produce("orders", bytes(100), on_delivery=delivered)
-        producer.poll(0)
-    assert producer.flush(CLIENT_SECONDS_MAX) == 0
+    request()
+    for number in range(count):
+        time.sleep(max(0, begin + number * LATENCY_SECONDS / count - time.monotonic()))
+        sent = time.monotonic()
+        request()
+        seconds.append(time.monotonic() - sent)
     return statistics.quantiles(seconds, n=100)[98] * 1000
 
 
-def p99_ms_of_new_connections(node, password):
-    seconds, login = [], {"authorization": "Basic " + base64.b64encode(f"ada:{password}".encode()).decode()}
-    for _ in range(1 + CONNECTION_SAMPLES):
-        time.sleep(LATENCY_SECONDS / CONNECTION_SAMPLES)
-        begin = time.monotonic()
-        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", node.http_port, context=crowd.TLS)) as connection:
-            connection.request("POST", "/api/v1/topics/orders/records", b'{"records": [{"value": 1}]}', JSON | login)
-            assert connection.getresponse().status == 200
-        seconds.append(time.monotonic() - begin)
-    return statistics.quantiles(seconds[1:], n=100)[98] * 1000
+def latencies(node, producer, password):
+    """The p99 of each kind of write. Each kind is measured for longer than the node keeps a connection without a login."""
+    headers, errors = JSON | {"authorization": "Basic " + base64.b64encode(f"ada:{password}".encode()).decode()}, []
+    connection = http.client.HTTPSConnection("127.0.0.1", node.http_port, context=crowd.TLS)
+
+    def produce():
+        producer.produce("orders", bytes(100), on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(CLIENT_SECONDS_MAX) == 0 and not errors.pop()
+
+    def write():
+        connection.request("POST", "/api/v1/topics/orders/records", b'{"records": [{"value": 1}]}', headers)
+        response = connection.getresponse()
+        assert response.read() and response.status == 200
+
+    def connect_and_write():
+        connection.close()
+        write()
+
+    with contextlib.closing(connection):
+        return {
+            "a producer": p99_ms(produce, LATENCY_SAMPLES),
+            "a REST client": p99_ms(write, LATENCY_SAMPLES),
+            "REST on new connections": p99_ms(connect_and_write, CONNECTION_SAMPLES),
+        }
 
 
 def crowded(directory):
@@ -217,24 +227,20 @@ def crowded(directory):
     with running(node):
         command(node.bootstrap, "topic", "create", "orders", "--partitions=1")
         login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "ada", "sasl.password": command(node.bootstrap, "user", "set", "ada")}
-        producer = Producer(client | login | {"linger.ms": 0, "acks": "all", "socket.nagle.disable": True})
+        producer = Producer(client | login | {"linger.ms": 0, "acks": "all", "socket.nagle.disable": True, "log_level": 3})
         producer.produce("orders", b"first")
         producer.flush(CLIENT_SECONDS_MAX)
         os.sync()
-
-        def latencies():
-            return p99_ms(producer), p99_ms_of_new_connections(node, login["sasl.password"])
-
-        quiet, before = latencies(), measure.resident_mebibytes(node.process_id(), "VmHWM")
+        quiet, before = latencies(node, producer, login["sasl.password"]), measure.resident_mebibytes(node.process_id(), "VmHWM")
         # The crowd stands for other machines, so it gets only the CPU time that is left over.
-        words = ["nice", "-n19", sys.executable, crowd.__file__, client["bootstrap.servers"], f"127.0.0.1:{node.http_port}"]
+        words = ["chrt", "--idle", "0", sys.executable, crowd.__file__, client["bootstrap.servers"], f"127.0.0.1:{node.http_port}"]
         with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as others:
             assert others.stdout.readline() == "open\n"
-            busy, files = latencies(), len(os.listdir(f"/proc/{node.process_id()}/fd"))
+            busy, files = latencies(node, producer, login["sasl.password"]), len(os.listdir(f"/proc/{node.process_id()}/fd"))
             print(others.communicate("")[0], end="")
         peak = measure.resident_mebibytes(node.process_id(), "VmHWM")
-        for name, alone, beside in zip(("a producer", "REST on new connections"), quiet, busy, strict=True):
-            print(f"p99 of {name}: {alone:.2f} ms alone, {beside:.2f} ms beside them: {beside / alone:.2f}× (at most 2×)")
+        for name, alone in quiet.items():
+            print(f"p99 of {name}: {alone:.2f} ms alone, {busy[name]:.2f} ms beside them: {busy[name] / alone:.2f}× (at most 2×)")
         print(f"peak memory: {before:.0f} MiB alone, {peak:.0f} MiB with them and {files:,} open files")
 
 

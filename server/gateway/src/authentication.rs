@@ -176,12 +176,21 @@ impl Authenticator {
         self.tokens.make(user, &users, wanted).await
     }
 
-    pub(crate) async fn check_password(&self, user: &str, password: &str) -> Result<Proof, Problem> {
+    pub(crate) async fn check_password(
+        &self,
+        user: &str,
+        password: &str,
+        address: SocketAddr,
+    ) -> Result<Proof, Problem> {
         let proof = match self.cluster_passwords.get() {
             Some(cluster) => Box::pin(cluster.check(user, password))
                 .await?
                 .map(Proof::ClusterPassword),
-            None => self.passwords.check(user, password).await.map(Proof::Password),
+            None => self
+                .passwords
+                .check(user, password, address.ip())
+                .await
+                .map(Proof::Password),
         };
         proof.ok_or_else(|| unauthenticated("the user name or the password is wrong"))
     }
@@ -219,7 +228,7 @@ impl Authenticator {
             .then(|| basic_credentials(rest.trim()));
         let checked = match &basic {
             Some(Some((user, password))) => {
-                let proof = self.check_password(user, password).await;
+                let proof = self.check_password(user, password, address).await;
                 proof.map(|proof| (Principal::user(user), proof))
             }
             Some(None) => Err(unauthenticated(

@@ -12,7 +12,6 @@ use config::{Address, BrokerSettings, ConnectionSettings, Endpoint, HttpListener
 use gateway::AllowedHosts;
 use network::{ConnectionLimits, Gate, Listener, ListenerLimits, ListenerMetrics, SocketOptions};
 use rustix::system::uname;
-use tokio::net::TcpListener;
 use tracing::warn;
 
 use crate::config::NodeConfig;
@@ -65,7 +64,7 @@ impl Listeners {
         let listeners = Listeners {
             broker: bind(&settings.listeners.broker, &limits, protection).await?,
             controller: bind(&settings.listeners.controller, &limits, protection).await?,
-            http: bind_http(http, || protection.gate(HTTP_LISTENER)).await?,
+            http: bind_http(http, || protection.gate(HTTP_LISTENER))?,
         };
         listeners.check_open(protection)?;
         Ok(listeners)
@@ -197,13 +196,14 @@ async fn bind(settings: &[Setting], limits: &ListenerLimits, protection: &Protec
     Ok(bound)
 }
 
-pub(crate) async fn bind_http(
+pub(crate) fn bind_http(
     settings: &[HttpListener],
     tls_gate: impl Fn() -> Arc<Gate>,
 ) -> anyhow::Result<Vec<gateway::Listener>> {
     let mut bound = Vec::new();
     for HttpListener { address, has_tls } in settings {
-        let socket = TcpListener::bind(address).await;
+        // With the standard library's short backlog, a burst of connections makes others wait for a retransmission.
+        let socket = network::listener::listen(*address, SocketOptions::default());
         bound.push(gateway::Listener {
             socket: socket.with_context(|| format!("cannot bind the HTTP listener to {address}"))?,
             gate: if *has_tls { tls_gate() } else { Arc::default() },

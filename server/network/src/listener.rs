@@ -215,7 +215,10 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 }
 
 /// Accepted sockets inherit the buffer sizes. Setting them before `listen` lets TCP choose a matching window scale.
-fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
+///
+/// # Errors
+/// If the address cannot be bound.
+pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() {
         TcpSocket::new_v4()?
     } else {

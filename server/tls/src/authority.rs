@@ -5,7 +5,7 @@ use std::time::Duration;
 use model::{Secret, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData, date_time_ymd,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, date_time_ymd,
 };
 
 use crate::store::Contents;
@@ -27,7 +27,7 @@ impl Authority {
     /// # Errors
     /// If no key can be generated.
     pub fn new(name: &str, now: Timestamp) -> Result<Self, Error> {
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         let certificate = authority_parameters(name, now).self_signed(&key).map_err(failed)?;
         Ok(Authority {
             key,
@@ -79,7 +79,7 @@ impl Authority {
         wanted.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let (key, issuer) = (
-            KeyPair::generate().map_err(failed)?,
+            KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?,
             Issuer::new(authority_parameters(&self.name, now), &self.key),
         );
         let certificate = wanted.signed_by(&key, &issuer).map_err(failed)?;

@@ -1979,7 +1979,7 @@ export interface components {
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
-             *     `unenforced_acls`, `certificate`, `processor_fault` or `worker_disconnected`.
+             *     `unenforced_acls`, `outdated_acls`, `certificate`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -8702,7 +8702,7 @@ export interface operations {
                     "application/json": components["schemas"]["Health"];
                 };
             };
-            /** @description The node is starting or stopping */
+            /** @description The node is starting or stopping, or serves only super users */
             503: {
                 headers: {
                     [name: string]: unknown;
@@ -8731,7 +8731,7 @@ export interface operations {
                     "application/json": components["schemas"]["Health"];
                 };
             };
-            /** @description The node is starting or stopping */
+            /** @description The node is starting or stopping, or serves only super users */
             503: {
                 headers: {
                     [name: string]: unknown;

@@ -60,7 +60,7 @@ async fn serve(
 ) -> anyhow::Result<()> {
     let (mut signals, id_file) = (StopSignals::install()?, IdFile::open(directory)?);
     let listeners = Listeners {
-        http: bind_http(&settings.http_listeners, || protection.gate(HTTP_LISTENER)).await?,
+        http: bind_http(&settings.http_listeners, || protection.gate(HTTP_LISTENER))?,
         ..Listeners::default()
     };
     let addresses: Result<Vec<_>, _> = listeners.http.iter().map(|it| it.socket.local_addr()).collect();

@@ -113,7 +113,9 @@ pub(crate) async fn log_in(
         .ok_or_else(|| Problem::invalid("the body must be a JSON object with the texts `username` and `password`"))?;
     let authenticator = &gateway.authenticator;
     authenticator.require_logins()?;
-    let checked = authenticator.check_password(&login.username, &login.password).await;
+    let checked = authenticator
+        .check_password(&login.username, &login.password, caller.address)
+        .await;
     let checked = authenticator
         .note(caller.address, Some(&login.username), checked)
         .await?;
