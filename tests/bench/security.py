@@ -118,7 +118,9 @@ def counted_node(directory, settings):
 
 def instructions_per_request(node, send):
     send(REQUESTS // 10)
-    return cost.instructions(node, lambda: send(REQUESTS))["million instructions"] * 1e6 / REQUESTS
+    # The median leaves out a round in which the node has also created or compacted an internal topic.
+    rounds = [cost.instructions(node, lambda: send(REQUESTS))["million instructions"] for _ in range(ROUNDS)]
+    return statistics.median(rounds) * 1e6 / REQUESTS
 
 
 def acls(directory):
@@ -227,7 +229,7 @@ def crowded(directory):
     with running(node):
         command(node.bootstrap, "topic", "create", "orders", "--partitions=1")
         login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "ada", "sasl.password": command(node.bootstrap, "user", "set", "ada")}
-        producer = Producer(client | login | {"linger.ms": 0, "acks": "all", "socket.nagle.disable": True, "log_level": 3})
+        producer = Producer(client | login | {"linger.ms": 0, "acks": "all", "socket.nagle.disable": True, "log_level": 2})
         producer.produce("orders", b"first")
         producer.flush(CLIENT_SECONDS_MAX)
         os.sync()

@@ -1,12 +1,15 @@
-"""What a node allows while it may have missed the removal of a user, an ACL or a token."""
+"""What a node allows after the removal of a user, an ACL or a token, also if it has missed that."""
 
+import contextlib
+import dataclasses
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
-from cluster import until, until_equal
-from confluent_kafka import KafkaError
+from cluster import WAIT_SECONDS, until, until_equal
+from confluent_kafka import Consumer, KafkaError, TopicPartition
 from http_logins import RECORDS, cluster_id, with_token
-from security import READS, WRITES, values
+from security import INSTANCE, READS, WRITES, values
 from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.security import KAFKA_PORT, Secured, consume, refusal
 
@@ -39,6 +42,59 @@ def other_than_controller(secured):
 
 
 @scenario
+def a_read_needs_the_right_at_its_own_address_and_until_its_end(cluster, _admin):
+    secured = Secured(cluster, 1)
+    [node] = secured.nodes
+    secured.run("topic create orders --partitions 1")
+    secured.run("topic produce orders", "first\n")
+    right = "--operation Read --topic orders --host 127.0.0.2"
+    ada = secured.add_user("ada", right, "--operation Read --group billing")
+    bob = secured.add_user("bob", READS)
+    here, elsewhere = (dataclasses.replace(node.https(ada), source=(host, 0)) for host in ("127.0.0.2", "127.0.0.3"))
+    instance = "/consumers/billing/instances/clerk"
+    here.api("POST", "/consumers/billing", INSTANCE)
+    here.api("POST", f"{instance}/subscription", {"topics": ["orders"]})
+    until(lambda: here.api("GET", f"{instance}/records"), "a record is read")
+    secured.run("topic produce orders", "second\n")
+    until_equal(403, lambda: elsewhere.status("GET", f"{instance}/records"), "the status of the consumer's read from another address")
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(here.request, "GET", f"{RECORDS}?from=latest&wait=20000")
+        fetching = pool.submit(fetch_from, secured.client(bob), 2)
+        time.sleep(1.5)
+        secured.run(f"acl remove ada {right}")
+        secured.run(f"acl remove bob {READS}")
+        secured.run("topic produce orders", "third\n")
+        equal(403, waiting.result()[0], "the status of a read that has waited")
+        equal("TOPIC_AUTHORIZATION_FAILED", fetching.result(), "the outcome of a fetch that has waited")
+
+
+def fetch_from(config, offset):
+    settings = {"group.id": "billing", "enable.auto.commit": False, "fetch.wait.max.ms": 20_000}
+    with contextlib.closing(Consumer(config | settings)) as consumer:
+        consumer.assign([TopicPartition("orders", 0, offset)])
+        [message] = consumer.consume(1, WAIT_SECONDS)
+        return message.error().name() if message.error() else message.value()
+
+
+@scenario
+def statistics_omit_what_the_caller_may_not_describe(cluster, _admin):
+    secured = Secured(cluster, 1)
+    [node] = secured.nodes
+    root = node.https(secured.admin)
+    for topic in ("orders", "salaries"):
+        secured.run(f"topic create {topic} --partitions 1")
+        secured.run(f"topic produce {topic}", "first\n")
+    poll = {"topics": ["orders", "salaries"], "value_format": "text"}
+    until(lambda: root.api("POST", "groups/billing/consumers/clerk/poll", poll)["records"], "a record is polled")
+    api = node.https(secured.add_user("ada", "--operation Describe --topic orders --group billing"))
+    until_equal(2, lambda: len(root.api("GET", "stats/groups/billing?fresh=true")["partitions"]), "the number of partitions")
+    shown = api.api("GET", "stats/groups/billing")
+    equal([["orders"]] * 2, [shown["group"]["topics"], [it["topic"] for it in shown["partitions"]]], "the topics")
+    equal([], api.api("GET", "stats/groups?search=salaries")["groups"], "the groups that a hidden topic's name finds")
+    equal([None], [it["retention_ms"] for it in api.api("GET", "stats/topics")["topics"]], "the retention")
+
+
+@scenario
 def a_node_that_is_cut_off_serves_only_super_users(cluster, _admin):
     secured = Secured(cluster, 3)
     node, controller = other_than_controller(secured)
@@ -57,7 +113,7 @@ def a_node_that_is_cut_off_serves_only_super_users(cluster, _admin):
         status, text = node.https(login).request("GET", f"{RECORDS}?from=earliest")
         equal([503, "outdated_acls"], [status, json.loads(text)["code"]], "the answer to a read")
     refusal(secured.client(ada) | {"bootstrap.servers": f"{node.host}:{KAFKA_PORT}"}, [KafkaError._ALL_BROKERS_DOWN])
-    contains(node.log(), "cut off from the controllers")
+    contains(node.log(), "cannot follow the controllers")
     equal(503, node.https().status("GET", "/health/ready"), "the status of the readiness")
     root = node.https(secured.admin)
     equal(["first"], values(root, "orders"), "the records that a super user reads")

@@ -4,6 +4,7 @@
 //! results. It reaches the controller only through [`ControllerChannel`] and learns about the cluster only from
 //! metadata images.
 
+mod acl_lease;
 mod assignments;
 mod background;
 mod budget;
@@ -26,7 +27,6 @@ mod housekeeping;
 mod in_sync_changes;
 mod internal_topics;
 mod leader_hints;
-mod lease;
 mod lifecycle;
 mod metadata_listener;
 mod mover;

@@ -200,6 +200,15 @@ impl Broker {
         self.clock.monotonic() < **self.lease_end.load()
     }
 
+    /// The time since it sent the last heartbeat that the controller has accepted.
+    pub(crate) fn unheard_for(&self) -> std::time::Duration {
+        let session_timeout = self.settings().heartbeat.session_timeout;
+        self.clock
+            .monotonic()
+            .plus(session_timeout)
+            .since(**self.lease_end.load())
+    }
+
     /// Records that the controller has accepted a heartbeat sent at `sent_at`, and so keeps this broker's session.
     pub(crate) fn renew_lease(&self, sent_at: Monotonic) {
         self.lease_end

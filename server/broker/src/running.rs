@@ -83,7 +83,7 @@ pub async fn start(
         workers.assignments.clone(),
     ));
     tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
-    tasks.spawn(crate::lease::keep_lease(broker.clone()));
+    tasks.spawn(crate::acl_lease::keep_lease(broker.clone()));
     tasks.spawn(abort_forgotten_transactions(workers.clone()));
     housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
     workers.cleaner.start();

@@ -246,7 +246,7 @@ async fn admit(stream: TcpStream, seat: Seat, gate: Arc<Gate>, front: Arc<Front>
     let _ = stream.set_nodelay(true);
     let opened = tokio::select! {
         biased;
-        opened = timeout(front.limits().header_wait_max, gate.open(stream)) => opened,
+        opened = timeout(front.limits().header_wait_max, gate.open(stream, &seat)) => opened,
         () = stopped(&mut stop) => return,
     };
     let (mut stream, certified) = match opened {

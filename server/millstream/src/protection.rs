@@ -28,8 +28,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 const HOUR_MS: i64 = 3_600_000;
 const ACLS_REMEDY: &str = "Set authorizer.class.name and super.users on that broker as on the others, and restart it. If the \
     cluster is meant to be open, delete the ACLs while its nodes have an authorizer.";
-const LEASE_REMEDY: &str = "Restore its connection to the controllers, or start a majority of the brokers. It then serves all \
-    users again by itself.";
+const LEASE_REMEDY: &str = "Check its connection to the controllers and the free space for its metadata log. Without a quorum, \
+    start a majority of the brokers. It then serves all users again by itself.";
 const CERTIFICATE_REMEDY: &str = "Replace the store's file with a valid one. The node loads it within 10 seconds. Do this \
     before the node restarts.";
 
@@ -160,7 +160,7 @@ impl Protection {
             .is_some_and(|it| it.has_ended(client::clock::monotonic()))
         {
             let detail = format!(
-                "Broker {broker} is cut off from the controllers, so its users and ACLs may be out of date. It serves only super users."
+                "Broker {broker} cannot follow the controllers, so its users and ACLs may be out of date. It serves only super users."
             );
             faults.push(fault(FaultKind::OutdatedAcls, detail, LEASE_REMEDY));
         }

@@ -144,7 +144,7 @@ impl<N: Dispatch> Connection<N> {
         node: Arc<N>,
         listener: &ListenerMetrics,
         gate: Arc<Gate>,
-        (stream, client_address): (TcpStream, SocketAddr),
+        (stream, client_address, seat): (TcpStream, SocketAddr, &Seat),
         limits: ConnectionLimits,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Option<Self> {
@@ -161,7 +161,7 @@ impl<N: Dispatch> Connection<N> {
         }
         let opened = tokio::select! {
             biased;
-            opened = timeout(limits.first_request_wait_max, gate.open(stream)) => opened.ok()?,
+            opened = timeout(limits.first_request_wait_max, gate.open(stream, seat)) => opened.ok()?,
             () = &mut stop => return None,
         };
         let (socket, certified) = match opened {

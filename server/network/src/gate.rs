@@ -13,6 +13,8 @@ use security::{Accounts, Authorizer, Interface, Principal, PrincipalRules};
 use tls::{Socket, Tls};
 use tokio::net::TcpStream;
 
+use crate::lobby::Seat;
+use crate::spare_time;
 use crate::token_verifier::TokenVerifier;
 
 /// The first byte of a TLS connection. That of a Kafka request is at most 6, and that of an HTTP request a letter.
@@ -75,7 +77,7 @@ impl Gate {
     ///
     /// # Errors
     /// If the client must not be served.
-    pub async fn open(&self, stream: TcpStream) -> Result<(Socket, Option<Principal>), Refusal> {
+    pub async fn open(&self, stream: TcpStream, seat: &Seat) -> Result<(Socket, Option<Principal>), Refusal> {
         let Some(tls) = &self.tls else {
             return Ok((Socket::plain(stream), None));
         };
@@ -85,8 +87,15 @@ impl Gate {
             Ok(_) if first != [TLS_HANDSHAKE] => return Err(Refusal::Plaintext(stream)),
             Ok(_) => {}
         }
+        let tls = tls.clone();
         // Boxed, because every connection would otherwise carry this large future.
-        let socket = Box::pin(tls.accept(stream)).await.map_err(Refusal::Handshake)?;
+        let handshake = Box::pin(async move { tls.accept(stream).await });
+        // A handshake can take milliseconds of CPU time, and requests must not queue behind thousands of them.
+        let accepted = match seat.is_in_crowd() {
+            true => spare_time::run(handshake).await.ok_or(Refusal::Closed)?,
+            false => handshake.await,
+        };
+        let socket = accepted.map_err(Refusal::Handshake)?;
         let Some((subject, rules)) = socket.peer_subject().zip(self.principal_rules.as_ref()) else {
             return Ok((socket, None));
         };

@@ -20,6 +20,7 @@ pub mod peer;
 mod pool;
 mod process_watch;
 pub mod quotas;
+pub mod spare_time;
 mod token_verifier;
 
 pub use admission::{Admission, ConnectionQuotas};

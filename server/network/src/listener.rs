@@ -189,7 +189,7 @@ async fn accept<N: Dispatch>(
                     let stop = async move { stopped(&mut stop).await };
                     let (node, metrics, gate, limits) = (node.clone(), metrics.clone(), gate.clone(), limits.clone());
                     lobby.spawn(&mut connections, |seat| async move {
-                        if let Some(connection) = Connection::open(node, &metrics, gate, (stream, client), limits, stop).await {
+                        if let Some(connection) = Connection::open(node, &metrics, gate, (stream, client, &seat), limits, stop).await {
                             connection.run(seat).await;
                         }
                         drop(permit);

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::task::{AbortHandle, JoinSet};
 
 const SEATS_MAX: usize = 16_384;
+const CROWD_MIN: usize = 256;
 
 /// The tasks, oldest first. The handle is `None` while its task is spawned.
 type Seats = Mutex<BTreeMap<u64, Option<AbortHandle>>>;
@@ -45,6 +46,12 @@ impl Lobby {
         let oldest = (seats.len() > self.seats_max).then(|| seats.pop_first()?.1);
         drop(seats);
         oldest.flatten().inspect(|it| it.abort());
+    }
+}
+
+impl Seat {
+    pub(crate) fn is_in_crowd(&self) -> bool {
+        lock(&self.0).len() >= CROWD_MIN
     }
 }
 

@@ -276,6 +276,18 @@ impl Authorizer {
         {
             return Ok(());
         }
+        if self.decide(caller, operation, resource)?
+            && let Some((allowed, access)) = recent
+        {
+            allowed.insert(&access);
+        }
+        Ok(())
+    }
+
+    /// `Ok(false)` if only the audit mode allows the access.
+    #[inline(never)] // Otherwise a remembered access pays for this large frame.
+    fn decide(&self, caller: &CallContext, operation: Operation, resource: Resource<'_>) -> Result<bool, Denial> {
+        let audited = self.audited.as_deref().filter(|_| !caller.is_node);
         let is_granted = self.grants(caller, operation, resource);
         let is_beyond_limit = !is_granted && !is_within_limit(caller, operation, resource);
         let is_enforced = !self.only_audits || is_beyond_limit;
@@ -286,11 +298,8 @@ impl Authorizer {
             };
             audit.access(caller, (operation, resource), (is_granted, is_enforced), explain);
         }
-        if let Some((allowed, access)) = recent.filter(|_| is_granted) {
-            allowed.insert(&access);
-        }
         if is_granted || !is_enforced {
-            return Ok(());
+            return Ok(is_granted);
         }
         let code = match resource {
             Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,

@@ -20,7 +20,7 @@ pub struct Lease {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "this node is cut off from the controllers, so its users and ACLs may be out of date; it serves only super users, and takes no \
+    "this node cannot follow the controllers, so its users and ACLs may be out of date; it serves only super users, and takes no \
      API token or session"
 )]
 pub struct Outdated;

@@ -69,7 +69,10 @@ impl<'a> Access<'a> {
         let mix = |hash: u64, word: u64| (hash.rotate_left(23) ^ word).wrapping_mul(MULTIPLIER);
         let text = |hash: u64, text: &str| {
             let (words, rest) = text.as_bytes().as_chunks();
-            let last = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+            let last = match text.as_bytes().last_chunk() {
+                Some(word) => u64::from_le_bytes(*word),
+                None => rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)),
+            };
             mix(words.iter().map(|it| u64::from_le_bytes(*it)).fold(hash, mix), last)
         };
         let address = match self.facts.address {

@@ -154,10 +154,8 @@ pub fn hash_of(secret: &str) -> String {
 
 #[must_use]
 pub fn hexadecimal(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    text.extend(digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
-    text
+    let digits = |byte: &u8| [byte >> 4, byte & 15].map(|digit| b"0123456789abcdef"[usize::from(digit)]);
+    String::from_utf8(Vec::from_iter(bytes.iter().map(digits)).into_flattened()).expect("digits are ASCII")
 }
 
 /// Numbers that change with the user's passwords.

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, NamedGroup, ServerConfig};
+use rustls::{ClientConfig, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -191,10 +191,6 @@ fn provider(names: &[String]) -> CryptoProvider {
         reason = "ring has no post-quantum key exchange, but the other provider adds minutes to the build"
     )]
     let mut provider = rustls::crypto::ring::default_provider();
-    // P-384 takes thirty times as long as the others.
-    provider
-        .kx_groups
-        .sort_by_key(|group| group.name() == NamedGroup::secp384r1);
     provider.cipher_suites.retain(|suite| {
         let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
         names.is_empty() || names.contains(&name)

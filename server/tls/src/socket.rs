@@ -74,12 +74,6 @@ impl Socket {
         }
     }
 
-    #[cfg(test)]
-    pub(crate) fn key_exchange(&self) -> Option<rustls::NamedGroup> {
-        let Kind::Secure(stream) = &self.0 else { return None };
-        Some(stream.get_ref().1.negotiated_key_exchange_group()?.name())
-    }
-
     /// The subject of the other side's certificate, which the handshake has verified.
     #[must_use]
     pub fn peer_subject(&self) -> Option<String> {

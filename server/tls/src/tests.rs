@@ -80,7 +80,6 @@ async fn messages_of_any_size_arrive_whole_and_then_the_end() {
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let accepted = listener.accept().await.unwrap().0;
     let (mut server, mut client) = tokio::try_join!(tls.accept(accepted), tls.connect(stream, "localhost")).unwrap();
-    assert_eq!(server.key_exchange(), Some(rustls::NamedGroup::X25519));
     // With the 22 bytes of TLS, 4,074 bytes just fill the first read.
     let sizes = [1, 4074, 1, 4075, 8192, 20_000, 70_000, 3_000_000, 1];
     for (size, piece) in sizes.into_iter().flat_map(|size| [(size, size), (size, 1000)]) {

@@ -50,12 +50,13 @@ class Https:
     port: int
     context: ssl.SSLContext
     headers: dict
+    source: tuple | None = None
 
     @contextlib.contextmanager
     def open(self, method, path, body=None, headers=None):
         kind = "application/wasm" if isinstance(body, bytes) else "application/json"
         body = json.dumps(body) if isinstance(body, dict) else body
-        connection = http.client.HTTPSConnection(self.host, self.port, timeout=WAIT_SECONDS, context=self.context)
+        connection = http.client.HTTPSConnection(self.host, self.port, timeout=WAIT_SECONDS, context=self.context, source_address=self.source)
         with contextlib.closing(connection):
             headers = {"content-type": kind, **self.headers, **(headers or {})}
             connection.request(method, path if path.startswith("/") else f"/api/v1/{path}", body, headers)

@@ -27,6 +27,7 @@ use protocol::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 use replication::FollowerIdentity;
+use security::{Authorizer, CallContext, Operation, Resource};
 use storage::Wait;
 use tokio::time::Instant;
 
@@ -112,7 +113,7 @@ async fn answer(
     let wait_max = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let fetch = Arc::new(Fetch::new(broker, context, replica_id, request));
     let bytes_min = bytes_min.min(fetch.bytes_max);
-    let deadline = Instant::now() + wait_max;
+    let (deadline, mut has_waited) = (Instant::now() + wait_max, false);
     loop {
         // Created before the read, so that records appended between the read and the wait are not missed.
         let wait = FetchWait::new(fetch.partitions(), fetch.reader.isolation);
@@ -125,11 +126,17 @@ async fn answer(
             if found.refused {
                 leader_hints::add_to_fetch(broker, context, &mut found.response);
             }
+            // The client's next request then gets the denial.
+            if has_waited && found.bytes > 0 && !fetch.is_still_allowed(broker.authorizer(), &context.caller) {
+                let partitions = found.response.responses.iter_mut().flat_map(|it| &mut it.partitions);
+                partitions.for_each(|it| it.records = Some(bytes::Bytes::new()));
+            }
             fetch.count(&found.response);
             return Ok(found.response);
         }
         // At the deadline, the next read returns whatever is available.
         wait.until_grown(bytes_min - found.bytes, deadline).await;
+        has_waited = true;
     }
 }
 
@@ -190,6 +197,17 @@ impl Fetch {
             .iter()
             .flat_map(|(_, wanted)| wanted)
             .filter_map(|wanted| wanted.partition.as_ref().ok())
+    }
+
+    /// The client chooses how long a fetch waits, and its right can end meanwhile.
+    fn is_still_allowed(&self, authorizer: &Authorizer, caller: &CallContext) -> bool {
+        let may_read = |(_, wanted): &(FetchTopic, Vec<Wanted>)| {
+            let partition = wanted.iter().find_map(|it| it.partition.as_ref().ok());
+            partition.is_none_or(|it| authorizer.allows(caller, Operation::Read, Resource::Topic(it.topic().as_str())))
+        };
+        authorizer.allows_all(caller)
+            || (authorizer.check_lease(caller, network::lease::monotonic).is_ok() && self.topics.iter().all(may_read))
+            || authorizer.allows(caller, Operation::ClusterAction, Resource::Cluster)
     }
 
     /// Adds the response of the latest read to the metrics of its topics.

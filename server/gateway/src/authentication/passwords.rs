@@ -6,9 +6,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use network::spare_time;
 use security::Accounts;
 use security::scram::{Algorithm, Credential, is_equal};
 use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 /// With a password of usual length, it fills only one block of SHA-256.
@@ -16,7 +18,7 @@ const SALT_BYTES: usize = 16;
 const REMEMBERED_MAX: usize = 10_000;
 /// Wrong passwords can keep this many threads busy.
 const HASHING_MAX: usize = 1;
-/// After this many wrong passwords, an address gets one hash per `FAILURE_INTERVAL`. It then delays neither other addresses' logins
+/// After this many wrong passwords, an address gets one hash per `FAILURE_INTERVAL`, in spare time. It then delays neither other addresses' logins
 /// nor the node's clients.
 const FREE_FAILURES: u32 = 20;
 const FAILURE_INTERVAL: Duration = Duration::from_millis(500);
@@ -63,16 +65,17 @@ impl Passwords {
         if !wait.is_zero() {
             sleep(wait).await;
         }
-        let permit = self.hashing.clone().acquire_owned().await.ok()?;
         // It counts as wrong at first, because the caller may not wait for the answer.
         *clear_at = Instant::now().max(*clear_at) + FAILURE_INTERVAL;
         let (users, password) = (self.accounts.users(), password.to_owned());
         let candidates = Algorithm::ALL.map(|it| users.credential_or_decoy(user, it));
-        let hashed = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            candidates.into_iter().find(|it| it.matches(password.as_bytes()))
-        });
-        let credential = hashed.await.ok()??;
+        let find = move || candidates.into_iter().find(|it| it.matches(password.as_bytes()));
+        let credential = if wait.is_zero() {
+            let permit = self.hashing.clone().acquire_owned().await.ok()?;
+            spawn_blocking(move || (find(), permit).0).await.ok()??
+        } else {
+            spare_time::run(async move { find() }).await??
+        };
         *clear_at -= FAILURE_INTERVAL;
         let mut remembered = self.remembered();
         if remembered.len() >= REMEMBERED_MAX {

@@ -28,6 +28,8 @@ use crate::problem::Problem;
 
 /// It lets scanners for leaked secrets find a token.
 pub(super) const PREFIX: &str = "mst_";
+/// In hexadecimal, they fill only one block of SHA-256.
+const SECRET_BYTES: usize = 24;
 /// Longer than the election of a leader.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 const READ_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -164,7 +166,7 @@ impl TokenStore {
 
     /// Returns the token's text, which nothing stores.
     pub(super) async fn make(&self, user: &str, users: &Users, wanted: NewToken) -> Result<(Secret, Stored), Problem> {
-        let (secret, created_at_ms) = (hexadecimal(&tls::random()), now().millis());
+        let (secret, created_at_ms) = (hexadecimal(&tls::random()[..SECRET_BYTES]), now().millis());
         let stored = Stored {
             kind: wanted.kind,
             hash: hash_of(&secret),

@@ -39,6 +39,8 @@ use crate::receipt::Receipt;
 
 /// How often a silent event stream checks its caller.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A body that comes with its head needs no second check.
+const SAME_MOMENT: Duration = Duration::from_millis(5);
 /// They work without a lease, so that monitoring can show that fault.
 const MONITORING_PATHS: [&str; 3] = ["/metrics", "/api/v1/cluster/health", "/api/v1/cluster/status"];
 
@@ -221,9 +223,12 @@ impl Pass {
 
     /// Breaks off an upload or a download when the caller's right or login ends.
     fn guard_pieces(self: Arc<Self>, gateway: Gateway, body: Body) -> Body {
-        Body::from_stream(body.into_data_stream().map(move |piece| match self.check(&gateway) {
-            Ok(()) => piece,
-            Err(problem) => Err(axum::Error::new(problem.detail().to_owned())),
+        Body::from_stream(body.into_data_stream().map(move |piece| {
+            if self.issued_at.elapsed() >= SAME_MOMENT {
+                let checked = self.check(&gateway);
+                checked.map_err(|problem| axum::Error::new(problem.detail().to_owned()))?;
+            }
+            piece
         }))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::State;
-use model::{BrokerId, Gather};
+use model::{BrokerId, Gather, TopicName};
 use monitor::stats::Stats;
 use monitor::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
@@ -194,6 +194,7 @@ pub(crate) async fn list(
     let stats = gateway.monitor.stats(wanted.fresh).await?;
     let groups = stats.groups.by_name.iter();
     let visible = Vec::from_iter(groups.filter(|(name, _)| gateway.allows(&context, Rule::Group(Describe), name)));
+    let shows = |topic: &TopicName| gateway.allows(&context, Rule::Topic(Describe), topic.as_str());
     let shown = |show: Show| {
         visible
             .iter()
@@ -202,7 +203,12 @@ pub(crate) async fn list(
     };
     let rows: Vec<_> = shown(show)
         .filter(|(name, group)| {
-            listing.matches(name) || group.current.topics.iter().any(|it| listing.matches(it.as_str()))
+            listing.matches(name)
+                || group
+                    .current
+                    .topics
+                    .iter()
+                    .any(|it| listing.matches(it.as_str()) && shows(it))
         })
         .map(|(name, group)| (sort.key(name, &group.current), (name, group)))
         .collect();
@@ -213,7 +219,7 @@ pub(crate) async fn list(
         matched: rows.len(),
         groups: listing
             .page(rows)
-            .map(|(name, group)| GroupStats::new(name, group, spark_axis))
+            .map(|(name, group)| GroupStats::new(name, group, spark_axis, &shows))
             .collect(),
         totals: GroupTotals { groups, behind, empty },
         spark_axis,
@@ -245,14 +251,16 @@ pub(crate) async fn describe(
     };
     let axis = stats.axis(COARSE, wanted.range.unwrap_or_default(), HistoryRange::ThreeHours);
     let description = group.current.description.as_ref();
+    let shows = |topic: &TopicName| gateway.allows(&context, Rule::Topic(Describe), topic.as_str());
     let mut partitions = partitions(&stats, &group.current);
+    partitions.retain(|it| gateway.allows(&context, Rule::Topic(Describe), &it.topic));
     for open in partitions.iter_mut().filter_map(|it| it.held_back_by.as_mut()) {
         open.transactional_id
             .take_if(|id| !gateway.allows(&context, Rule::Transaction(Describe), id));
     }
     Ok(Json(GroupHistory {
         sampled_at: stats.sampled_at,
-        group: GroupStats::new(id.as_str(), group, axis),
+        group: GroupStats::new(id.as_str(), group, axis, &shows),
         assignor: description.map(|it| it.assignor.clone()).unwrap_or_default(),
         coordinator: description.and_then(|it| it.coordinator).map(BrokerId::get),
         members: description.map(members).unwrap_or_default(),
@@ -318,21 +326,17 @@ impl Sort {
 }
 
 impl GroupStats {
-    fn new(name: &str, group: &Group, axis: TimeAxis) -> Self {
+    fn new(name: &str, group: &Group, axis: TimeAxis, shows: &dyn Fn(&TopicName) -> bool) -> Self {
         let current = &group.current;
+        let topics = Vec::from_iter(current.topics.iter().filter(|it| shows(it)));
         GroupStats {
             group: name.to_owned(),
             state: current.state().to_owned(),
             members: current.members(),
             members_before: group.shrinkage.map(|it| it.members_before),
             members_left_at: group.shrinkage.map(|it| it.time),
-            topics: current
-                .topics
-                .iter()
-                .take(TOPICS_NAMED_MAX)
-                .map(ToString::to_string)
-                .collect(),
-            topic_count: current.topics.len(),
+            topics: topics.iter().take(TOPICS_NAMED_MAX).map(ToString::to_string).collect(),
+            topic_count: topics.len(),
             lag: current.lag,
             lag_range: current.lag_range(),
             lag_ms: current.lag_ms,

@@ -73,7 +73,12 @@ pub(crate) async fn list(
             .by_name
             .get(deployed.name.as_str())
             .unwrap_or(&unsampled);
-        let output = stats.topics.by_name.get(deployed.deployment.output.as_str());
+        let output = deployed.deployment.output.as_str();
+        let output = stats
+            .topics
+            .by_name
+            .get(output)
+            .filter(|_| gateway.allows(&context, Rule::Topic(Describe), output));
         let (rejected, late) = (total(&status, |task| task.rejected), total(&status, |task| task.late));
         ProcessorStats {
             processor: Processor::show(&gateway, &context, &deployed.name, &deployed.deployment),

@@ -5,7 +5,7 @@ use axum::extract::State;
 use monitor::stats::meter::DAY_MS;
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
 use monitor::stats::topics::Topic;
-use security::Operation::Describe;
+use security::Operation::{Describe, DescribeConfigs};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -180,7 +180,14 @@ pub(crate) async fn list(
         matched: rows.len(),
         topics: listing
             .page(rows)
-            .map(|(name, topic)| TopicStats::new(name, topic, spark_axis))
+            .map(|(name, topic)| {
+                TopicStats::new(
+                    name,
+                    topic,
+                    spark_axis,
+                    gateway.allows(&context, Rule::Topic(DescribeConfigs), name),
+                )
+            })
             .collect(),
         totals,
         spark_axis,
@@ -208,7 +215,12 @@ pub(crate) async fn describe(
             let axis = stats.axis(COARSE, wanted.range.unwrap_or_default(), HistoryRange::Day);
             return Ok(Json(TopicHistory {
                 sampled_at: stats.sampled_at,
-                topic: TopicStats::new(name.as_str(), topic, axis),
+                topic: TopicStats::new(
+                    name.as_str(),
+                    topic,
+                    axis,
+                    gateway.allows(&context, Rule::Topic(DescribeConfigs), name.as_str()),
+                ),
                 axis,
                 rate_in: topic.in_history.points(axis),
                 rate_out: topic.out_history.points(axis),
@@ -268,8 +280,9 @@ impl TopicTotals {
 }
 
 impl TopicStats {
-    fn new(name: &str, topic: &Topic, axis: TimeAxis) -> Self {
+    fn new(name: &str, topic: &Topic, axis: TimeAxis, shows_configs: bool) -> Self {
         let current = &topic.current;
+        let retention = shows_configs.then_some(&current.retention);
         TopicStats {
             name: name.to_owned(),
             id: topic.id.clone(),
@@ -283,9 +296,9 @@ impl TopicStats {
             disk_bytes: current.disk_bytes,
             rate_in: topic.rate_in.rate(),
             rate_out: topic.rate_out.rate(),
-            cleanup_policy: current.retention.cleanup_policy.clone(),
-            retention_ms: current.retention.ms,
-            retention_bytes: current.retention.bytes,
+            cleanup_policy: retention.and_then(|it| it.cleanup_policy.clone()),
+            retention_ms: retention.and_then(|it| it.ms),
+            retention_bytes: retention.and_then(|it| it.bytes),
             last_write: topic.last_write,
             groups: current.groups,
             processors: current.processors,

@@ -1,7 +1,7 @@
 //! Renews the broker's [`Lease`] while no controller answers, so that a lost quorum does not stop the clients.
 //!
 //! Working controllers fence a broker that they do not hear from, and the other brokers then stop listing it. So if a majority of
-//! the brokers still lists this one, they are as far from the controllers as it is, and no broker can change users or ACLs.
+//! the brokers still lists this one, they are as far from the controllers as it is, and none of them can change users or ACLs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,7 @@ use crate::peers::Peers;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
+const HEARTBEAT_DELAY_MAX: Duration = Duration::from_millis(500);
 /// The brokers are asked when the lease has less time left.
 const MARGIN: Duration = Duration::from_secs(3);
 
@@ -32,7 +33,9 @@ pub(crate) async fn keep_lease(broker: Arc<Broker>) {
     let (peers, mut had_ended) = (Peers::new(broker.clone(), "lease"), false);
     loop {
         sleep(CHECK_INTERVAL).await;
-        if lease.has_ended(monotonic().plus(MARGIN)) {
+        // A broker that the controller hears is not fenced, however far behind it is, for example with a full disk.
+        let is_unheard = broker.unheard_for() > broker.settings().heartbeat.interval + HEARTBEAT_DELAY_MAX;
+        if is_unheard && lease.has_ended(monotonic().plus(MARGIN)) {
             ask_brokers(&broker, &peers, lease).await;
         }
         let has_ended = lease.has_ended(monotonic());
