@@ -184,6 +184,23 @@ def scrubber_on_a_leader_repairs_damaged_batches(cluster, admin):
 
 
 @scenario
+def scrubber_finishes_its_round_beside_a_producer(cluster, admin):
+    [node] = cluster.form(combined=1)
+    topic = admin.create("busy", [1])
+    topic.write("x" * 600_000)
+    node.stop()
+    node.settings |= {"millstream.log.scrub.bytes.per.second": 500_000, "log.initial.task.delay.ms": 0}
+    node.start()
+    topic.expect(leader=node.id)
+
+    def write_and_look():
+        topic.write("more")
+        return "scrub_rounds_total 1" in node.request("GET", "/metrics")[1]
+
+    until(write_and_look, "a round ends")
+
+
+@scenario
 def replicas_with_different_damage_repair_each_other(cluster, admin):
     topic = replicated_topic(cluster, admin)
     damaged = dict(zip(cluster.brokers, ([1, 4], [4, 7], [7, 1])))

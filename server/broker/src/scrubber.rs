@@ -106,8 +106,11 @@ impl Scrubber {
 fn round(scrubber: &Scrubber, rate: u64) -> bool {
     let (mut unpaid, mut has_read) = (0, false);
     for partition in scrubber.broker.partitions().all() {
-        let mut from = Offset::ZERO;
-        while let Some(next) = step(scrubber, &partition, from, rate, &mut unpaid) {
+        // Later records wait for the next round. Otherwise a busy partition's last segment would be read again and again.
+        let (mut from, end) = (Offset::ZERO, partition.log_end_offset());
+        while from < end
+            && let Some(next) = step(scrubber, &partition, from, rate, &mut unpaid)
+        {
             from = next;
             has_read = true;
         }

@@ -85,9 +85,10 @@ mod tests {
         #[test]
         fn the_part_of_the_last_record_is_known_however_the_bytes_are_cut(
             lengths in prop::collection::vec(prop_oneof![0..3_u16, 250..600_u16], 1..6),
+            start in any::<[u8; 3]>(),
             piece in 1..700_usize,
         ) {
-            let record = |length: &u16| [&[23, 3, 3][..], &length.to_be_bytes(), &vec![7; usize::from(*length)]].concat();
+            let record = |length: &u16| [&start[..], &length.to_be_bytes(), &vec![start[0]; usize::from(*length)]].concat();
             let records = Vec::from_iter(lengths.iter().map(record));
             let parts = Vec::from_iter(records.iter().flat_map(|it| (1..it.len()).chain([0])));
             let (mut low_water, mut passed) = (LowWater::default(), 0);
