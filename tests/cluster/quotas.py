@@ -83,6 +83,10 @@ def http_and_processors_count_for_their_user_at_the_node_that_they_enter(cluster
     assert length("copies") <= count, "the task has read on"
     secured.run("quota remove --user bob --client-id processor:copy")
     until_equal(count + len(BATCH["records"]), lambda: length("copies"), "the number of copies")
+    secured.run("quota set --user bob --client-id processor:all producer_byte_rate=10")
+    secured.settle()
+    secured.nodes[0].https(bob).api("PUT", "pipelines/all", {"from": "orders", "steps": [{"filter": "true"}], "to": "filtered"})
+    until(lambda: root.request("GET", "pipelines/all/status")[1], "the pipeline warns", lambda it: '"throttled"' in it)
 
 
 @scenario

@@ -68,6 +68,21 @@ def a_read_needs_the_right_at_its_own_address_and_until_its_end(cluster, _admin)
         equal("TOPIC_AUTHORIZATION_FAILED", fetching.result(), "the outcome of a fetch that has waited")
 
 
+@scenario
+def an_upload_that_loses_its_right_gets_that_error(cluster, _admin):
+    secured = Secured(cluster, 1)
+    secured.run("topic create orders --partitions 1")
+    api, body = secured.nodes[0].https(secured.add_user("ada", WRITES)), b'{"records": [{"value": 1}]}'
+    api.api("POST", RECORDS, json.loads(body))
+
+    def pieces():
+        yield body[:5]
+        secured.run(f"acl remove ada {WRITES}")
+        yield body[5:]
+
+    equal(403, api.status("POST", RECORDS, pieces(), {"content-length": str(len(body))}), "the status")
+
+
 def fetch_from(config, offset):
     settings = {"group.id": "billing", "enable.auto.commit": False, "fetch.wait.max.ms": 20_000}
     with contextlib.closing(Consumer(config | settings)) as consumer:

@@ -110,12 +110,12 @@ pub(crate) async fn run(cluster: &ClusterArgs, TokenArgs { api, verb }: TokenArg
     }
 }
 
-/// Anything but the name of one token is taken for an id.
 fn id_of(tokens: &[Value], given: String) -> anyhow::Result<String> {
     let named = Vec::from_iter(tokens.iter().filter(|it| it["name"] == given).map(|it| text(it, "id")));
     match &named[..] {
         _ if tokens.iter().any(|it| it["id"] == given) => Ok(given),
-        [] => Ok(given),
+        // The text is not repeated, because it may be a token's secret by mistake.
+        [] => anyhow::bail!("no token has this id or name; `millstream token list` shows both"),
         [id] => Ok(id.to_string()),
         ids => anyhow::bail!(
             "{} tokens have this name; give the id of one: {}",

@@ -169,6 +169,19 @@ fn check_announced(request: &Request, limit: usize) -> Result<(), Problem> {
     }
 }
 
+/// Breaks off a body whose caller may no longer send it.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .0.detail())]
+pub(crate) struct Refused(pub(crate) Problem);
+
+fn unreadable(error: &axum::Error) -> Problem {
+    let first: &dyn std::error::Error = error;
+    match std::iter::successors(Some(first), |it| it.source()).find_map(|it| it.downcast_ref()) {
+        Some(Refused(problem)) => problem.clone(),
+        None => Problem::invalid(format!("cannot read the request body: {error}")),
+    }
+}
+
 /// Reads the body into `bytes`, and charges `memory` as that grows.
 async fn gather(
     mut body: Body,
@@ -177,7 +190,7 @@ async fn gather(
     mut memory: BodyMemory,
 ) -> Result<(Bytes, BodyMemory), Problem> {
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Problem::invalid(format!("cannot read the request body: {error}")))?;
+        let frame = frame.map_err(|error| unreadable(&error))?;
         let Ok(piece) = frame.into_data() else { continue };
         if bytes.len() + piece.len() > limit {
             return Err(too_large(limit));

@@ -22,6 +22,7 @@ use crate::tally::{DAY_MS, MODULE, RecordCounts, SETTINGS};
 const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Before that, they are a warning once their partition has been quiet for this long.
 const QUIET_MS_MIN: i64 = 10_000;
+const LACKS_RIGHT: &str = "waits for a right";
 
 /// Something that a deployment intends, although it is usually a mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -185,7 +186,7 @@ impl ProcessorStatus {
                 TaskPhase::BackingOff { reason } if is_denial(&self.deployed.deployment, reason) => (
                     "processor_retrying",
                     Impact::Stalled,
-                    "waits for a right",
+                    LACKS_RIGHT,
                     reason.as_str(),
                     "Grant the right with `millstream acl allow`, and it continues by itself. Or deploy it again with another owner.",
                 ),
@@ -225,7 +226,10 @@ impl ProcessorStatus {
             code: "throttled",
             impact: Impact::Delayed,
             condition: "is slowed down",
-            detail: format!("Partition {} waits for its owner's quota {key}.", task.partition),
+            detail: format!(
+                "In the last 10 seconds, partition {} has waited for its owner's quota {key}.",
+                task.partition
+            ),
             remedy: "If its lag grows, raise the quota with `millstream quota set`.".to_owned(),
         })
     }

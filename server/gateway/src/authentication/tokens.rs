@@ -197,7 +197,16 @@ impl TokenStore {
     }
 
     pub(crate) async fn revoke(&self, id: &str) -> Result<(), Problem> {
-        within_time(self.write(vec![record(id, None)])).await.map(drop)
+        let written = within_time(self.write(vec![record(id, None)])).await;
+        written.map(drop).map_err(|problem| match problem.status() {
+            StatusCode::SERVICE_UNAVAILABLE => {
+                let detail = format!(
+                    "{TOKENS_TOPIC} has not confirmed the revocation, so it may or may not take effect; repeat it"
+                );
+                Problem::unavailable("tokens_unavailable", detail)
+            }
+            _ => problem,
+        })
     }
 
     /// Returns the offset of the last record, once this node has applied it.

@@ -118,9 +118,7 @@ impl StreamedBody {
     async fn read_piece(&mut self) {
         match self.body.frame().await {
             Some(Ok(frame)) => self.bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
-            Some(Err(error)) => {
-                self.end = Some(Err(Problem::invalid(format!("cannot read the request body: {error}"))))
-            }
+            Some(Err(error)) => self.end = Some(Err(super::unreadable(&error))),
             None => self.end = Some(Ok(())),
         }
     }

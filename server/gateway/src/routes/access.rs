@@ -30,6 +30,7 @@ use super::quotas;
 use super::stream::error_event;
 use crate::authentication::forwarded::CALLER;
 use crate::authentication::{Proof, outdated};
+use crate::bodies::Refused;
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::{Gateway, Shared};
 use crate::guard;
@@ -226,7 +227,7 @@ impl Pass {
         Body::from_stream(body.into_data_stream().map(move |piece| {
             if self.issued_at.elapsed() >= SAME_MOMENT {
                 let checked = self.check(&gateway);
-                checked.map_err(|problem| axum::Error::new(problem.detail().to_owned()))?;
+                checked.map_err(|problem| axum::Error::new(Refused(problem)))?;
             }
             piece
         }))

@@ -64,7 +64,7 @@ impl ProcessorStatus {
         let pipeline = self.deployed.deployment.pipeline();
         let follows_clock = fault.code == "overdue_results" && self.operation().idle_after_ms.is_some();
         match pipeline
-            .filter(|_| !follows_clock)
+            .filter(|_| !follows_clock && fault.condition != super::LACKS_RIGHT)
             .and_then(|pipeline| remedy(fault.code, pipeline))
         {
             Some(remedy) => Fault { remedy, ..fault },

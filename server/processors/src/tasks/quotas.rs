@@ -1,4 +1,5 @@
-//! Charges a task's work to the quotas of its owner, under the client id `processor:NAME`.
+//! Charges a task's work to the quotas of its owner, under the client id `processor:NAME`. The processors of a pipeline share
+//! the name of the pipeline.
 //!
 //! The records that it reads count as fetched, its results as produced, and its calls as request time.
 
@@ -19,7 +20,8 @@ const KINDS: [QuotaKind; 3] = [
 impl Job {
     pub(super) fn budget(&self, kind: QuotaKind) -> Option<Budget> {
         let quotas = self.parts.client.quotas()?;
-        quotas.budget(kind, &self.owner.principal.name, &format!("processor:{}", self.name))
+        let name = self.deployment.pipeline().unwrap_or(self.name.as_str());
+        quotas.budget(kind, &self.owner.principal.name, &format!("processor:{name}"))
     }
 
     /// How long the task must wait before it reads on.

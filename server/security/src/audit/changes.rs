@@ -3,7 +3,7 @@
 use protocol::{Request, Text};
 use serde_json::{Value, json};
 
-use crate::acl::{Acl, OPERATIONS, RESOURCE_TYPES, name_of};
+use crate::acl::{Acl, OPERATIONS, PREFIXED, RESOURCE_TYPES, name_of};
 use crate::apis::{TopicNames, config_resource};
 use crate::authorizer::Resource::{self, Cluster, Group, Topic};
 
@@ -34,10 +34,10 @@ pub(crate) fn changes(request: &Request, names: TopicNames<'_>, each: &mut dyn F
                 resource_type: it.resource_type, name: it.resource_name.clone(), pattern_type: it.resource_pattern_type,
                 principal: it.principal.clone(), host: it.host.clone(), operation: it.operation, permission: it.permission_type,
             };
-            each(Resource::named(acl.resource_type, &acl.name), acl.document());
+            each(Resource::named(acl.resource_type, &pattern(&acl.name, acl.pattern_type)), acl.document());
         },
         // A null matches every value.
-        Request::DeleteAcls(it) => it.filters.iter().for_each(|it| each(it.resource_name_filter.as_ref().map_or(Cluster, |name| Resource::named(it.resource_type_filter, name)), json!({
+        Request::DeleteAcls(it) => it.filters.iter().for_each(|it| each(it.resource_name_filter.as_ref().map(|name| pattern(name, it.pattern_type_filter)).as_deref().map_or(Cluster, |name| Resource::named(it.resource_type_filter, name)), json!({
             "principal": it.principal_filter.as_deref(), "operation": name_of(&OPERATIONS, it.operation), "host": it.host_filter.as_deref(),
             "resource_type": name_of(&RESOURCE_TYPES, it.resource_type_filter), "name": it.resource_name_filter.as_deref(),
         }))),
@@ -59,4 +59,8 @@ pub(crate) fn changes(request: &Request, names: TopicNames<'_>, each: &mut dyn F
         Request::AlterReplicaLogDirs(_) | Request::ElectLeaders(_) => each(Cluster, Value::Null),
         _ => {}
     }
+}
+
+fn pattern(name: &str, pattern_type: i8) -> String {
+    format!("{name}{}", if pattern_type == PREFIXED { "*" } else { "" })
 }

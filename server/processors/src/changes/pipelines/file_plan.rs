@@ -179,7 +179,11 @@ fn compile(
         let name = PipelineName::new(&pipeline.name).map_err(|error| Error::field("pipelines", error.to_string()))?;
         let (authorizer, prefix) = (plugins.client.authorizer(), format!("{name}."));
         let allowed = authorizer.check(caller, Operation::Alter, Resource::Topic(&prefix));
-        allowed.map_err(client::Error::from)?;
+        allowed.map_err(|mut denial| {
+            denial.reason += "; a pipeline needs Alter, DescribeConfigs, Create, Read and Write there, Read on its input, and Create \
+                              and Write on its output";
+            client::Error::from(denial)
+        })?;
         match Candidate::new(plugins, name, pipeline, &file.modules, &file.new_modules) {
             Ok(candidate) => candidates.push(candidate),
             Err(found) => errors.extend(found),
