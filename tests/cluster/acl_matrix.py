@@ -455,6 +455,8 @@ def both_brokers(cluster, users):
     cluster.start()
     with apache_kafka(cluster, settings(theirs, open_address, controller)):
         with Broker(open_address) as kafka, Broker(node.bootstrap) as millstream:
+            # Millstream closes a connection that stays silent for its first 10 seconds.
+            millstream.call("api_versions", 0)
             yield Peer("Kafka", theirs, kafka), Peer("Millstream", ours, millstream)
 
 
