@@ -109,7 +109,7 @@ def statistics_omit_what_the_caller_may_not_describe(cluster, _admin):
     equal([None], [it["retention_ms"] for it in api.api("GET", "stats/topics")["topics"]], "the retention")
 
 
-@scenario
+@extended_scenario
 def a_node_that_is_cut_off_serves_only_super_users(cluster, _admin):
     secured = Secured(cluster, 3)
     node, controller = other_than_controller(secured)
