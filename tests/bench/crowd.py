@@ -9,6 +9,7 @@ import collections
 import contextlib
 import http.client
 import itertools
+import secrets
 import selectors
 import socket
 import ssl
@@ -56,7 +57,8 @@ def guess_scram(address):
 
 def guess_basic(address):
     with contextlib.closing(http.client.HTTPSConnection(address, context=TLS)) as node:
-        node.request("GET", "/api/v1/topics", headers={"authorization": "Basic " + base64.b64encode(b"ada:wrong").decode()})
+        login = base64.b64encode(f"ada:{secrets.token_hex(8)}".encode()).decode()
+        node.request("GET", "/api/v1/topics", headers={"authorization": f"Basic {login}"})
         assert node.getresponse().status == 401
 
 

@@ -212,6 +212,8 @@ def latencies(node, producer, password):
 
     def connect_and_write():
         connection.close()
+        # A node cannot tell a new connection from the crowd's at the same address.
+        connection.source_address = ("127.0.0.2", 0)
         write()
 
     with contextlib.closing(connection):

@@ -51,6 +51,8 @@ def the_audit_log_has_logins_denials_and_changes_but_no_secret(cluster, _admin):
     await_event(api, event="change", principal="User:admin", detail={"user": "shop", "password": "set"})
     await_event(api, event="change", principal="User:shop", operation="PUT /api/v1/processors/copy", resource="copy-changelog")
     await_event(api, event="change", operation="CreateAcls", resource="__millstream_audit")
+    secured.run("acl allow shop --operation Read --group shop-*")
+    await_event(api, event="change", operation="CreateAcls", resource="shop-*")
     await_event(api, principal="User:shop", interface="processor", operation="Read", resource="orders")
     contains(first.https(secured.admin).request("GET", "/metrics")[1], "millstream_audit_events_dropped_total 0")
     # A node that stops writes its last events first.

@@ -11,7 +11,7 @@ from confluent_kafka import Consumer, KafkaError, TopicPartition
 from http_logins import RECORDS, cluster_id, with_token
 from security import INSTANCE, READS, WRITES, values
 from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import KAFKA_PORT, Secured, consume, refusal
+from steps.security import KAFKA_PORT, Secured, consume, refusal, run
 
 # A little more than a node trusts its users and ACLs without a controller.
 LEASE_SECONDS = 5.5
@@ -107,6 +107,18 @@ def statistics_omit_what_the_caller_may_not_describe(cluster, _admin):
     equal([["orders"]] * 2, [shown["group"]["topics"], [it["topic"] for it in shown["partitions"]]], "the topics")
     equal([], api.api("GET", "stats/groups?search=salaries")["groups"], "the groups that a hidden topic's name finds")
     equal([None], [it["retention_ms"] for it in api.api("GET", "stats/topics")["topics"]], "the retention")
+    secured.run("topic create payments --partitions 1 --config retention.ms=1000")
+    secured.run("acl allow ada --operation Describe --topic payments --topic copy-changelog")
+    until_equal(2, lambda: len(api.api("GET", "stats/topics?fresh=true")["topics"]), "the number of topics")
+    names = [[it["name"] for it in api.api("GET", f"stats/topics?sort=retention&order={order}")["topics"]] for order in ("asc", "desc")]
+    equal(names[0], names[1], "the order by a retention that the caller may not see")
+    root.api("PUT", "processors/copy", {"input": "orders", "output": "salaries", "rekey": {"field": "user"}, "from": "latest"})
+
+    def rates(caller):
+        return [it["rate_out"] for it in caller.api("GET", "stats/processors?fresh=true")["processors"]]
+
+    until(lambda: rates(root), "the output has a rate", lambda it: it not in ([], [None]))
+    equal([None], rates(api), "the rate of an output that the caller may not describe")
 
 
 @extended_scenario
@@ -169,3 +181,58 @@ def a_majority_of_the_brokers_goes_on_without_a_controller(cluster, _admin):
     equal(["first"], consume(secured.client(ada), "orders", 1, "billing"), "the records of a Kafka client")
     other.kill()
     until_equal(503, lambda: node.https(ada).status("GET", RECORDS), "the status for a user at the last broker")
+
+
+@extended_scenario
+def a_broker_with_a_full_metadata_disk_serves_only_super_users_and_its_tasks_wait(cluster, _admin):
+    secured, disk = Secured(cluster, 1), cluster.directory / "disk"
+    disk.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", disk)
+    try:
+        cluster.settings = cluster.settings | {"metadata.log.dir": disk}
+        secured.add_broker(cluster)
+        controller, node = secured.nodes
+        ada, root = with_orders(secured, node), node.https(secured.admin)
+        secured.run("acl allow ada --operation All --topic copy*")
+        secured.settle()
+        node.https(ada).api("PUT", "processors/copy", {"input": "orders", "output": "copy", "rekey": {"field": "user"}, "from": "latest"})
+
+        def task():
+            return json.dumps(root.api("GET", "processors/copy/status")["tasks"])
+
+        until(task, "the task runs", lambda it: '"running"' in it)
+        with contextlib.suppress(OSError):
+            (disk / "ballast").write_bytes(bytes(8 << 20))
+        for number in range(40):
+            controller.https(secured.admin).request("PUT", f"users/user-{number}", {"password": "a-long-enough-password"})
+            if node.https(ada).status("GET", RECORDS) == 503:
+                break
+        until_equal(503, lambda: node.https(ada).status("GET", RECORDS), "the status at the broker that cannot store changes")
+        until(task, "the task waits", lambda it: "cannot follow the controllers" in it)
+        (disk / "ballast").unlink()
+        until_equal(200, lambda: node.https(ada).status("GET", RECORDS), "the status after the disk has room")
+        until(task, "the task runs again", lambda it: '"running"' in it)
+    finally:
+        run("umount", "--lazy", disk)
+
+
+@extended_scenario
+def without_acls_a_node_that_is_cut_off_refuses_passwords(cluster, _admin):
+    cluster.settings = cluster.settings | {"authorizer.class.name": "", "super.users": ""}
+    secured = Secured(cluster, 3)
+    node, controller = other_than_controller(secured)
+    ada = secured.add_user("ada")
+    secured.settle()
+    equal(200, node.https(ada).status("GET", "topics"), "the status")
+
+    def delete_and_fail():
+        controller.https(secured.admin).api("DELETE", "users/ada")
+        for other in secured.nodes:
+            if other is not node:
+                other.kill()
+
+    freeze_during(node, delete_and_fail)
+    equal(503, node.https(ada).status("GET", "topics"), "the status at the node that has missed the deletion")
+    contains(node.https(secured.admin).request("GET", "cluster/health")[1], "outdated_acls")
+    secured.start()
+    until_equal(401, lambda: node.https(ada).status("GET", "topics"), "the status for the deleted user")

@@ -188,7 +188,7 @@ impl Authenticator {
                 .map(Proof::ClusterPassword),
             None => self
                 .passwords
-                .check(user, password, address.ip())
+                .check(user, password, address)
                 .await
                 .map(Proof::Password),
         };

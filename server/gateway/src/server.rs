@@ -219,7 +219,7 @@ async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver
             accepted = listener.socket.accept() => accepted,
         };
         match accepted {
-            Ok((stream, _)) => lobby.spawn(&mut connections, |seat| {
+            Ok((stream, client)) => lobby.spawn(&mut connections, client.ip(), |seat| {
                 admit(stream, seat, listener.gate.clone(), front.clone(), stop.clone())
             }),
             Err(error) => {

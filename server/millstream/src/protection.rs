@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context;
 use client::admin::{ClusterFault, FaultKind};
 use config::BrokerSettings;
-use config::security::{HTTP_LISTENER, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings};
+use config::security::{HTTP_LISTENER, HttpAuthentication, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings};
 use gateway::{Figure, Logins, SignOn};
 use model::{BrokerId, Timestamp};
 use network::{Connector, Gate, TokenVerifier};
@@ -70,7 +70,7 @@ impl Protection {
         } else {
             between_brokers
         };
-        let authorizer = settings.acls.as_ref().map_or(Authorizer::OPEN, |acls| {
+        let mut authorizer = settings.acls.as_ref().map_or(Authorizer::OPEN, |acls| {
             if !acls.is_enforced {
                 warn!(
                     "millstream.authorizer.mode=audit: every caller may do everything, and denials are only recorded"
@@ -84,6 +84,9 @@ impl Protection {
             let audit = Audit::new(node.node_id, tls::random(), client::clock::now);
             Authorizer::audited(policy, Arc::new(audit), acls.is_enforced)
         });
+        if checks_passwords(&settings) {
+            authorizer = authorizer.with_logins(accounts.clone(), trusted_users(&settings));
+        }
         let jwts = verifier(settings.http.oauth.as_ref(), &mut token_keys)?;
         let http_logins = Logins {
             sign_on: sign_on(&settings.http, jwts.clone())?,
@@ -238,6 +241,22 @@ impl Protection {
         }
         failures
     }
+}
+
+/// Whether callers can log in as the users of the cluster's metadata.
+fn checks_passwords(settings: &SecuritySettings) -> bool {
+    let all = settings.listeners.values().filter_map(|it| it.sasl.as_ref());
+    let mut served = all.flat_map(|it| &it.mechanisms);
+    settings.http.authentication != HttpAuthentication::None
+        || served.any(|it| Algorithm::from_mechanism(it.mechanism.name()).is_some())
+}
+
+/// The super users, and the users as which the nodes log in to each other.
+fn trusted_users(settings: &SecuritySettings) -> Vec<Principal> {
+    let super_users = settings.acls.iter().flat_map(|it| &it.super_users);
+    let nodes = settings.broker_login.iter().chain(&settings.controller_login);
+    let nodes = nodes.map(|it| Principal::user(&it.user));
+    nodes.chain(super_users.filter_map(|it| Principal::parse(it))).collect()
 }
 
 fn load_gate(

@@ -188,7 +188,7 @@ async fn accept<N: Dispatch>(
                     let mut stop = stop.clone();
                     let stop = async move { stopped(&mut stop).await };
                     let (node, metrics, gate, limits) = (node.clone(), metrics.clone(), gate.clone(), limits.clone());
-                    lobby.spawn(&mut connections, |seat| async move {
+                    lobby.spawn(&mut connections, client.ip(), |seat| async move {
                         if let Some(connection) = Connection::open(node, &metrics, gate, (stream, client, &seat), limits, stop).await {
                             connection.run(seat).await;
                         }

@@ -3,24 +3,35 @@
 //! A new one closes the oldest. If it had to wait instead, silent connections could keep all clients out.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::task::{AbortHandle, JoinSet};
 
 const SEATS_MAX: usize = 16_384;
+/// A connection belongs to a crowd if this many wait in all, and this many of them come from its address.
 const CROWD_MIN: usize = 256;
+const CROWD_PER_ADDRESS_MIN: usize = 8;
 
-/// The tasks, oldest first. The handle is `None` while its task is spawned.
-type Seats = Mutex<BTreeMap<u64, Option<AbortHandle>>>;
+#[derive(Default)]
+struct Seats {
+    /// Oldest first. The handle is `None` while its task is spawned.
+    tasks: BTreeMap<u64, Option<AbortHandle>>,
+    by_address: BTreeMap<IpAddr, usize>,
+}
 
 pub struct Lobby {
-    seats: Arc<Seats>,
+    seats: Arc<Mutex<Seats>>,
     seats_max: usize,
     entered: u64,
 }
 
 /// Its task can be aborted until it is dropped.
-pub struct Seat(Arc<Seats>, u64);
+pub struct Seat {
+    seats: Arc<Mutex<Seats>>,
+    number: u64,
+    address: IpAddr,
+}
 
 impl Default for Lobby {
     fn default() -> Self {
@@ -36,14 +47,19 @@ impl Lobby {
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         tasks: &mut JoinSet<()>,
+        address: IpAddr,
         serve: impl FnOnce(Seat) -> F,
     ) {
         self.entered += 1;
-        lock(&self.seats).insert(self.entered, None);
-        let task = tasks.spawn(serve(Seat(self.seats.clone(), self.entered)));
         let mut seats = lock(&self.seats);
-        seats.entry(self.entered).and_modify(|it| *it = Some(task));
-        let oldest = (seats.len() > self.seats_max).then(|| seats.pop_first()?.1);
+        seats.tasks.insert(self.entered, None);
+        *seats.by_address.entry(address).or_default() += 1;
+        drop(seats);
+        let (seats, number) = (self.seats.clone(), self.entered);
+        let task = tasks.spawn(serve(Seat { seats, number, address }));
+        let mut seats = lock(&self.seats);
+        seats.tasks.entry(number).and_modify(|it| *it = Some(task));
+        let oldest = (seats.tasks.len() > self.seats_max).then(|| seats.tasks.pop_first()?.1);
         drop(seats);
         oldest.flatten().inspect(|it| it.abort());
     }
@@ -51,17 +67,24 @@ impl Lobby {
 
 impl Seat {
     pub(crate) fn is_in_crowd(&self) -> bool {
-        lock(&self.0).len() >= CROWD_MIN
+        let seats = lock(&self.seats);
+        // A crowd with very many addresses has few connections at each.
+        seats.by_address.len() >= CROWD_MIN
+            || (seats.tasks.len() >= CROWD_MIN && seats.by_address.get(&self.address) >= Some(&CROWD_PER_ADDRESS_MIN))
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        lock(&self.0).remove(&self.1);
+        let mut seats = lock(&self.seats);
+        seats.tasks.remove(&self.number);
+        if let Some(others) = seats.by_address.remove(&self.address).filter(|it| *it > 1) {
+            seats.by_address.insert(self.address, others - 1);
+        }
     }
 }
 
-fn lock(seats: &Seats) -> MutexGuard<'_, BTreeMap<u64, Option<AbortHandle>>> {
+fn lock(seats: &Mutex<Seats>) -> MutexGuard<'_, Seats> {
     seats.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -75,7 +98,7 @@ mod tests {
         lobby.seats_max = 2;
         let connections = [true, false, false, false].map(|has_logged_in| {
             let (open, closed) = tokio::sync::oneshot::channel::<()>();
-            lobby.spawn(&mut tasks, |seat| {
+            lobby.spawn(&mut tasks, [127, 0, 0, 1].into(), |seat| {
                 let held = (open, (!has_logged_in).then_some(seat));
                 async move {
                     let _held = held;
@@ -86,6 +109,23 @@ mod tests {
         });
         assert!(tasks.join_next().await.unwrap().unwrap_err().is_cancelled());
         assert_eq!(connections.map(is_open), [true, false, true, true]);
+    }
+
+    #[tokio::test]
+    async fn a_connection_from_another_address_is_not_part_of_a_crowd() {
+        let (mut lobby, mut tasks, mut seats) = (Lobby::default(), JoinSet::new(), Vec::new());
+        let mut enter = |address: [u8; 4]| {
+            lobby.spawn(&mut tasks, address.into(), |seat| {
+                seats.push(seat);
+                async {}
+            });
+            seats.last().unwrap().is_in_crowd()
+        };
+        assert_eq!((0..CROWD_MIN).filter(|_| enter([10, 0, 0, 1])).count(), 1);
+        assert!(!enter([10, 0, 0, 2]));
+        assert_eq!((0..=255).filter(|it| enter([10, 0, 1, *it])).count(), 3);
+        seats.clear();
+        assert!(lock(&lobby.seats).by_address.is_empty());
     }
 
     fn is_open(mut closed: tokio::sync::oneshot::Receiver<()>) -> bool {

@@ -118,6 +118,14 @@ pub struct Authorizer {
     audited: Option<Arc<Audited>>,
     /// In this mode, a denial is only recorded.
     only_audits: bool,
+    logins: Option<Arc<Logins>>,
+}
+
+/// The users of a node that checks passwords but enforces no ACLs.
+struct Logins {
+    accounts: Accounts,
+    /// They need no lease.
+    trusted: Vec<Principal>,
 }
 
 struct Audited {
@@ -140,6 +148,7 @@ impl Authorizer {
         policy: None,
         audited: None,
         only_audits: false,
+        logins: None,
     };
 
     #[must_use]
@@ -148,6 +157,7 @@ impl Authorizer {
             policy: Some(policy),
             audited: None,
             only_audits: false,
+            logins: None,
         }
     }
 
@@ -162,6 +172,7 @@ impl Authorizer {
                 allowed,
             })),
             only_audits: !is_enforced,
+            logins: None,
         }
     }
 
@@ -170,23 +181,35 @@ impl Authorizer {
         self.audited.as_ref().map(|it| &it.audit)
     }
 
-    /// `None` unless ACLs are enforced, because every user may do everything then.
+    /// For a node that checks the passwords of `accounts`. It then needs a lease even without ACLs, except for the `trusted` users.
+    #[must_use]
+    pub fn with_logins(self, accounts: Accounts, trusted: Vec<Principal>) -> Self {
+        let is_enforced = self.audited.is_some() && !self.only_audits;
+        let logins = (!is_enforced).then(|| Arc::new(Logins { accounts, trusted }));
+        Authorizer { logins, ..self }
+    }
+
+    /// `None` if the node depends on neither the users nor the ACLs of the cluster.
     #[must_use]
     pub fn lease(&self) -> Option<&Lease> {
-        let audited = self.audited.as_ref().filter(|_| !self.only_audits);
-        audited.map(|it| it.accounts.lease())
+        match self.audited.as_ref().filter(|_| !self.only_audits) {
+            Some(audited) => Some(audited.accounts.lease()),
+            None => self.logins.as_ref().map(|it| it.accounts.lease()),
+        }
     }
 
     /// Nodes and super users need no lease, because they must be able to repair the cluster.
     ///
     /// # Errors
-    /// If the caller's rights may have been revoked without this node's knowledge.
+    /// If the caller or its rights may have been deleted without this node's knowledge.
     pub fn check_lease(&self, caller: &CallContext, now: impl FnOnce() -> Monotonic) -> Result<(), Outdated> {
         let checked = self.lease().map_or(Ok(()), |it| it.check(now()));
-        checked.or_else(|it| {
-            self.grants(caller, Operation::ClusterAction, Resource::Cluster)
-                .then_some(())
-                .ok_or(it)
+        checked.or_else(|outdated| {
+            let is_exempt = match &self.logins {
+                Some(it) => it.trusted.contains(&caller.principal) || !it.accounts.has_user(&caller.principal.name),
+                None => self.grants(caller, Operation::ClusterAction, Resource::Cluster),
+            };
+            (is_exempt || caller.is_node).then_some(()).ok_or(outdated)
         })
     }
 

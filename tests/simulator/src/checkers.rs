@@ -10,6 +10,7 @@ mod due_markers;
 mod electable_replicas;
 pub(crate) mod ended_transactions;
 mod exact_results;
+mod fresh_metadata;
 pub(crate) mod fresh_reports;
 mod group_offset;
 mod high_watermark;
@@ -31,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use metadata::{Delta, Image};
-use model::{BrokerId, Offset, PartitionIndex};
+use model::{BrokerId, Monotonic, Offset, PartitionIndex};
 use replication::Replica;
 use storage::{Durability, SimDisk};
 
@@ -59,6 +60,7 @@ pub(crate) struct Checkers {
     records: BTreeMap<PartitionIndex, CommittedRecords>,
     stable_offsets: BTreeMap<PartitionIndex, Offset>,
     electable: electable_replicas::ElectableReplicas,
+    fresh_metadata: fresh_metadata::FreshMetadata,
     high_watermark: metadata_high_watermark::MetadataHighWatermark,
     one_leader: one_leader::OneLeader,
     synced_majority: synced_majority::SyncedMajority,
@@ -179,7 +181,8 @@ impl Checkers {
     }
 
     /// Checks a quorum node after an input.
-    pub(crate) fn after_step(&mut self, process: ProcessId, node: &quorum::Node<SimDisk>) {
+    pub(crate) fn after_step(&mut self, process: ProcessId, node: &quorum::Node<SimDisk>, now: Monotonic) {
+        self.fresh_metadata.check(node, now);
         let before = self.high_watermark.advance(process, node.high_watermark());
         self.one_leader.check(process, node.raft());
         one_voter_change::check(node);

@@ -133,7 +133,7 @@ impl QuorumHalf {
             log.end(),
             self.node.high_watermark()
         ));
-        checkers.after_step(self.process, &self.node);
+        checkers.after_step(self.process, &self.node, world.now);
         let mut committed = Vec::new();
         for output in self.node.take_outputs() {
             match output {

@@ -8,6 +8,7 @@ use protocol::messages::incremental_alter_configs_request::*;
 use super::*;
 use crate::acl::{ALLOW, Acls, PREFIXED, TOPIC};
 use crate::lease::LEASE;
+use crate::scram::{Algorithm, Credential};
 use crate::{Accounts, Authorizer, Limit, Principal, StandardPolicy};
 
 /// Ada may read the topics that begin with `a`.
@@ -115,6 +116,21 @@ fn without_a_lease_only_super_users_are_served_unless_acls_are_not_enforced() {
             [[true, true], [!is_enforced, true]]
         );
     }
+}
+
+#[test]
+fn without_a_lease_and_without_acls_a_user_with_a_password_is_refused() {
+    let (accounts, mut users) = (Accounts::default(), crate::Users::default());
+    for name in ["ada", "node"] {
+        users.insert(name, Credential::new(Algorithm::Sha256, &[0; 32], b"salt", 1));
+    }
+    accounts.set_users(Arc::new(users));
+    let start = model::Monotonic::from_millis(0);
+    accounts.lease().renew(std::time::Duration::ZERO, start);
+    let authorizer = Authorizer::OPEN.with_logins(accounts, vec![Principal::user("node")]);
+    let callers = ["ada", "node", "CN=bob"].map(|it| CallContext::new(Principal::user(it), "10.0.0.1:1".parse().unwrap()));
+    let served = |now| callers.each_ref().map(|it| authorizer.check_lease(it, || now).is_ok());
+    assert_eq!([served(start), served(start.plus(LEASE))], [[true; 3], [false, true, true]]);
 }
 
 #[test]

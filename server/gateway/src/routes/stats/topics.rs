@@ -164,13 +164,15 @@ pub(crate) async fn list(
     let (show, sort) = (wanted.show.unwrap_or(Show::All), wanted.sort.unwrap_or(Sort::Name));
     let stats = gateway.monitor.stats(wanted.fresh).await?;
     let (mut totals, mut rows) = (TopicTotals::default(), Vec::new());
+    let shows_configs = |name: &str| gateway.allows(&context, Rule::Topic(DescribeConfigs), name);
     let topics = stats.topics.by_name.iter();
     for (name, topic) in topics.filter(|(name, _)| gateway.allows(&context, Rule::Topic(Describe), name)) {
         totals.internal += usize::from(topic.current.is_internal);
         if wanted.internal || !topic.current.is_internal {
             totals.add(name, topic, stats.sampled_at);
             if show.includes(topic, stats.sampled_at) && listing.matches(name) {
-                rows.push((sort.key(name, topic), (name, topic)));
+                let is_hidden = matches!(sort, Sort::Retention) && !shows_configs(name);
+                rows.push((sort.key(name, topic).filter(|_| !is_hidden), (name, topic)));
             }
         }
     }
@@ -180,14 +182,7 @@ pub(crate) async fn list(
         matched: rows.len(),
         topics: listing
             .page(rows)
-            .map(|(name, topic)| {
-                TopicStats::new(
-                    name,
-                    topic,
-                    spark_axis,
-                    gateway.allows(&context, Rule::Topic(DescribeConfigs), name),
-                )
-            })
+            .map(|(name, topic)| TopicStats::new(name, topic, spark_axis, shows_configs(name)))
             .collect(),
         totals,
         spark_axis,
