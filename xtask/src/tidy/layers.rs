@@ -59,14 +59,18 @@ const LAYERS: &[Layer] = &[
     deterministic("expression", &["model"]),
     deterministic("streams", &["model", "plugin"]),
     deterministic("pipeline", &["model", "plugin", "expression", "streams"]),
+    deterministic("schemas", &[]),
     shell("schema-attributes", &[]),
     shell("wasm", &["model", "plugin"]),
     shell("tls", &["model", "config"]),
     shell("network", &["model", "protocol", "security", "config", "tls"]),
     shell("client", &["model", "protocol", "security", "tls", "network"]),
+    shell("registry", &["model", "schemas", "client"]),
     shell(
         "broker",
         &[
+            "schemas",
+            "registry",
             "model",
             "protocol",
             "plugin",
@@ -89,10 +93,11 @@ const LAYERS: &[Layer] = &[
     ),
     shell(
         "processors",
-        &["model", "plugin", "streams", "pipeline", "security", "client"],
+        &[
+            "model", "plugin", "streams", "pipeline", "schemas", "security", "client", "registry",
+        ],
     ),
     shell("monitor", &["model", "plugin", "client", "schema-attributes"]),
-    shell("registry", &["model", "client"]),
     shell(
         "gateway",
         &[
@@ -102,6 +107,7 @@ const LAYERS: &[Layer] = &[
             "pipeline",
             "processors",
             "monitor",
+            "schemas",
             "registry",
             "security",
             "config",
@@ -115,7 +121,8 @@ const LAYERS: &[Layer] = &[
     shell(
         "cli",
         &[
-            "model", "plugin", "streams", "pipeline", "wasm", "security", "config", "tls", "client", "monitor",
+            "model", "plugin", "streams", "pipeline", "schemas", "wasm", "security", "config", "tls", "client",
+            "monitor",
         ],
     ),
     top("millstream"),

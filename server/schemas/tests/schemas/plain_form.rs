@@ -1,0 +1,199 @@
+//! The JSON of values in the native API.
+
+use schemas::{Framed, Style};
+use serde_json::json;
+
+use crate::topic::{decode, parse};
+
+const ORDER: &str = r#"syntax = "proto3"; package shop;
+    message Order {
+      int64 total_cents = 1; confluent.type.Decimal price = 2; google.protobuf.Timestamp at = 3; map<string, Line> lines = 4;
+      repeated sint32 steps = 5; oneof pay { string card = 6; bool cash = 7; } google.protobuf.Struct extra = 8;
+      google.protobuf.Any note = 9; google.protobuf.DoubleValue weight = 10; google.type.Date day = 11;
+      message Line { uint64 count = 1; }
+    }
+    message Refund { float share = 1; }"#;
+
+/// What is read after `sent` was written as a field of this Avro type, or why it is refused.
+fn avro(of: &str, sent: &str) -> String {
+    let schema = parse(
+        "AVRO",
+        &format!(r#"{{"type":"record","name":"V","fields":[{{"name":"x","type":{of}}}]}}"#),
+    );
+    match schema.encode(1, &format!(r#"{{"x":{sent}}}"#), None, Style::Plain) {
+        Ok(bytes) => decode(&schema, &bytes, Style::Plain)
+            .map(|it| it[5..it.len() - 1].to_owned())
+            .unwrap(),
+        Err(error) => error.to_string(),
+    }
+}
+
+fn logical(base: &str, name: &str) -> String {
+    format!(r#"{{"type":"{base}","logicalType":"{name}","precision":30,"scale":2,"name":"F","size":16}}"#)
+}
+
+#[test]
+fn avro_values_come_back_as_they_were_written() {
+    let car = r#"["null",{"type":"record","name":"Car","fields":[{"name":"Car","type":"int"}]}]"#;
+    for (of, value) in [
+        (r#"["null","string"]"#, r#""a""#),
+        (r#"["null","string"]"#, "null"),
+        (r#"["null","string","long"]"#, r#"{"long":-9223372036854775808}"#),
+        (car, r#"{"Car":1}"#),
+        (r#""bytes""#, r#""AP9B""#),
+        (r#""float""#, "0.1"),
+        (r#""double""#, r#""-Infinity""#),
+        (
+            r#"{"type":"map","values":{"type":"array","items":"boolean"}}"#,
+            r#"{"z":[true,false],"a":[]}"#,
+        ),
+        (&logical("bytes", "decimal"), "-1234567890123456789012345678.90"),
+        (&logical("fixed", "decimal"), "-0.05"),
+        (&logical("int", "date"), r#""1969-12-31""#),
+        (&logical("int", "time-millis"), r#""23:59:59.999""#),
+        (&logical("long", "timestamp-micros"), r#""1969-12-31T23:59:59.999999Z""#),
+        (&logical("long", "timestamp-millis"), r#""9999-12-31T23:59:59.999Z""#),
+        (&logical("long", "timestamp-millis"), "9223372036854775807"),
+        (
+            &logical("long", "local-timestamp-millis"),
+            r#""2026-01-31T08:30:00.000""#,
+        ),
+    ] {
+        assert_eq!(avro(of, value), value, "{of}");
+    }
+}
+
+#[test]
+fn avro_takes_other_spellings_of_the_same_value() {
+    let millis = logical("long", "timestamp-millis");
+    for (of, sent, read) in [
+        (r#""long""#, r#""9007199254740993""#, "9007199254740993"),
+        (r#""int""#, "1e3", "1000"),
+        (r#"["null","string"]"#, r#"{"string":"a"}"#, r#""a""#),
+        (&logical("bytes", "decimal"), r#""1.5""#, "1.50"),
+        (&millis, "1767225600000", r#""2026-01-01T00:00:00.000Z""#),
+        (
+            &millis,
+            r#""2026-01-01T01:00:00+01:00""#,
+            r#""2026-01-01T00:00:00.000Z""#,
+        ),
+        (
+            r#"{"type":"record","name":"R","fields":[{"name":"a","type":["int","null"],"default":7}]}"#,
+            "{}",
+            r#"{"a":7}"#,
+        ),
+    ] {
+        assert_eq!(avro(of, sent), read, "{of}");
+    }
+}
+
+#[test]
+fn avro_refuses_what_it_would_have_to_change_and_names_the_field() {
+    let legs = r#"{"type":"array","items":{"type":"record","name":"Leg","fields":[{"name":"km","type":"int"}]}}"#;
+    for (of, sent, reason) in [
+        (legs, r#"[{"km":1},{"km":1.5}]"#, "`x[1].km`: expected a whole number"),
+        (
+            legs,
+            r#"[{"km":1,"miles":1}]"#,
+            "`x[0].miles`: the schema has no such field; it has km",
+        ),
+        (legs, "[{}]", "`x[0].km`: the field is missing"),
+        (r#"["int","string"]"#, "1", "needs its type"),
+        (r#""float""#, "1e39", "too large"),
+        (&logical("bytes", "decimal"), "1.005", "2 after it"),
+        (
+            &logical("long", "timestamp-millis"),
+            r#""2026-01-01T00:00:00.0001Z""#,
+            "more digits",
+        ),
+        (
+            &logical("long", "timestamp-millis"),
+            r#""2026-01-01T00:00:00""#,
+            "such as",
+        ),
+        (
+            &logical("long", "local-timestamp-millis"),
+            r#""2026-01-01T00:00:00+01:00""#,
+            "such as",
+        ),
+        (&logical("int", "date"), r#""2026-01-01T23:00:00-05:00""#, "such as"),
+    ] {
+        assert!(avro(of, sent).contains(reason), "{}", avro(of, sent));
+    }
+}
+
+#[test]
+fn a_protobuf_message_comes_back_as_it_was_written() {
+    let order =
+        r#"{"total_cents":9007199254740993,"price":-12.30,"at":"2026-01-01T00:00:00.500Z","lines":{"a":{"count":0},
+        "b":{"count":18446744073709551615}},"steps":[-1,2],"cash":false,"extra":{"a":[1.5,null],"b":"c"},
+        "note":{"@type":"x/shop.Refund","share":0.1},"weight":2.5,"day":{"year":2026,"month":1,"day":0}}"#
+            .replace([' ', '\n'], "");
+    let schema = parse("PROTOBUF", ORDER);
+    for (message, sent, indexes) in [
+        (None, &*order, &[0][..]),
+        (Some("Refund"), r#"{"share":"NaN"}"#, &[2, 2]),
+        (Some("shop.Order.Line"), r#"{"count":1}"#, &[4, 0, 0]),
+    ] {
+        let bytes = schema.encode(1, sent, message, Style::Plain).unwrap();
+        assert!(bytes[5..].starts_with(indexes), "{bytes:?}");
+        assert_eq!(decode(&schema, &bytes, Style::Plain).unwrap(), sent);
+        // The same payload, named by a header, and without indexes.
+        let (header, payload, mut json) = (&bytes[..5 + indexes.len()], &bytes[5 + indexes.len()..], Vec::new());
+        schema
+            .decode(
+                &Framed::of(payload, Some(header)).unwrap(),
+                Style::Plain,
+                None,
+                &mut json,
+            )
+            .unwrap();
+        assert_eq!(json, sent.as_bytes());
+        assert!(message.is_some() || decode(&schema, &[&bytes[..5], payload].concat(), Style::Plain).unwrap() == sent);
+    }
+    for (sent, reason) in [
+        (
+            json!({"lines": {"a": {"count": -1}}}),
+            "`lines.a.count`: expected a whole number",
+        ),
+        (json!({"card": "a", "cash": true}), "only one of"),
+        (json!({"total": 1}), "`total`: message Order has no such field"),
+    ] {
+        let error = schema
+            .encode(1, &sent.to_string(), None, Style::Plain)
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn a_json_value_is_stored_as_it_is_if_it_satisfies_the_schema() {
+    let schema = parse(
+        "JSON",
+        r#"{"properties":{"legs":{"items":{"properties":{"km":{"maximum":9007199254740992}}}}}}"#,
+    );
+    let sent = r#"{"legs": [{"km": 1.50}]}"#;
+    assert_eq!(
+        decode(
+            &schema,
+            &schema.encode(1, sent, None, Style::Plain).unwrap(),
+            Style::Plain
+        )
+        .unwrap(),
+        sent
+    );
+    let error = schema
+        .encode(1, r#"{"legs":[{"km":9007199254740993}]}"#, None, Style::Plain)
+        .unwrap_err();
+    assert_eq!(error.path, "legs[0].km");
+}
+
+#[test]
+fn an_avro_file_may_have_a_byte_order_mark_and_comments() {
+    let text = "\u{feff}/* License */\r\n{\"type\": \"enum\", // Why\r\n\"name\": \"E\", \"doc\": \"\\\"//\", \"symbols\": [\"A\"]}";
+    assert_eq!(
+        parse("AVRO", text).text(false),
+        r#"{"type":"enum","name":"E","doc":"\"//","symbols":["A"]}"#
+    );
+}
