@@ -218,6 +218,7 @@ impl<'a> Update<'a> {
                     if reconfigure {
                         running.reconfigure(assigned.log_options(broker));
                         running.set_throttles(throttles(broker, &assigned));
+                        running.set_schema_validation(assigned.settings.schema_validation);
                     }
                     self.assign(&running, &assigned);
                 }
@@ -241,6 +242,7 @@ impl<'a> Update<'a> {
             match opened {
                 Ok(running) => {
                     running.set_throttles(throttles(broker, &assigned));
+                    running.set_schema_validation(assigned.settings.schema_validation);
                     broker.partitions().add(running.clone());
                     self.assign(&running, &assigned);
                     if let Err(error) = broker.directories().resume_move(&assigned.name(), topic.id) {

@@ -4,6 +4,7 @@
 //! has not read the deployments topic since startup knows no bindings. It then refuses writes with a retriable error,
 //! but only if [`VALIDATORS_TOPIC`] exists. Other clusters do not depend on the deployments topic for their writes.
 
+mod by_schema;
 mod verdict;
 
 use std::sync::{Arc, OnceLock};
@@ -12,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::{ErrorCode, TopicName};
 use plugin::validator::{Binding, VALIDATORS_TOPIC, WriteRules, can_have_validator};
+use registry::Registry;
 use storage::ValidatedBatch;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -28,6 +30,7 @@ const LOAD_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct Validators {
     /// Set when the plugin runtime has started.
     rules: OnceLock<Arc<dyn WriteRules>>,
+    registry: OnceLock<Arc<Registry>>,
     slots: Arc<Semaphore>,
 }
 
@@ -39,6 +42,7 @@ impl Default for Validators {
     fn default() -> Self {
         Validators {
             rules: OnceLock::new(),
+            registry: OnceLock::new(),
             slots: Arc::new(Semaphore::new(BATCHES_MAX)),
         }
     }
@@ -47,6 +51,10 @@ impl Default for Validators {
 impl Validators {
     pub(crate) fn attach(&self, rules: Arc<dyn WriteRules>) {
         self.rules.get_or_init(|| rules);
+    }
+
+    pub(crate) fn attach_registry(&self, registry: Arc<Registry>) {
+        self.registry.get_or_init(|| registry);
     }
 
     /// Returns false if the partition is known to have no validator. In a cluster without validators it reads one flag.

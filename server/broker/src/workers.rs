@@ -100,6 +100,11 @@ impl Workers {
         self.broker.faults().watch(faults);
     }
 
+    /// Until then, topics with schema validation take no records.
+    pub fn attach_registry(&self, registry: Arc<registry::Registry>) {
+        self.topic_validators.attach_registry(registry);
+    }
+
     pub(crate) async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {
         let broker = &self.broker;
         self.producer_ids

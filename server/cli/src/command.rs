@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{acl, cluster, config, group, health, pipeline, quota, token, topic, transaction, user, wasm};
+use crate::{acl, cluster, config, group, health, pipeline, quota, schema, token, topic, transaction, user, wasm};
 
 /// A parsed command.
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub enum Command {
     Pipeline(pipeline::PipelineArgs),
     Plan(pipeline::PlanArgs),
     Quota(quota::Verb),
+    Schema(schema::SchemaArgs),
     Token(token::TokenArgs),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
@@ -37,6 +38,7 @@ impl Command {
             Command::Pipeline(args) => Box::pin(pipeline::run(options, args)),
             Command::Plan(args) => Box::pin(pipeline::plan(options, args)),
             Command::Quota(verb) => Box::pin(quota::run(options, verb)),
+            Command::Schema(args) => Box::pin(schema::run(options, args)),
             Command::Token(args) => Box::pin(token::run(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),

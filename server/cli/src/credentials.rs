@@ -21,6 +21,7 @@ pub struct Credentials {
     security: ClientSecurity,
     /// Set if `security.protocol` has TLS.
     tls: Option<Arc<Tls>>,
+    ignores_token: bool,
 }
 
 impl Credentials {
@@ -47,7 +48,25 @@ impl Credentials {
             .into_iter()
             .flat_map(|it| it.split(','));
         let servers = servers.map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned);
-        Ok((Credentials { security, tls }, servers.collect()))
+        Ok((
+            Credentials {
+                security,
+                tls,
+                ignores_token: false,
+            },
+            servers.collect(),
+        ))
+    }
+
+    pub(crate) fn without_token(self) -> Self {
+        Credentials {
+            ignores_token: true,
+            ..self
+        }
+    }
+
+    pub(crate) fn takes_token(&self) -> bool {
+        !self.ignores_token
     }
 
     #[must_use]
@@ -64,6 +83,7 @@ impl Credentials {
             )
         };
         let login = token()?
+            .filter(|_| self.takes_token())
             .map(|it| format!("Bearer {it}"))
             .or_else(|| self.security.login.as_ref().map(basic));
         let tls = match (&self.tls, url.scheme_str() == Some("https")) {

@@ -26,7 +26,7 @@ const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
 /// HTTP connection options.
 #[derive(Args, Debug, Clone)]
-pub(crate) struct HttpArgs {
+pub struct HttpArgs {
     /// Base URL of a node's HTTP API. Default: http://127.0.0.1:8080, or that of a broker of --bootstrap if you give one.
     #[arg(long, global = true, value_name = "URL", env = "MILLSTREAM_URL", value_parser = base_url)]
     http: Option<Uri>,
@@ -131,6 +131,14 @@ impl HttpClient {
         }
     }
 
+    /// For a server of another cluster, which must not get `MILLSTREAM_TOKEN`.
+    pub(crate) fn foreign(url: Uri, timeout: Duration, credentials: Credentials) -> Self {
+        HttpClient {
+            credentials: credentials.without_token(),
+            ..HttpClient::new(url, timeout)
+        }
+    }
+
     /// Uses `url`, or else a broker of `--bootstrap` if that option is given.
     pub(crate) async fn find(url: Option<Uri>, cluster: &ClusterArgs) -> anyhow::Result<Self> {
         let is_inherited =
@@ -187,10 +195,13 @@ impl HttpClient {
     }
 
     pub(crate) async fn exists(&self, path: &str) -> anyhow::Result<bool> {
+        Ok(self.get_if_found(path).await?.is_some())
+    }
+
+    pub(crate) async fn get_if_found(&self, path: &str) -> anyhow::Result<Option<Value>> {
         match self.get(path).await {
-            Ok(_) => Ok(true),
-            Err(error) if matches!(error.downcast_ref::<HttpError>(), Some(HttpError::NotFound(_))) => Ok(false),
-            Err(error) => Err(error),
+            Err(error) if matches!(error.downcast_ref::<HttpError>(), Some(HttpError::NotFound(_))) => Ok(None),
+            found => found.map(Some),
         }
     }
 
@@ -284,7 +295,7 @@ impl HttpClient {
         }
         let body = collect(response).await.unwrap_or_default();
         let summary = refusal(status, &body);
-        if status == StatusCode::UNAUTHORIZED {
+        if status == StatusCode::UNAUTHORIZED && self.credentials.takes_token() {
             return Err(HttpError::Refused(format!(
                 "{summary}; this command logs in with MILLSTREAM_TOKEN or --command-config"
             ))
@@ -334,7 +345,7 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
     let problem: Value = serde_json::from_slice(body).unwrap_or_default();
     let text = |name: &str| problem[name].as_str().filter(|text| !text.is_empty());
     let title = text("title").or(status.canonical_reason()).unwrap_or("refused");
-    let mut line = match (text("detail"), text("code")) {
+    let mut line = match (text("detail").or(text("message")), text("code")) {
         (Some(detail), Some(code)) => format!("{detail} ({code}, {})", status.as_u16()),
         (Some(detail), None) => format!("{detail} ({})", status.as_u16()),
         (None, _) => format!("{title} ({})", status.as_u16()),

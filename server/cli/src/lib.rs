@@ -21,6 +21,7 @@ pub mod options;
 pub mod output;
 pub mod pipeline;
 pub mod quota;
+pub mod schema;
 pub mod security;
 mod size;
 pub mod stop;
@@ -32,4 +33,4 @@ pub mod user;
 pub mod wasm;
 
 pub use command::Command;
-pub use http::HttpError;
+pub use http::{HttpArgs, HttpError};

@@ -15,6 +15,7 @@ mod health;
 mod http_listeners;
 mod kafka_cluster;
 mod moves;
+mod new_topics;
 mod node_report;
 mod offsets;
 mod open_transactions;

@@ -110,6 +110,25 @@ pub struct TopicSettings {
     pub flush: Option<Duration>,
     pub durability: AckDurability,
     pub validation: ProduceValidation,
+    /// For keys and for values.
+    pub schema_validation: [Option<SchemaValidation>; 2],
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SchemaValidation {
+    pub strategy: SubjectNameStrategy,
+    /// Otherwise only the schema's id is checked.
+    pub checks_payload: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SubjectNameStrategy {
+    /// `TOPIC-value`
+    Topic,
+    /// The full name of the record's type.
+    Record,
+    /// `TOPIC-TYPE`
+    TopicRecord,
 }
 
 impl TopicSettings {
@@ -167,6 +186,18 @@ impl TopicSettings {
                 "records" => ProduceValidation::Records,
                 _ => ProduceValidation::Batch,
             },
+            schema_validation: [
+                values.schema_validation([
+                    "confluent.key.schema.validation",
+                    "confluent.key.subject.name.strategy",
+                    "millstream.key.schema.validation",
+                ]),
+                values.schema_validation([
+                    "confluent.value.schema.validation",
+                    "confluent.value.subject.name.strategy",
+                    "millstream.value.schema.validation",
+                ]),
+            ],
         }
     }
 }
@@ -201,6 +232,19 @@ struct TopicValues<'a> {
 }
 
 impl TopicValues<'_> {
+    fn schema_validation(&self, [by_id, strategy, payload]: [&str; 3]) -> Option<SchemaValidation> {
+        let checks_payload = self.text(payload) == "payload";
+        let strategy = match self.text(strategy).rsplit('.').next() {
+            Some("RecordNameStrategy") => SubjectNameStrategy::Record,
+            Some("TopicRecordNameStrategy") => SubjectNameStrategy::TopicRecord,
+            _ => SubjectNameStrategy::Topic,
+        };
+        (checks_payload || self.boolean(by_id)).then_some(SchemaValidation {
+            strategy,
+            checks_payload,
+        })
+    }
+
     fn get(&self, name: &str) -> Option<Value> {
         let key = lookup(Scope::Topic, name)?;
         let set = [self.overrides, self.defaults]

@@ -46,6 +46,13 @@ impl Filter {
         Ok(Filter { root })
     }
 
+    /// The top-level fields of the value that it reads. `None` if it needs the whole value.
+    #[must_use]
+    pub fn value_fields(&self) -> Option<Vec<String>> {
+        let mut fields = Vec::new();
+        self.root.add_value_fields(&mut fields).map(|()| fields)
+    }
+
     pub fn matches(&self, subject: Subject<'_>) -> Result<bool, FilterError> {
         let (stored, key, value) = (subject.record, Payload::new(subject.key), Payload::new(subject.value));
         let headers = stored.headers.iter().map(|it| (&it.key[..], it.value.as_deref()));

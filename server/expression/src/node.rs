@@ -91,6 +91,16 @@ impl Node {
         ) || self.operands.iter().any(Node::reads_value)
     }
 
+    /// Adds the top-level fields of the value that it reads. `None` if it uses the value in another way.
+    pub(crate) fn add_value_fields(&self, fields: &mut Vec<String>) -> Option<()> {
+        match (&self.operation, self.operands.first().map(|it| &it.operation)) {
+            (Operation::Field(name, _), Some(Operation::Variable(Variable::Value))) => fields.push(name.clone()),
+            (Operation::Variable(Variable::Value | Variable::ValueText), _) => return None,
+            _ => self.operands.iter().try_for_each(|it| it.add_value_fields(fields))?,
+        }
+        Some(())
+    }
+
     pub(crate) fn new(operation: Operation, operands: Vec<Node>, text: String) -> Self {
         Node {
             operation,

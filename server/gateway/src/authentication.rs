@@ -186,11 +186,7 @@ impl Authenticator {
             Some(cluster) => Box::pin(cluster.check(user, password))
                 .await?
                 .map(Proof::ClusterPassword),
-            None => self
-                .passwords
-                .check(user, password, address)
-                .await
-                .map(Proof::Password),
+            None => self.passwords.check(user, password, address).await.map(Proof::Password),
         };
         proof.ok_or_else(|| unauthenticated("the user name or the password is wrong"))
     }

@@ -1,23 +1,95 @@
-//! Renders keys and values in the requested format or through the topic's serde.
+//! Renders keys and values in the requested format, through the topic's serde, or by their schema.
 //!
 //! If a serde rejects an item, traps or returns an invalid result, the response contains the stored bytes and the
 //! reason.
 
 use bytes::Bytes;
+use client::CallContext;
 use model::TopicName;
+use model::record_batch::Record;
 use plugin::serde::{Datum, Part};
 use processors::coders::{Bound, Coders, ItemError, Role};
 use serde_json::value::RawValue;
 
 use crate::format::{Format, ReadFormat, Rendered};
+use crate::gateway::Shared;
+use crate::problem::Problem;
+use crate::schema_access::SchemaUser;
+use crate::schema_reading::{Decoders, Decoding};
 
 /// The serde that decodes this part in the wanted format.
 pub(crate) fn serde_for(coders: &Coders, topic: &TopicName, part: Part, wanted: Option<ReadFormat>) -> Option<Bound> {
-    let is_for_serde = matches!(wanted, None | Some(ReadFormat::Json | ReadFormat::Auto));
+    let is_for_serde = matches!(
+        wanted,
+        None | Some(ReadFormat::Json | ReadFormat::Auto | ReadFormat::Schema)
+    );
     coders.bound(topic, Role::serde_of(part)).filter(|_| is_for_serde)
 }
 
-/// Renders the keys or the values of records, in order.
+/// Renders the records of a topic for a caller.
+#[derive(Clone, Copy)]
+pub(crate) struct Renderer<'a> {
+    pub(crate) gateway: &'a Shared,
+    pub(crate) caller: &'a CallContext,
+    pub(crate) topic: &'a TopicName,
+    pub(crate) decoding: Decoding,
+}
+
+impl Renderer<'_> {
+    /// Renders the keys or the values, in order.
+    ///
+    /// # Errors
+    /// If the format is `schema`, and the registry cannot be read.
+    pub(crate) async fn show(
+        self,
+        part: Part,
+        mut wanted: Option<ReadFormat>,
+        records: &[&Record],
+    ) -> Result<Vec<Rendered>, Problem> {
+        let mut stored = Vec::from_iter(records.iter().map(|it| {
+            if part == Part::Key {
+                it.key.clone()
+            } else {
+                it.value.clone()
+            }
+        }));
+        let mut decoded = Vec::new();
+        if wanted == Some(ReadFormat::Schema) {
+            wanted = Some(ReadFormat::Auto);
+            let records = Vec::from_iter(records.iter().copied().cloned());
+            decoded = Box::pin(self.decode(part, records)).await?;
+            stored
+                .iter_mut()
+                .zip(&decoded)
+                .filter(|it| it.1.is_some())
+                .for_each(|it| *it.0 = None);
+        }
+        let mut shown = match self.decoding.is_exact {
+            true => show_part_for_line(&self.gateway.coders, self.topic, part, wanted, stored).await,
+            false => show_part(&self.gateway.coders, self.topic, part, wanted, stored).await,
+        };
+        for (shown, decoded) in shown.iter_mut().zip(decoded) {
+            decoded.into_iter().for_each(|it| *shown = it);
+        }
+        Ok(shown)
+    }
+
+    async fn decode(self, part: Part, records: Vec<Record>) -> Result<Vec<Option<Rendered>>, Problem> {
+        let (registry, user) = (
+            &self.gateway.plugins.registry,
+            SchemaUser::new(&self.gateway.client, self.caller),
+        );
+        let part = if part == Part::Key {
+            schemas::Part::Key
+        } else {
+            schemas::Part::Value
+        };
+        let decoders = Decoders::find(registry, &user, self.topic, part, &records).await?;
+        decoders.render(records, self.decoding).await
+    }
+}
+
+/// Knows no schemas.
 pub(crate) async fn show_part(
     coders: &Coders,
     topic: &TopicName,
@@ -41,7 +113,7 @@ pub(crate) async fn show_part(
 
 /// Like [`show_part`], but each result names its format, so that it can be written to the topic again. Under `auto`, it
 /// also fits on one line unchanged.
-pub(crate) async fn show_part_for_line(
+async fn show_part_for_line(
     coders: &Coders,
     topic: &TopicName,
     part: Part,
@@ -54,7 +126,7 @@ pub(crate) async fn show_part_for_line(
         Some(ReadFormat::Json) => return labelled(shown, Format::Json),
         Some(ReadFormat::Base64) => return labelled(shown, Format::Base64),
         None => return shown,
-        Some(ReadFormat::Auto) => {}
+        Some(ReadFormat::Auto | ReadFormat::Schema) => {}
     }
     let is_decoded = serde_for(coders, topic, part, wanted).is_some();
     for (shown, stored) in shown.iter_mut().zip(stored) {
@@ -79,15 +151,18 @@ fn labelled(shown: Vec<Rendered>, format: Format) -> Vec<Rendered> {
 
 fn show_stored(part: Part, wanted: Option<ReadFormat>, stored: &[u8]) -> Rendered {
     let format = match (wanted, part) {
-        (Some(ReadFormat::Auto), Part::Key) => return Rendered::text_or_base64(stored),
-        (Some(ReadFormat::Auto), Part::Value) => return Rendered::detected(stored),
+        (Some(ReadFormat::Auto | ReadFormat::Schema), Part::Key) => return Rendered::text_or_base64(stored),
+        (Some(ReadFormat::Auto | ReadFormat::Schema), Part::Value) => return Rendered::detected(stored),
         (Some(ReadFormat::Text), _) | (None, Part::Key) => Format::Text,
         (Some(ReadFormat::Json), _) | (None, Part::Value) => Format::Json,
         (Some(ReadFormat::Base64), _) => Format::Base64,
     };
     let mut shown = format.show(Some(stored));
     if let (Some(error), None, Part::Value) = (&mut shown.error, wanted, part) {
-        error.push_str("; use value_format=auto to read JSON, text and bytes");
+        error.push_str(match stored {
+            [0, 0, _, _, _, ..] => "; use value_format=schema to decode it by its schema, or value_format=auto",
+            _ => "; use value_format=auto to read JSON, text and bytes",
+        });
     }
     shown
 }

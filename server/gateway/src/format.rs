@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use utoipa::ToSchema;
 
+use crate::schema_reading::RecordSchema;
+
 /// The representation of a key or value in JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -22,6 +24,15 @@ pub(crate) enum Format {
     Json,
     /// A string: the bytes in base64 (RFC 4648, with padding).
     Base64,
+    /// A JSON value, stored in the encoding of a registered schema.
+    Schema,
+}
+
+/// What a media type or an instance of the REST Proxy says about keys and values.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Embedded {
+    Plain(Format),
+    Schema(schemas::Format),
 }
 
 /// The representation of a key or value that is read.
@@ -33,6 +44,8 @@ pub(crate) enum ReadFormat {
     Base64,
     /// The first format that fits each record: JSON (for values), text or base64.
     Auto,
+    /// Decodes each record that names a registered schema, and is like `auto` for the others.
+    Schema,
 }
 
 impl From<Format> for ReadFormat {
@@ -41,6 +54,7 @@ impl From<Format> for ReadFormat {
             Format::Text => ReadFormat::Text,
             Format::Json => ReadFormat::Json,
             Format::Base64 => ReadFormat::Base64,
+            Format::Schema => ReadFormat::Schema,
         }
     }
 }
@@ -57,7 +71,7 @@ impl Format {
                 .map_err(|_| format!("must be a string because its format is {}", self.name()))
         };
         match self {
-            Format::Json => Ok(Some(body.slice_ref(text.as_bytes()))),
+            Format::Json | Format::Schema => Ok(Some(body.slice_ref(text.as_bytes()))),
             Format::Text => Ok(Some(Bytes::from(string()?))),
             Format::Base64 => match STANDARD.decode(string()?) {
                 Ok(bytes) => Ok(Some(Bytes::from(bytes))),
@@ -71,6 +85,7 @@ impl Format {
             Format::Text => "text",
             Format::Json => "json",
             Format::Base64 => "base64",
+            Format::Schema => "schema",
         }
     }
 
@@ -84,7 +99,9 @@ impl Format {
             Format::Text => std::str::from_utf8(stored)
                 .map(raw)
                 .map_err(|_| "the bytes are not UTF-8".to_owned()),
-            Format::Json => verbatim(stored).map_err(|error| format!("the bytes are not JSON: {error}")),
+            Format::Json | Format::Schema => {
+                verbatim(stored).map_err(|error| format!("the bytes are not JSON: {error}"))
+            }
         };
         match shown {
             Ok(value) => Rendered::json(value),
@@ -101,6 +118,7 @@ pub(crate) struct Rendered {
     pub(crate) base64: Option<String>,
     /// The format that `auto` has chosen.
     pub(crate) format: Option<Format>,
+    pub(crate) schema: Option<Box<RecordSchema>>,
 }
 
 impl Rendered {
@@ -144,10 +162,9 @@ impl Rendered {
     /// Bytes that cannot be rendered, with the reason.
     pub(crate) fn bytes(bytes: &[u8], error: String) -> Self {
         Rendered {
-            value: None,
-            format: None,
             error: Some(error),
             base64: Some(STANDARD.encode(bytes)),
+            ..Rendered::default()
         }
     }
 }

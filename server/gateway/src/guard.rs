@@ -180,6 +180,7 @@ pub(crate) fn add_challenge(response: &mut Response, is_from_page: bool) {
 /// Whether the request or the response has records, which pass through their topic's plugins.
 pub(crate) fn has_records(route: &str, method: &Method, rest_proxy: Option<Version>) -> bool {
     match rest_proxy {
+        Some(Version::Registry) => false,
         Some(_) => route.contains("/records") || (method == Method::POST && route.starts_with("/topics/")),
         None => RECORDS_ROUTES.contains(&route),
     }

@@ -108,6 +108,15 @@ impl Metrics {
         figures.extend(groups::figures(&gateway.monitor.blocking_stats(), now().millis()));
         figures.extend(transactions::figures(&gateway.monitor.blocking_stats()));
         figures.extend(plugins::figures(&gateway.plugins, &gateway.coders, gateway.node_id));
+        let (versions, skipped) = gateway.plugins.registry.counts();
+        let help = "Versions in the schema registry, with the soft-deleted ones.";
+        figures.push(Figure::gauge("millstream_schema_versions", help, versions as f64));
+        let help = "Records of _schemas that the schema registry could not read.";
+        figures.push(Figure::counter(
+            "millstream_schema_records_skipped_total",
+            help,
+            skipped,
+        ));
         gateway.metrics.text(figures)
     }
 

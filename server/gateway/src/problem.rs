@@ -117,6 +117,9 @@ pub(crate) struct RecordProblem {
     #[schema(value_type = String)]
     pub(crate) code: Code,
     pub(crate) detail: String,
+    /// With `invalid_for_schema`: the path of the field that does not fit, such as `legs[2].km`. Empty for the whole key or value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) field: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_error: Option<&'static str>,
     pub(crate) retryable: bool,
@@ -131,12 +134,14 @@ pub(crate) struct RecordProblem {
 pub(crate) enum Code {
     Own(&'static str),
     Kafka(ErrorCode),
+    Registry(schemas::store::Code),
 }
 
 impl Serialize for Code {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Code::Own(name) => serializer.serialize_str(name),
+            Code::Registry(code) => serializer.serialize_str(code.name()),
             Code::Kafka(code) => serializer.serialize_str(&code.name().to_ascii_lowercase()),
         }
     }
@@ -298,6 +303,32 @@ impl IntoResponse for Problem {
     }
 }
 
+impl From<schemas::store::Error> for Problem {
+    fn from(error: schemas::store::Error) -> Self {
+        let status = match error.code {
+            schemas::store::Code::Timeout => StatusCode::SERVICE_UNAVAILABLE,
+            code => StatusCode::from_u16(code as u16 / 100).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+        };
+        let mut problem = Problem::new(status, "", error.message);
+        problem.0.code = Code::Registry(error.code);
+        problem
+    }
+}
+
+impl From<Problem> for RecordProblem {
+    fn from(problem: Problem) -> Self {
+        RecordProblem {
+            field: None,
+            code: problem.code(),
+            status: problem.status(),
+            kafka_error: problem.0.kafka_error,
+            retryable: problem.status() == StatusCode::SERVICE_UNAVAILABLE,
+            outcome_open: false,
+            detail: problem.0.detail,
+        }
+    }
+}
+
 impl From<monitor::Error> for Problem {
     fn from(error: monitor::Error) -> Self {
         match &error {
@@ -333,6 +364,7 @@ impl From<read::Error> for Problem {
         use read::Error as E;
         let new = |status, code| Problem::new(status, code, error.to_string());
         match &error {
+            read::Error::Registry(problem) => problem.clone(),
             E::Invalid(detail) => Problem::invalid(detail),
             E::InvalidFilter(_) => new(StatusCode::BAD_REQUEST, "invalid_filter").of_field("filter"),
             E::UnknownPartition(_) => new(StatusCode::NOT_FOUND, "unknown_partition"),
@@ -393,6 +425,7 @@ fn is_retryable(error: &client::Error) -> bool {
 impl From<client::RecordError> for RecordProblem {
     fn from(error: client::RecordError) -> Self {
         RecordProblem {
+            field: None,
             code: Code::Kafka(error.code),
             detail: error.to_string(),
             kafka_error: Some(error.code.name()),
@@ -421,6 +454,7 @@ impl RecordProblem {
     /// The record was rejected before it was sent.
     pub(crate) fn refused(code: &'static str, detail: impl Into<String>) -> Self {
         RecordProblem {
+            field: None,
             code: Code::Own(code),
             detail: detail.into(),
             kafka_error: None,

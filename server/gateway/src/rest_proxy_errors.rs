@@ -1,4 +1,4 @@
-//! Renders problems as the `{error_code, message}` documents of the REST Proxy APIs.
+//! Renders problems as the `{error_code, message}` documents of the REST Proxy APIs and the schema registry.
 
 use axum::Json;
 use axum::http::header::CONTENT_TYPE;
@@ -6,25 +6,31 @@ use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use model::ErrorCode;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::problem::{Code, Problem, RecordProblem, retry_after};
 
 pub(crate) const V2_JSON: &str = "application/vnd.kafka.v2+json";
+pub(crate) const REGISTRY_JSON: &str = "application/vnd.schemaregistry.v1+json";
 
-/// A version of the REST Proxy API.
+/// A version of the REST Proxy API, or the registry's API.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Version {
     V2,
     V3,
+    Registry,
 }
 
-#[derive(Serialize)]
+/// An error of the schema registry.
+#[derive(Serialize, ToSchema)]
+#[schema(as = RegistryError)]
 pub(crate) struct ErrorDocument {
     /// An HTTP status, alone or followed by two digits.
     pub(crate) error_code: u16,
     pub(crate) message: String,
     /// The record may have been written despite the error.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(ignore)]
     pub(crate) outcome_open: bool,
 }
 
@@ -34,6 +40,9 @@ impl Version {
         match path.split('/').nth(1)? {
             "topics" | "consumers" | "brokers" => Some(Version::V2),
             "v3" | "kafka" => Some(Version::V3),
+            "subjects" | "schemas" | "compatibility" | "config" | "mode" | "contexts" | "associations" | "v1" => {
+                Some(Version::Registry)
+            }
             _ => (path == "/" && method == Method::POST).then_some(Version::V2),
         }
     }
@@ -41,7 +50,11 @@ impl Version {
     pub(crate) fn response(self, problem: &Problem) -> Response {
         let document = self.document(problem);
         let status = StatusCode::from_u16(document.error_code / 100).unwrap_or(problem.status());
-        let content_type = (self == Version::V2).then_some([(CONTENT_TYPE, V2_JSON)]);
+        let content_type = match self {
+            Version::V2 => Some([(CONTENT_TYPE, V2_JSON)]),
+            Version::V3 => None,
+            Version::Registry => Some([(CONTENT_TYPE, REGISTRY_JSON)]),
+        };
         (status, content_type, retry_after(status), Json(document)).into_response()
     }
 
@@ -58,8 +71,8 @@ impl Version {
             // Clients of v2 know two codes for a record.
             (Version::V2, _) if problem.retryable => 50003,
             (Version::V2, _) => 50002,
-            (Version::V3, Code::Own("invalid_record")) => 400,
-            (Version::V3, code) => self.number(code).unwrap_or(problem.status.as_u16()),
+            (_, Code::Own("invalid_record" | "invalid_for_schema")) => 400,
+            (_, code) => self.number(code).unwrap_or(problem.status.as_u16()),
         };
         ErrorDocument {
             error_code,
@@ -71,6 +84,9 @@ impl Version {
     fn number(self, code: Code) -> Option<u16> {
         let name = match code {
             Code::Kafka(code) => return self.kafka_number(code),
+            Code::Registry(code) if self == Version::Registry => return Some(code as u16),
+            Code::Registry(schemas::store::Code::Timeout | schemas::store::Code::Storage) => return Some(50003),
+            Code::Registry(_) => return Some(42205),
             Code::Own(name) => name,
         };
         Some(match name {
@@ -83,7 +99,10 @@ impl Version {
             "consumer_exists" => 40902,
             "illegal_state" | "not_assigned" => 40903,
             "invalid_consumer_config" => 42204,
-            "no_schema_registry" => 42205,
+            "key_schema_missing" => 42201,
+            "value_schema_missing" => 42202,
+            "invalid_for_schema" => 42203,
+            "wrong_schema" => 42205,
             "invalid_field" => 42206,
             "refused_by_plugin" | "plugin_trapped" => 42207,
             "invalid_batch" => 42208,

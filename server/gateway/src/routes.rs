@@ -27,6 +27,7 @@ mod processors;
 mod produce;
 mod quotas;
 mod record;
+mod registry;
 mod rejections;
 mod replicas;
 mod reprocessing;
@@ -56,6 +57,7 @@ use crate::metrics::count_body_bytes;
 use crate::problem::Problem;
 use access::Rule::*;
 use accounts::{acls, client_quotas, login, tokens, users, whoami};
+use registry::{browsing, ids, settings, subjects};
 use reprocessing::{comparison, replay, rollback, shadow};
 
 pub use access::Rule;
@@ -124,6 +126,8 @@ fn busy_routes() -> Vec<Route> {
         get "/api/v1/stats/groups" => stats::groups::list, Filtered;
         get "/api/v1/stats/groups/{group}" => stats::groups::describe, Group(Describe);
         get "/api/v1/stats/processors" => stats::processors::list, Filtered;
+        get "/schemas/ids/{id}" => ids::read, Schema;
+        get "/schemas/guids/{guid}" => ids::read_by_guid, Schema;
         get "/health/live" => operations::live, Open;
         options "/health/live" => operations::live_options, Open;
         get "/health/ready" => operations::ready, Open;
@@ -233,6 +237,44 @@ fn management_routes() -> Vec<Route> {
         post "/api/v1/acls/remove" => acls::remove, Cluster(Alter);
         get "/api/v1/quotas" => client_quotas::list, Cluster(DescribeConfigs);
         patch "/api/v1/quotas" => client_quotas::alter, Cluster(AlterConfigs);
+        get "/api/v1/subjects" => browsing::list, Filtered;
+        post "/api/v1/subjects/{subject}/check" => browsing::check, Subject(Describe);
+        get "/api/v1/subjects/{subject}/fields" => browsing::fields, Subject(Describe);
+        get "/subjects" => subjects::list, Filtered;
+        post "/subjects/{subject}" => subjects::look_up, Schema;
+        delete "/subjects/{subject}" => subjects::delete, Subject(Delete);
+        get "/subjects/{subject}/metadata" => subjects::find_by_metadata, Subject(Describe);
+        get "/subjects/{subject}/versions" => subjects::versions, Subject(Describe);
+        post "/subjects/{subject}/versions" => subjects::register, Subject(Write);
+        get "/subjects/{subject}/versions/{version}" => subjects::read, Schema;
+        delete "/subjects/{subject}/versions/{version}" => subjects::delete_version, Subject(Delete);
+        get "/subjects/{subject}/versions/{version}/schema" => subjects::read_text, Schema;
+        get "/subjects/{subject}/versions/{version}/referencedby" => subjects::referrers, Subject(Describe);
+        post "/compatibility/subjects/{subject}/versions" => subjects::check, Subject(Describe);
+        post "/compatibility/subjects/{subject}/versions/{version}" => subjects::check_against, Subject(Describe);
+        get "/schemas" => ids::list, Filtered;
+        get "/schemas/types" => ids::types, Open;
+        get "/schemas/ids/{id}/schema" => ids::read_text, Schema;
+        get "/schemas/ids/{id}/subjects" => ids::subjects, Schema;
+        get "/schemas/ids/{id}/versions" => ids::versions, Schema;
+        get "/schemas/guids/{guid}/ids" => ids::of_guid, Schema;
+        get "/config" => settings::global_config, Open;
+        put "/config" => settings::set_global_config, Subject(AlterConfigs);
+        delete "/config" => settings::delete_global_config, Subject(AlterConfigs);
+        get "/config/{subject}" => settings::config, Subject(Describe);
+        put "/config/{subject}" => settings::set_config, Subject(AlterConfigs);
+        delete "/config/{subject}" => settings::delete_config, Subject(AlterConfigs);
+        get "/mode" => settings::global_mode, Open;
+        put "/mode" => settings::set_global_mode, Subject(AlterConfigs);
+        delete "/mode" => settings::delete_global_mode, Subject(AlterConfigs);
+        get "/mode/{subject}" => settings::mode, Subject(Describe);
+        put "/mode/{subject}" => settings::set_mode, Subject(AlterConfigs);
+        delete "/mode/{subject}" => settings::delete_mode, Subject(AlterConfigs);
+        get "/contexts" => settings::contexts, Open;
+        delete "/contexts/{context}" => settings::delete_context, Subject(AlterConfigs);
+        get "/associations/resources/{namespace}/{resource}" => settings::associations, Open;
+        get "/v1/metadata/id" => settings::server_id, Open;
+        get "/v1/metadata/version" => settings::server_version, Open;
         get "/openapi.json" => docs::document, Open;
         get "/docs" => docs::page, Open;
         get "/docs/{file}" => docs::asset, Open;
@@ -254,7 +296,10 @@ pub(crate) fn router(gateway: Gateway, management: ManagementRoutes) -> Router {
             handler = handler.route_layer(to_owner.clone());
         }
         handler = handler.route_layer(middleware::from_fn_with_state((gateway.clone(), rule), access::admit));
-        for spelling in rest_proxy::spellings(&path) {
+        for spelling in rest_proxy::spellings(&path)
+            .into_iter()
+            .chain(registry::other_spellings(&path))
+        {
             router = router.route(&spelling, handler.clone());
         }
     }

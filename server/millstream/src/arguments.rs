@@ -59,6 +59,8 @@ pub(crate) enum Verb {
     /// Manage topics, and produce and consume records.
     #[command(subcommand)]
     Topic(TopicVerb),
+    /// Register, compare and copy Avro, Protobuf and JSON schemas.
+    Schema(cli::schema::SchemaArgs),
     /// Manage consumer groups and their offsets.
     #[command(subcommand)]
     Group(cli::group::Verb),

@@ -49,8 +49,8 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
         .context("starting the runtime")?;
     let result = runtime.block_on(async {
         let command = match verb {
-            Verb::Topic(TopicVerb::Produce(args)) => return produce::run(&cluster.connect().await?, args).await,
-            Verb::Topic(TopicVerb::Consume(args)) => return consume::run(&cluster.connect().await?, args).await,
+            Verb::Topic(TopicVerb::Produce(args)) => return produce::run(&cluster, args).await,
+            Verb::Topic(TopicVerb::Consume(args)) => return consume::run(&cluster, args).await,
             Verb::Cluster(ClusterVerb::Recover(args)) => return commands::recover::run(args).await,
             Verb::Completions { shell } => return cli::completions::run(shell, Cli::command()),
             Verb::Man => return output::print_line(&cli::man::page(Cli::command())),
@@ -60,6 +60,7 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Transaction(verb) => Command::Transaction(verb),
             Verb::User(verb) => Command::User(verb),
             Verb::Acl(verb) => Command::Acl(verb),
+            Verb::Schema(args) => Command::Schema(args),
             Verb::Token(args) => Command::Token(args),
             Verb::Quota(verb) => Command::Quota(verb),
             Verb::Security(verb) => return cli::security::run(verb),

@@ -9,7 +9,9 @@ use std::time::Duration;
 use anyhow::Context;
 use client::admin::{ClusterFault, FaultKind};
 use config::BrokerSettings;
-use config::security::{HTTP_LISTENER, HttpAuthentication, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings};
+use config::security::{
+    HTTP_LISTENER, HttpAuthentication, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings,
+};
 use gateway::{Figure, Logins, SignOn};
 use model::{BrokerId, Timestamp};
 use network::{Connector, Gate, TokenVerifier};

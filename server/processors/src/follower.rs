@@ -42,6 +42,20 @@ pub trait Follower: Send + Sync + 'static {
     fn followed(&self, next: Offset);
 }
 
+impl Follower for registry::Registry {
+    fn reset(&self) {
+        registry::Registry::reset(self);
+    }
+
+    fn take(&self, records: Vec<Record>, at_end: bool) {
+        self.apply(&records, at_end);
+    }
+
+    fn followed(&self, next: Offset) {
+        self.note_followed(next);
+    }
+}
+
 /// The topic to follow and the client that reads it.
 pub(crate) struct Source {
     pub(crate) placement: Arc<dyn Placement>,

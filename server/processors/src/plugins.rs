@@ -42,6 +42,7 @@ pub struct Plugins {
     pub(crate) deployments: Arc<Deployments>,
     pub(crate) board: Arc<TaskBoard>,
     pub(crate) reports: Arc<Reports>,
+    pub registry: Arc<registry::Registry>,
     /// This node makes one change at a time, and has one task for a change that outlives its request.
     pub(crate) changes: Arc<Mutex<()>>,
     pub(crate) detached: Arc<Mutex<()>>,

@@ -10,6 +10,7 @@ use plugin::Host;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::placement::Placement;
 use plugin::report::TASKS_TOPIC;
+use registry::Registry;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -93,9 +94,14 @@ impl Runtime {
         };
         followers.spawn(reporter.run());
         let growing = changelog_replicas::grow(placement.clone(), client.clone(), context.clone(), deployments.clone());
-        // Kafka's operator decides about the replicas beside a worker.
+        let registry = Registry::new(client.clone());
+        // Beside a worker, Kafka's operator decides about the replicas, and the schemas belong to that cluster's registry.
         if !placement.is_worker() {
             followers.spawn(growing);
+            followers.spawn(follow(
+                source((schemas::store::TOPIC, Arc::default())),
+                registry.clone(),
+            ));
         }
         let supervisor = Supervisor::start(TaskParts::new(
             placement.clone(),
@@ -121,6 +127,7 @@ impl Runtime {
             deployments,
             board,
             reports,
+            registry,
         });
         Runtime {
             plugins,

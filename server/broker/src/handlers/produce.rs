@@ -138,6 +138,9 @@ async fn accept(
                 check_writer(workers, &started.context, &partition)?;
                 let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
                 let validators = &workers.topic_validators;
+                if let Some(wanted) = partition.schema_validation() {
+                    validated = Box::pin(validators.check_schemas(wanted, &partition, &batch, validated, now)).await?;
+                }
                 if validators.may_apply(broker, &partition) {
                     // Boxing keeps this large future out of the requests for other topics.
                     validated =

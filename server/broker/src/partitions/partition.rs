@@ -16,6 +16,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use config::SchemaValidation;
 use model::{BrokerId, ErrorCode, Monotonic, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 use replication::{Effect, LogEnds, PartitionKey, PartitionState, Replica, WaiterId};
 use storage::disk::FailureKind;
@@ -108,6 +109,9 @@ pub(crate) struct Partition {
     /// A copy of the replica's leader and replicas, for checks without the lock.
     assignment: ArcSwap<PartitionState>,
     throttles: ArcSwap<Throttles>,
+    schema_validation: Mutex<[Option<SchemaValidation>; 2]>,
+    /// Spares other topics the lock.
+    validates_schemas: AtomicBool,
     appended_bytes: AtomicU64,
     pub(crate) traffic: Traffic,
     /// The partition was deleted, or the node is shutting down.
@@ -141,6 +145,8 @@ impl Partition {
             broker: replica.broker(),
             assignment: ArcSwap::from_pointee(replica.state().clone()),
             throttles: ArcSwap::default(),
+            schema_validation: Mutex::default(),
+            validates_schemas: AtomicBool::new(false),
             appended_bytes: AtomicU64::new(0),
             traffic: Traffic::default(),
             deleted: AtomicBool::new(false),
@@ -342,6 +348,17 @@ impl Partition {
 
     pub(crate) fn set_throttles(&self, throttles: Throttles) {
         self.throttles.store(Arc::new(throttles));
+    }
+
+    pub(crate) fn set_schema_validation(&self, wanted: [Option<SchemaValidation>; 2]) {
+        *self.schema_validation.lock().unwrap_or_else(PoisonError::into_inner) = wanted;
+        self.validates_schemas.store(wanted != [None; 2], Ordering::Release);
+    }
+
+    /// For keys and for values. `None` if neither is validated.
+    pub(crate) fn schema_validation(&self) -> Option<[Option<SchemaValidation>; 2]> {
+        let wanted = || *self.schema_validation.lock().unwrap_or_else(PoisonError::into_inner);
+        self.validates_schemas.load(Ordering::Acquire).then(wanted)
     }
 
     /// Closes a replica that was deleted or moved to another broker. Appends, reads and pending waits fail.

@@ -160,6 +160,8 @@ impl SearchArgs {
             ("until", self.until.map(rfc3339::utc)),
             ("order", self.oldest_first.then(|| "oldest".to_owned())),
             ("isolation_level", is_uncommitted.then(|| "read_uncommitted".to_owned())),
+            ("key_format", Some("schema".to_owned())),
+            ("value_format", Some("schema".to_owned())),
             ("cursor", cursor),
         ];
         let mut path = format!("/api/v1/topics/{}/search?limit={limit}&wait={PAGE_WAIT_MS}", self.topic);

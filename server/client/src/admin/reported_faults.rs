@@ -17,7 +17,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 11] = [
+const KINDS: [FaultKind; 12] = [
     FaultKind::OutdatedAcls,
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
@@ -29,6 +29,7 @@ const KINDS: [FaultKind; 11] = [
     FaultKind::UnenforcedValidator,
     FaultKind::UnenforcedAcls,
     FaultKind::Certificate,
+    FaultKind::LostSchemas,
 ];
 
 impl ClusterFault {

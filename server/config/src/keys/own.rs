@@ -6,6 +6,12 @@ use crate::check::Check;
 use crate::definition::{KeyDefinition, boolean, list, long, password, same, string};
 
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
+const SCHEMA_VALIDATIONS: &[&str] = &["none", "payload"];
+const SUBJECT_NAME_STRATEGIES: &[&str] = &[
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+];
 const VALIDATIONS: &[&str] = &["batch", "records"];
 
 pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
@@ -112,7 +118,7 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
 ];
 
-/// Topic keys inherited from the broker keys with the same names. They cannot be set on a topic.
+/// Topic keys that Apache Kafka does not have. A description of a topic lists them only where they are set.
 pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
     string("millstream.acks.durability")
         .default("fsync")
@@ -131,4 +137,38 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
         .internal()
         .synonyms(&[same("millstream.produce.validation")])
         .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
+    boolean("confluent.key.schema.validation")
+        .default("false")
+        .in_effect()
+        .internal()
+        .doc("Whether each key must name a schema that is registered under its subject."),
+    string("confluent.key.subject.name.strategy")
+        .default(SUBJECT_NAME_STRATEGIES[0])
+        .check(Check::OneOf(SUBJECT_NAME_STRATEGIES))
+        .in_effect()
+        .internal()
+        .doc("How schema validation finds the subject of a key."),
+    string("millstream.key.schema.validation")
+        .default("none")
+        .check(Check::OneOf(SCHEMA_VALIDATIONS))
+        .in_effect()
+        .internal()
+        .doc("With payload, each key must also be valid under the registered schema that it names."),
+    boolean("confluent.value.schema.validation")
+        .default("false")
+        .in_effect()
+        .internal()
+        .doc("Whether each value must name a schema that is registered under its subject."),
+    string("confluent.value.subject.name.strategy")
+        .default(SUBJECT_NAME_STRATEGIES[0])
+        .check(Check::OneOf(SUBJECT_NAME_STRATEGIES))
+        .in_effect()
+        .internal()
+        .doc("How schema validation finds the subject of a value."),
+    string("millstream.value.schema.validation")
+        .default("none")
+        .check(Check::OneOf(SCHEMA_VALIDATIONS))
+        .in_effect()
+        .internal()
+        .doc("With payload, each value must also be valid under the registered schema that it names."),
 ];

@@ -87,7 +87,9 @@ impl Passwords {
         if let Some(credential) = self.recall(user, &digest, address) {
             return Some(credential);
         }
-        let mut failures = self.lanes[self.spread.hash_one(address.ip()) as usize % LANES].lock().await;
+        let mut failures = self.lanes[self.spread.hash_one(address.ip()) as usize % LANES]
+            .lock()
+            .await;
         // A client's first requests come on many connections at once.
         if let Some(credential) = self.recall(user, &digest, address) {
             return Some(credential);
@@ -112,7 +114,9 @@ impl Passwords {
         if remembered.passwords.len() >= REMEMBERED_MAX {
             remembered.passwords.clear();
         }
-        remembered.passwords.insert(user.to_owned(), (digest, credential.clone()));
+        remembered
+            .passwords
+            .insert(user.to_owned(), (digest, credential.clone()));
         remembered.connections[connection as usize % CONNECTION_SLOTS] = connection;
         Some(credential)
     }
@@ -176,7 +180,13 @@ mod tests {
         let passwords = Passwords::new(accounts);
         assert!(passwords.check("ada", "right", ADDRESS).await.is_some());
         let _no_hashes = passwords.hashing.acquire().await.unwrap();
-        let at_once = |password: &str, address| passwords.check("ada", password, address).now_or_never().flatten().is_some();
+        let at_once = |password: &str, address| {
+            passwords
+                .check("ada", password, address)
+                .now_or_never()
+                .flatten()
+                .is_some()
+        };
         for _ in 0..100 {
             assert!(!at_once("outdated", from_port(2)));
         }

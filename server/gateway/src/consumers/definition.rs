@@ -8,7 +8,7 @@ use model::GroupId;
 use security::{CallContext, Principal, Right};
 
 use super::error::Error;
-use crate::format::Format;
+use crate::format::Embedded;
 
 const NAME_BYTES_MAX: usize = 200;
 const GROUP_BYTES_MAX: usize = 1024;
@@ -77,7 +77,7 @@ pub(crate) struct Settings {
     pub(crate) isolation: Isolation,
     pub(crate) idle_timeout: Duration,
     /// The format, default wait and minimum size of a read. The native API sets them with each request instead.
-    pub(crate) format: Format,
+    pub(crate) format: Embedded,
     pub(crate) wait: Duration,
     pub(crate) bytes_min: usize,
 }

@@ -14,6 +14,7 @@ use utoipa::openapi::{
 use crate::format::{Format, ReadFormat};
 use crate::isolation::IsolationLevel;
 use crate::problem::PROBLEM_JSON;
+use crate::rest_proxy_errors::{ErrorDocument, REGISTRY_JSON, Version};
 use crate::routes;
 use crate::search::Order;
 
@@ -25,6 +26,7 @@ const TAGS: &[(&str, &str)] = &[
     ("topics", "Topics and their configuration"),
     ("groups", "Consumer groups"),
     ("transactions", "Atomic writes, and the transactions of all producers"),
+    ("schemas", "The schema registry, with the API of Confluent's"),
     ("pipelines", "Plan, apply and monitor pipelines"),
     ("processors", "Deploy, test, monitor and pause stream processors"),
     ("modules", "WebAssembly modules and topic plugins"),
@@ -35,7 +37,14 @@ const TAGS: &[(&str, &str)] = &[
 ];
 
 /// An operation describes these itself only if it has more to say.
-const PATH_PARAMETERS: [(&str, &str); 8] = [
+const PATH_PARAMETERS: [(&str, &str); 15] = [
+    ("context", "The context's name, such as `.test`"),
+    ("guid", "The schema's GUID"),
+    ("id", "The schema's id"),
+    ("namespace", "The cluster's id, or `-`"),
+    ("resource", "The topic's name"),
+    ("subject", "The subject's name, such as `orders-value`"),
+    ("version", "The version's number, or `latest`"),
     ("group", "The group's name"),
     ("name", "The processor's name"),
     ("node", "The node's id"),
@@ -44,6 +53,38 @@ const PATH_PARAMETERS: [(&str, &str); 8] = [
     ("topic", "The topic's name"),
     ("transactional_id", "The producer's transactional id"),
     ("user", "The user's name, without `User:`"),
+];
+
+/// The query parameters that the registry's routes share.
+const REGISTRY_PARAMETERS: [(&str, &str); 16] = [
+    ("defaultToGlobal", "Include what the subject inherits"),
+    ("deleted", "Include soft-deleted versions"),
+    ("deletedOnly", "List only what is soft-deleted"),
+    ("force", "Allow `IMPORT` beside existing versions"),
+    (
+        "format",
+        "`serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out",
+    ),
+    ("key", "The name of a property. It can be repeated."),
+    ("latestOnly", "List only the latest version of each subject"),
+    ("limit", "The most entries to return, or -1 for all"),
+    (
+        "normalize",
+        "Sort what has no meaningful order, so that equivalent texts are one schema",
+    ),
+    ("offset", "The entries to skip"),
+    (
+        "permanent",
+        "Remove what is soft-deleted for good. Records with these schemas can no longer be decoded.",
+    ),
+    ("recursive", "For a context, also remove the modes of its subjects"),
+    ("subject", "A subject in the context of the id"),
+    (
+        "subjectPrefix",
+        "The start of the subjects' names. `:*:` before it stands for all contexts.",
+    ),
+    ("value", "The value of the property that `key` names"),
+    ("verbose", "Return the reasons"),
 ];
 
 /// The document without its routes.
@@ -63,6 +104,7 @@ fn frame() -> OpenApi {
         .map(|(name, description)| TagBuilder::new().name(*name).description(Some(*description)).build());
     // Only parameters use these schemas, and their schemas are not collected automatically.
     let components = ComponentsBuilder::new()
+        .schema_from::<ErrorDocument>()
         .schema_from::<Format>()
         .schema_from::<ReadFormat>()
         .schema_from::<IsolationLevel>()
@@ -96,6 +138,9 @@ fn openapi() -> OpenApi {
         if route.path.starts_with("/api/") {
             responses.entry("default".to_owned()).or_insert_with(failure);
         }
+        if Version::of(&axum::http::Method::GET, &route.path) == Some(Version::Registry) {
+            complete_registry_operation(&mut operation);
+        }
         let method = serde_json::from_value(route.method.into()).unwrap();
         // The router's wildcard `{*path}` is an ordinary parameter in OpenAPI.
         let path = route.path.replace("{*", "{");
@@ -122,6 +167,32 @@ fn add_path_parameters(operation: &mut Operation, path: &str) {
             .parameters
             .get_or_insert_default()
             .insert(0, RefOr::T(parameter));
+    }
+}
+
+fn complete_registry_operation(operation: &mut Operation) {
+    for parameter in operation.parameters.iter_mut().flatten() {
+        if let RefOr::T(it) = parameter
+            && it.description.is_none()
+        {
+            let (_, description) = REGISTRY_PARAMETERS.iter().find(|(name, _)| *name == it.name).unwrap();
+            it.description = Some((*description).to_owned());
+        }
+    }
+    let content = Content::new(Some(Ref::from_schema_name("RegistryError")));
+    let failure = ResponseBuilder::new()
+        .description("The request failed")
+        .content(REGISTRY_JSON, content);
+    let responses = &mut operation.responses.responses;
+    responses.insert("default".to_owned(), failure.into());
+    for response in responses.values_mut() {
+        if let RefOr::T(it) = response {
+            it.content = it
+                .content
+                .values()
+                .map(|it| (REGISTRY_JSON.to_owned(), it.clone()))
+                .collect();
+        }
     }
 }
 

@@ -2,6 +2,9 @@
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
+    /// A search needs a schema, and the registry cannot be read.
+    #[error("{}", .0.detail())]
+    Registry(crate::problem::Problem),
     /// The parameters contradict each other or the topic.
     #[error("{0}")]
     Invalid(String),

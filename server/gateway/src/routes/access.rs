@@ -20,6 +20,7 @@ use network::lease::await_renewal;
 use plugin::ProcessorName;
 use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::running::ProcessorStatus;
+use schemas::store::{is_context, topic_of};
 use security::{Operation, Resource};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
@@ -37,6 +38,7 @@ use crate::guard;
 use crate::openapi::query_parameters;
 use crate::problem::Problem;
 use crate::receipt::Receipt;
+use crate::schema_access::subject_right;
 
 /// How often a silent event stream checks its caller.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -69,6 +71,10 @@ pub enum Rule {
     Modules(Operation),
     /// AlterConfigs, Read and Write on the topic, because a plugin sees and changes its records.
     TopicPlugins,
+    /// The right on the subject's topic. Without a subject, or for a context, a change needs AlterConfigs on the cluster.
+    Subject(Operation),
+    /// The handler needs Describe on a subject that has the schema or references it.
+    Schema,
 }
 
 pub(super) async fn admit(
@@ -194,7 +200,7 @@ impl Pass {
         found.map_or("", |(_, value)| value)
     }
 
-    /// Records a change of a processor, a pipeline or a module, for the topic that stands for it. Other changes are recorded as the
+    /// Records a change of a processor, a pipeline, a module or a subject, for the topic that stands for it. Other changes are recorded as the
     /// Kafka requests behind them.
     fn record_change(&self, gateway: &Shared, head: &Parts) {
         let is_trial = head.method == Method::POST && head.uri.path().ends_with("/test");
@@ -204,6 +210,9 @@ impl Pass {
             Rule::Pipeline(_) => Some(format!("{}.", self.named("name"))),
             Rule::TopicPlugins => Some(self.named("topic").to_owned()),
             Rule::Modules(_) => None,
+            Rule::Subject(Operation::Describe) => return,
+            Rule::Subject(_) if is_context(self.named("subject")) => Some(schemas::store::TOPIC.to_owned()),
+            Rule::Subject(_) => Some(topic_of(self.named("subject")).to_owned()),
             _ => return,
         };
         let operation = format!("{} {}", head.method, head.uri.path());
@@ -286,7 +295,10 @@ impl Shared {
     ) -> Result<(), E> {
         let on_topic = |operation, name: &str| check(operation, Resource::Topic(name));
         match rule {
-            Rule::Open | Rule::Filtered | Rule::Own | Rule::InBody => Ok(()),
+            Rule::Open | Rule::Filtered | Rule::Own | Rule::InBody | Rule::Schema => Ok(()),
+            Rule::Subject(operation) => {
+                subject_right(operation, named("subject")).map_or(Ok(()), |it| check(it.0, it.1))
+            }
             Rule::Cluster(operation) => check(operation, Resource::Cluster),
             Rule::Topic(operation) => on_topic(operation, named("topic")),
             Rule::Group(operation) => check(operation, Resource::Group(named("group"))),

@@ -123,7 +123,8 @@ pub(crate) async fn alter(
     let wanted: AlterConfigs<'_> = body.parse()?;
     let mut changes = Vec::new();
     for (key, value) in wanted.configs {
-        if key == "cleanup.policy" && is_own_topic(&name) {
+        // The registry asks for this change if the topic was created with another policy.
+        if key == "cleanup.policy" && is_own_topic(&name) && name.as_str() != schemas::store::TOPIC {
             check_writable(&gateway, &name)?;
         }
         changes.push(match config_text(&key, value)? {

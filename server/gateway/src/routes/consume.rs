@@ -8,9 +8,11 @@ use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName};
 use axum::response::{IntoResponse, Response};
+use client::CallContext;
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
 use plugin::serde::Part;
+use schemas::Style;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
@@ -19,12 +21,13 @@ use super::parameters::{Caller, NamedTopic, Parameters, checked_limit};
 use super::produce::Header;
 use super::{positions, stream};
 use crate::bodies::{JSON, NDJSON};
-use crate::decoded::{show_part, show_part_for_line};
+use crate::decoded::Renderer;
 use crate::format::{Format, ReadFormat, Rendered};
 use crate::gateway::Gateway;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
 use crate::read::{Cursor, From, Reader};
+use crate::schema_reading::{Decoding, RecordSchema};
 use crate::search::{Conditions, Matcher};
 
 const LIMIT_DEFAULT: usize = 100;
@@ -92,9 +95,12 @@ pub(crate) struct ReadRecord {
     /// The key in `key_format`.
     #[schema(value_type = serde_json::Value, required)]
     pub(super) key: Option<Box<RawValue>>,
-    /// The format that `auto` has chosen for this key.
+    /// The format that `auto` or `schema` has chosen for this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key_format: Option<Format>,
+    /// The schema by which it was decoded. The key is then no tombstone, even if it is null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_schema: Option<Box<RecordSchema>>,
     /// The reason the key could not be decoded. If present, `key` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_error: Option<String>,
@@ -105,9 +111,12 @@ pub(crate) struct ReadRecord {
     /// present.
     #[schema(value_type = serde_json::Value, required)]
     pub(super) value: Option<Box<RawValue>>,
-    /// The format that `auto` has chosen for this value.
+    /// The format that `auto` or `schema` has chosen for this value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value_format: Option<Format>,
+    /// The schema by which it was decoded. The value is then no tombstone, even if it is null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_schema: Option<Box<RecordSchema>>,
     /// The reason the value could not be decoded. If present, `value` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_error: Option<String>,
@@ -133,37 +142,74 @@ impl Formats {
     pub(super) async fn lines(
         self,
         gateway: &Gateway,
+        caller: &CallContext,
         topic: &TopicName,
         records: &[(PartitionIndex, Record)],
-    ) -> String {
-        let (keys, values) = records.iter().map(|(_, it)| (it.key.clone(), it.value.clone())).unzip();
-        let keys = show_part_for_line(&gateway.coders, topic, Part::Key, self.key, keys).await;
-        let values = show_part_for_line(&gateway.coders, topic, Part::Value, self.value, values).await;
+    ) -> Result<String, Problem> {
         let mut lines = String::new();
-        for ((partition, record), (key, value)) in records.iter().zip(keys.into_iter().zip(values)) {
-            let json = serde_json::to_string(&ReadRecord::new(*partition, record, key, value));
+        let decoding = Decoding {
+            style: Style::Plain,
+            is_exact: true,
+        };
+        for record in self
+            .render(
+                Renderer {
+                    gateway,
+                    caller,
+                    topic,
+                    decoding,
+                },
+                records,
+            )
+            .await?
+        {
             // In JSON, a line break can only be whitespace.
-            lines.extend(json.expect("a record is plain data").split(['\n', '\r']));
+            lines.extend(
+                serde_json::to_string(&record)
+                    .expect("a record is plain data")
+                    .split(['\n', '\r']),
+            );
             lines.push('\n');
         }
-        lines
+        Ok(lines)
     }
 
     /// Renders records, passing them through the topic's serdes as one batch.
     pub(super) async fn show(
         self,
         gateway: &Gateway,
+        caller: &CallContext,
         topic: &TopicName,
         records: &[(PartitionIndex, Record)],
-    ) -> Vec<ReadRecord> {
-        let keys = records.iter().map(|(_, record)| record.key.clone()).collect();
-        let values = records.iter().map(|(_, record)| record.value.clone()).collect();
-        let keys = show_part(&gateway.coders, topic, Part::Key, self.key, keys).await;
-        let values = show_part(&gateway.coders, topic, Part::Value, self.value, values).await;
-        let parts = keys.into_iter().zip(values);
-        let rows = records.iter().zip(parts);
-        rows.map(|((partition, record), (key, value))| ReadRecord::new(*partition, record, key, value))
-            .collect()
+    ) -> Result<Vec<ReadRecord>, Problem> {
+        let decoding = Decoding {
+            style: Style::Plain,
+            is_exact: false,
+        };
+        self.render(
+            Renderer {
+                gateway,
+                caller,
+                topic,
+                decoding,
+            },
+            records,
+        )
+        .await
+    }
+
+    async fn render(
+        self,
+        renderer: Renderer<'_>,
+        records: &[(PartitionIndex, Record)],
+    ) -> Result<Vec<ReadRecord>, Problem> {
+        let all = Vec::from_iter(records.iter().map(|it| &it.1));
+        let keys = renderer.show(Part::Key, self.key, &all).await?;
+        let values = renderer.show(Part::Value, self.value, &all).await?;
+        let rows = records.iter().zip(keys.into_iter().zip(values));
+        Ok(rows
+            .map(|((partition, record), (key, value))| ReadRecord::new(*partition, record, key, value))
+            .collect())
     }
 }
 
@@ -175,10 +221,12 @@ impl ReadRecord {
             timestamp: record.timestamp.millis(),
             key: key.value,
             key_format: key.format,
+            key_schema: key.schema,
             key_error: key.error,
             key_base64: key.base64,
             value: value.value,
             value_format: value.format,
+            value_schema: value.schema,
             value_error: value.error,
             value_base64: value.base64,
             headers: record.headers.iter().map(Header::show).collect(),
@@ -236,7 +284,7 @@ pub(crate) async fn consume(
         let selected = reader.select(partition, &from).await?;
         let start = reader.resolve(&selected, &from).await?;
         let matcher = match is_filtered {
-            true => Some(Matcher::new(gateway.searches.clone(), wanted.conditions()).await?),
+            true => Some(Matcher::new(&gateway, &context, wanted.conditions()).await?),
             false => None,
         };
         return stream::open(&gateway, &reader, selected.topic_id, start, formats, matcher).await;
@@ -264,11 +312,11 @@ pub(crate) async fn consume(
             (CONTENT_TYPE, NDJSON.to_owned()),
             (NEXT_CURSOR, gathered.next.text(gateway.monitor.all_read_full_cursors())),
         ];
-        let lines = formats.lines(&gateway, &topic, &gathered.records).await;
+        let lines = formats.lines(&gateway, &context, &topic, &gathered.records).await?;
         return Ok((headers, held_back_header(&gathered.held_back), lines).into_response());
     }
     let answer = Records {
-        records: formats.show(&gateway, &topic, &gathered.records).await,
+        records: formats.show(&gateway, &context, &topic, &gathered.records).await?,
         next: gathered.next.text(gateway.monitor.all_read_full_cursors()),
         offline_partitions: selected.offline.iter().map(|index| index.get()).collect(),
         held_back_partitions: gathered.held_back.iter().map(|index| index.get()).collect(),

@@ -21,7 +21,7 @@ use crate::consumers::{
     idle_timeout,
 };
 use crate::fields::{self, parsed};
-use crate::format::{Format, ReadFormat};
+use crate::format::{Embedded, Format, ReadFormat};
 use crate::gateway::Gateway;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
@@ -190,7 +190,7 @@ pub(crate) async fn poll(
     let mut records = Vec::new();
     for (TopicPartition { topic, partition }, stored) in &page.records {
         let stored: Vec<_> = stored.iter().map(|record| (*partition, record.clone())).collect();
-        let shown = formats.show(&gateway, topic, &stored).await.into_iter();
+        let shown = formats.show(&gateway, &context, topic, &stored).await?.into_iter();
         records.extend(shown.map(|record| PolledRecord {
             topic: topic.to_string(),
             record,
@@ -328,7 +328,7 @@ impl ConsumerPoll {
             },
             isolation: isolation(self.isolation_level),
             idle_timeout: parsed("idle_timeout_ms", idle_timeout(self.idle_timeout_ms))?,
-            format: Format::Json,
+            format: Embedded::Plain(Format::Json),
             wait: Duration::ZERO,
             bytes_min: 0,
         })

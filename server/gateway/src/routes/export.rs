@@ -186,10 +186,17 @@ impl Export {
             )).into());
         }
         if self.format == ExportFormat::Ndjson {
-            return Ok(self.formats.lines(gateway, &self.topic, &page.records).await);
+            return self
+                .formats
+                .lines(gateway, &self.context, &self.topic, &page.records)
+                .await;
         }
         let mut out = String::new();
-        for record in self.formats.show(gateway, &self.topic, &page.records).await {
+        for record in self
+            .formats
+            .show(gateway, &self.context, &self.topic, &page.records)
+            .await?
+        {
             write_csv(&mut out, &record, &self.columns);
             tokio::task::coop::consume_budget().await;
         }

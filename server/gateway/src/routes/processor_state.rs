@@ -282,6 +282,7 @@ impl StateParameters {
             Some(Format::Base64) => STANDARD
                 .decode(written)
                 .map_err(|error| Problem::invalid(format!("`{name}` is not base64: {error}")))?,
+            Some(Format::Schema) => return Err(Problem::invalid("`key_format` must be text, json or base64")),
             _ => written.as_bytes().to_vec(),
         };
         match bytes.len() > KEY_BYTES_MAX {

@@ -23,6 +23,7 @@ use crate::format::Format;
 use crate::gateway::Gateway;
 use crate::idempotency::{self, Answer};
 use crate::problem::{Document, Problem};
+use crate::schema_writing::{Choice, Pending};
 use crate::streaming_produce::{self, Drafted};
 use lines::Lines;
 pub(crate) use lines::Reports;
@@ -44,6 +45,7 @@ pub(crate) struct ProduceParameters {
     /// encodes only `json` keys.
     key_format: Option<Format>,
     /// The format of values in the request (default `json`). If the topic has a value serde, it encodes `json` values.
+    /// `schema` encodes them by the latest version of the subject `TOPIC-value`.
     value_format: Option<Format>,
     /// Only for NDJSON: which records are reported (default `all`).
     reports: Option<Reports>,
@@ -205,6 +207,14 @@ impl ProduceParameters {
             key_format: Some(key_format),
             value_format: Some(Format::Base64),
         };
+        if key_format == Format::Schema {
+            let pending = Pending {
+                index: 0,
+                part: schemas::Part::Key,
+                choice: Choice::default(),
+            };
+            Box::pin(to.encode(vec![pending], &mut drafts)).await?;
+        }
         to.outgoing(formats).finish(&mut drafts).await?;
         Ok(drafts)
     }
@@ -213,7 +223,7 @@ impl ProduceParameters {
 fn raw_key(key: &str, format: Format) -> Result<Option<Bytes>, String> {
     let text = Bytes::copy_from_slice(key.as_bytes());
     match format {
-        Format::Json => format.bytes(
+        Format::Json | Format::Schema => format.bytes(
             serde_json::from_slice(&text).map_err(|it| format!("is not JSON: {it}"))?,
             &text,
         ),

@@ -77,7 +77,13 @@ pub(crate) async fn read(
         None => {
             let auto = Some(ReadFormat::Auto);
             let formats = Formats::new(wanted.key_format.or(auto), wanted.value_format.or(auto));
-            return Ok(Json(formats.show(&gateway, &topic, &[(partition, record)]).await.pop()).into_response());
+            return Ok(Json(
+                formats
+                    .show(&gateway, &context, &topic, &[(partition, record)])
+                    .await?
+                    .pop(),
+            )
+            .into_response());
         }
     };
     let disposition = format!("attachment; filename=\"{topic}-{partition}-{offset}.{name}\"");

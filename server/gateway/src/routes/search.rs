@@ -122,7 +122,7 @@ impl Selection {
         let search = Search {
             partition: positions::partition(self.partition)?,
             order: self.order.unwrap_or(order),
-            matcher: Matcher::new(gateway.searches.clone(), conditions).await?,
+            matcher: Matcher::new(gateway, reader.context, conditions).await?,
         };
         let remaining = search.start(reader, from).await?;
         Ok((search, remaining, Formats::new(key_format, value_format)))
@@ -151,7 +151,7 @@ pub(crate) async fn search(
     let (search, mut remaining, formats) = selection.start(&gateway, &reader, Order::Newest).await?;
     let page = search.page(&reader, &mut remaining, limit, wait).await?;
     Ok(Json(SearchPage {
-        records: formats.show(&gateway, &topic, &page.records).await,
+        records: formats.show(&gateway, &context, &topic, &page.records).await?,
         next: page
             .next
             .as_ref()

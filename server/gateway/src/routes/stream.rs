@@ -129,7 +129,7 @@ impl Stream {
     /// Returns one or more complete events, or `None` at the end of the stream.
     async fn next_piece(mut self) -> Result<Option<(String, Self)>, Problem> {
         loop {
-            if let Some(piece) = self.write_waiting().await {
+            if let Some(piece) = self.write_waiting().await? {
                 self.next_ping = Instant::now() + PING_AFTER;
                 return Ok(Some((piece, self)));
             }
@@ -193,8 +193,10 @@ impl Stream {
         }
     }
 
-    async fn write_waiting(&mut self) -> Option<String> {
-        let (index, mut records, after) = self.waiting.take()?;
+    async fn write_waiting(&mut self) -> Result<Option<String>, Problem> {
+        let Some((index, mut records, after)) = self.waiting.take() else {
+            return Ok(None);
+        };
         let mut piece = Vec::new();
         let mut bytes = 0;
         while bytes < PIECE_BYTES {
@@ -203,7 +205,10 @@ impl Stream {
             piece.push((index, record));
         }
         let after_piece = records.as_slice().first().map_or(after, |record| record.offset);
-        let shown = self.formats.show(&self.open.gateway, &self.topic, &piece).await;
+        let shown = self
+            .formats
+            .show(&self.open.gateway, &self.context, &self.topic, &piece)
+            .await?;
         let mut text = String::new();
         for (at, shown) in shown.iter().enumerate() {
             let next = piece.get(at + 1).map_or(after_piece, |_| piece[at].1.offset.plus(1));
@@ -214,7 +219,7 @@ impl Stream {
         if !records.as_slice().is_empty() {
             self.waiting = Some((index, records, after));
         }
-        Some(text)
+        Ok(Some(text))
     }
 
     fn event_id(&self) -> String {

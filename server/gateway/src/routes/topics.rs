@@ -306,7 +306,8 @@ pub(crate) async fn delete(
     NamedTopic(name): NamedTopic,
 ) -> Result<StatusCode, Problem> {
     if is_own_topic(&name) {
-        let detail = format!("cannot delete internal topic {name}; delete modules and processors individually");
+        let detail =
+            format!("cannot delete internal topic {name}; delete modules, processors and subjects individually");
         return Err(Problem::conflict("internal_topic", detail));
     }
     gateway.client.delete_topic(&context, &name).await?;
@@ -322,6 +323,7 @@ pub(super) fn is_own_topic(name: &TopicName) -> bool {
         VALIDATORS_TOPIC,
         crate::idempotency::TOPIC,
         security::tokens::TOKENS_TOPIC,
+        schemas::store::TOPIC,
     ]
     .contains(&name.as_str())
 }

@@ -12,14 +12,15 @@ const UI_LOCATION: &str = "ui/";
 
 /// Redirect to the web UI
 ///
-/// A request that accepts a REST Proxy type, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
+/// A request that accepts a type of the REST Proxy or the schema registry, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
 #[schema_attributes::operation(
     tag = "operations",
     operation_id = "root",
     responses((status = 307, description = "The UI is at `/ui/`"))
 )]
 pub(crate) async fn root(headers: HeaderMap) -> Response {
-    rest_proxy::root_for(&headers).unwrap_or_else(|| Redirect::temporary(UI_LOCATION).into_response())
+    let of_api = rest_proxy::root_for(&headers).or_else(|| super::registry::root_for(&headers));
+    of_api.unwrap_or_else(|| Redirect::temporary(UI_LOCATION).into_response())
 }
 
 /// Redirect to the web UI

@@ -1,22 +1,27 @@
 //! Decides which records match a search: by time, by text and by a CEL filter.
 //!
-//! A search sees what the reader sees. If a serde decodes the keys or values, the conditions apply to its output.
+//! A search sees what the reader sees. If a serde or a schema decodes the keys or values, the conditions apply to the result.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use client::CallContext;
 use expression::{Filter, FilterError, Subject};
 use model::record_batch::Record;
 use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::serde::Part;
 use processors::coders::Coders;
 use regex::bytes::{Regex, RegexBuilder};
+use registry::Registry;
 
 use super::Searches;
 use crate::decoded::{serde_for, show_part};
 use crate::format::{ReadFormat, plain_text};
+use crate::gateway::Shared;
 use crate::read::Error;
+use crate::schema_access::SchemaUser;
+use crate::schema_reading::Decoders;
 
 const TEXT_BYTES_MAX: usize = 1024;
 /// How long one search keeps a thread before others get their turn.
@@ -43,18 +48,35 @@ pub(crate) struct Matcher {
     conditions: Conditions,
     text: Option<Regex>,
     filter: Option<Filter>,
+    /// The fields of a value that the conditions read. `None` for all.
+    value_fields: Option<Vec<String>>,
+    registry: Arc<Registry>,
+    user: SchemaUser,
 }
 
 impl Matcher {
-    pub(crate) async fn new(searches: Arc<Searches>, conditions: Conditions) -> Result<Arc<Self>, Error> {
+    pub(crate) async fn new(
+        gateway: &Shared,
+        caller: &CallContext,
+        conditions: Conditions,
+    ) -> Result<Arc<Self>, Error> {
+        let (searches, registry) = (gateway.searches.clone(), gateway.plugins.registry.clone());
+        let user = SchemaUser::new(&gateway.client, caller);
         let compile = move || {
             let text = conditions.text.as_deref().filter(|it| !it.is_empty());
             let filter = conditions.filter.as_deref().filter(|it| !it.trim().is_empty());
+            let filter = filter.map(Filter::compile).transpose().map_err(Error::InvalidFilter)?;
             Ok(Arc::new(Matcher {
                 searches,
+                value_fields: filter
+                    .as_ref()
+                    .filter(|_| text.is_none())
+                    .and_then(Filter::value_fields),
                 text: text.map(text_pattern).transpose()?,
-                filter: filter.map(Filter::compile).transpose().map_err(Error::InvalidFilter)?,
+                filter,
                 conditions,
+                registry,
+                user,
             }))
         };
         tokio::task::spawn_blocking(compile).await.map_err(interpreter_failed)?
@@ -76,15 +98,28 @@ impl Matcher {
         if self.text.is_none() && self.filter.is_none() {
             // A fetch from this node need not wait for anything, so a long search would never yield.
             tokio::task::yield_now().await;
-            let verdicts = self.verdicts(partition, &records, [&[], &[]], matches_max);
+            let verdicts = self.verdicts(partition, &records, [&[], &[]], [None, None], matches_max);
             return Ok((records, verdicts));
         }
         let (coders, wanted) = (&self.searches.coders, &self.conditions);
         let keys = decoded(coders, topic, Part::Key, wanted.key_format, &records).await;
         let values = decoded(coders, topic, Part::Value, wanted.value_format, &records).await;
+        let mut decoders = [None, None];
+        for (at, (part, format)) in [
+            (schemas::Part::Key, wanted.key_format),
+            (schemas::Part::Value, wanted.value_format),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            if format == Some(ReadFormat::Schema) {
+                let found = Box::pin(Decoders::find(&self.registry, &self.user, topic, part, &records)).await;
+                decoders[at] = Some(found.map_err(Error::Registry)?);
+            }
+        }
         let (matcher, thread) = (self.clone(), self.searches.threads.clone().acquire_owned().await);
         let judging = tokio::task::spawn_blocking(move || {
-            let verdicts = matcher.verdicts(partition, &records, [&keys, &values], matches_max);
+            let verdicts = matcher.verdicts(partition, &records, [&keys, &values], decoders, matches_max);
             drop(thread);
             (records, verdicts)
         });
@@ -96,14 +131,20 @@ impl Matcher {
         partition: PartitionIndex,
         records: &[Record],
         [keys, values]: [&[Decoded]; 2],
+        decoders: [Option<Decoders>; 2],
         mut matches_left: usize,
     ) -> Vec<Verdict> {
         let (start, mut verdicts) = (Instant::now(), Vec::with_capacity(records.len()));
+        let (mut key_json, mut value_json) = (Vec::new(), Vec::new());
         for (at, record) in records.iter().enumerate() {
-            let parts = [(keys.get(at), &record.key), (values.get(at), &record.value)];
-            let [key, value] =
-                parts.map(|(decoded, stored)| decoded.and_then(|it| it.as_ref().ok()).unwrap_or(stored).as_deref());
-            let failure = parts.iter().find_map(|(decoded, _)| decoded.as_ref()?.as_ref().err());
+            let by_schema = decoders[0]
+                .as_ref()
+                .and_then(|it| it.decode(record, None, &mut key_json));
+            let (key, key_failure) = seen(&record.key, keys.get(at), by_schema, &mut key_json);
+            let by_schema = decoders[1]
+                .as_ref()
+                .and_then(|it| it.decode(record, self.value_fields.as_deref(), &mut value_json));
+            let (value, value_failure) = seen(&record.value, values.get(at), by_schema, &mut value_json);
             let verdict = match (
                 self.verdict(Subject {
                     partition,
@@ -111,9 +152,9 @@ impl Matcher {
                     key,
                     value,
                 }),
-                failure,
+                key_failure.or(value_failure),
             ) {
-                (Ok(false) | Err(_), Some(failure)) => Err(failure.clone().into()),
+                (Ok(false) | Err(_), Some(failure)) => Err(failure.into()),
                 (verdict, _) => verdict,
             };
             matches_left -= usize::from(verdict == Ok(true));
@@ -139,6 +180,27 @@ impl Matcher {
 
 /// A serde's output, or why it has none.
 type Decoded = Result<Option<Bytes>, String>;
+
+/// A key or value as the reader sees it, and why it could not be decoded. `json` holds what its schema has made of it.
+#[inline]
+fn seen<'a>(
+    stored: &'a Option<Bytes>,
+    by_serde: Option<&'a Decoded>,
+    by_schema: Option<Result<(), String>>,
+    json: &'a mut Vec<u8>,
+) -> (Option<&'a [u8]>, Option<String>) {
+    match (by_schema, by_serde) {
+        (Some(Ok(())), _) => {
+            if let Some(Ok(text)) = json.starts_with(b"\"").then(|| serde_json::from_slice::<String>(json)) {
+                *json = text.into_bytes();
+            }
+            (Some(json), None)
+        }
+        (Some(Err(failure)), _) => (stored.as_deref(), Some(failure)),
+        (None, Some(Ok(decoded))) => (decoded.as_deref(), None),
+        (None, by_serde) => (stored.as_deref(), by_serde.and_then(|it| it.as_ref().err().cloned())),
+    }
+}
 
 /// Returns nothing if no serde applies.
 async fn decoded(

@@ -122,6 +122,20 @@ static INTERNAL_TOPICS: [InternalTopic; 10] = [
     },
 ];
 
+/// The schema registry's topic has these defaults, and grows like the others. It is not repaired or guarded, because another registry or
+/// an application may own a topic of this name.
+static SCHEMAS_TOPIC: InternalTopic = InternalTopic {
+    name: "_schemas",
+    partitions: Source::Fixed("1"),
+    replication_factor_key: "offsets.topic.replication.factor",
+    cleanup_policy: "compact",
+    default_configs: &[
+        // A schema of 1 MiB grows when it is escaped.
+        ("max.message.bytes", Source::Fixed("8388608")),
+        ("unclean.leader.election.enable", Source::Fixed("false")),
+    ],
+};
+
 /// Fills in what a request to create an internal topic leaves open, and sets its cleanup policy. Returns `None` for
 /// other topics.
 #[must_use]
@@ -130,7 +144,10 @@ pub fn complete_internal_topic(
     image: &Image,
     layers: impl FnOnce() -> BrokerConfigs,
 ) -> Option<CreatableTopic> {
-    let internal = InternalTopic::named(&requested.name)?;
+    let has_other_policy =
+        |it: &CreatableTopicConfig| &*it.name == CLEANUP_POLICY && it.value.as_deref() != Some("compact");
+    let is_for_schemas = &*requested.name == SCHEMAS_TOPIC.name && !requested.configs.iter().any(has_other_policy);
+    let internal = InternalTopic::named(&requested.name).or(is_for_schemas.then_some(&SCHEMAS_TOPIC))?;
     let layers = layers();
     let mut topic = requested.clone();
     if topic.assignments.is_empty() {
@@ -168,15 +185,23 @@ pub fn complete_internal_topic(
 impl Controller {
     /// The internal topics that exist, each with the replication factor that it should grow to.
     pub(super) fn internal_replication_targets(&self) -> impl Iterator<Item = (&TopicImage, usize)> {
-        INTERNAL_TOPICS.iter().filter_map(|internal| {
-            let topic = self.image().topics.by_name(internal.name)?;
-            Some((
-                &**topic,
-                internal
-                    .explicit_factor(&self.options.static_configs)
-                    .unwrap_or(REPLICATION_FACTOR),
-            ))
-        })
+        let schemas = self
+            .image()
+            .topics
+            .by_name(SCHEMAS_TOPIC.name)
+            .filter(|it| it.partitions.len() == 1);
+        INTERNAL_TOPICS
+            .iter()
+            .chain(schemas.map(|_| &SCHEMAS_TOPIC))
+            .filter_map(|internal| {
+                let topic = self.image().topics.by_name(internal.name)?;
+                Some((
+                    &**topic,
+                    internal
+                        .explicit_factor(&self.options.static_configs)
+                        .unwrap_or(REPLICATION_FACTOR),
+                ))
+            })
     }
 
     /// The records that give internal topics their own `min.insync.replicas`, once all their partitions have three replicas.
@@ -227,6 +252,11 @@ impl Controller {
 #[must_use]
 pub fn is_internal_topic(topic: &str) -> bool {
     InternalTopic::named(topic).is_some()
+}
+
+/// Whether the controller adds replicas to a topic of this name.
+pub(super) fn grows(topic: &str) -> bool {
+    is_internal_topic(topic) || topic == SCHEMAS_TOPIC.name
 }
 
 /// Refuses a change to the cleanup policy of an internal topic.

@@ -8,7 +8,7 @@ use config::{BrokerConfigs, Configs};
 use model::{BrokerId, Monotonic, PartitionIndex, TopicId};
 use protocol::internal_records::metadata::MetadataRecord;
 
-use super::internal_topics::is_internal_topic;
+use super::internal_topics::grows;
 use super::partition_change::PartitionChange;
 use super::{Controller, Entropy, OpContext};
 use crate::image::CORDONED_DIRECTORIES;
@@ -52,7 +52,7 @@ impl Maintenance {
             MetadataRecord::PartitionChange(change) => {
                 if let Some(replicas) = &change.replicas
                     && let Some(topic) = image.topics.by_id(change.topic_id)
-                    && is_internal_topic(topic.name.as_str())
+                    && grows(topic.name.as_str())
                     && let Some((index, partition)) = topic.find(change.partition_id)
                 {
                     let removed = partition.replicas.iter().filter(|id| !replicas.contains(&id.get()));

@@ -132,6 +132,7 @@ impl BrokerRole {
         broker
             .workers()
             .attach_plugins(processors.plugins().write_rules(), faults);
+        broker.workers().attach_registry(processors.plugins().registry.clone());
         let of_node = figures::of(broker.workers(), quorum, http.kafka.clone());
         let audit = prepared
             .authorizer

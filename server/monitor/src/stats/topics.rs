@@ -158,7 +158,7 @@ impl Topic {
         };
         let wanted = |it: &PartitionState| it.replicas.len().saturating_sub(it.adding.len());
         self.current = TopicFigures {
-            is_internal: name.as_str().starts_with("__"),
+            is_internal: name.as_str().starts_with("__") || name.as_str() == "_schemas",
             replication_factor: states.first().map_or(0, |it| wanted(it)),
             under_replicated: states
                 .iter()

@@ -128,9 +128,13 @@ fn without_a_lease_and_without_acls_a_user_with_a_password_is_refused() {
     let start = model::Monotonic::from_millis(0);
     accounts.lease().renew(std::time::Duration::ZERO, start);
     let authorizer = Authorizer::OPEN.with_logins(accounts, vec![Principal::user("node")]);
-    let callers = ["ada", "node", "CN=bob"].map(|it| CallContext::new(Principal::user(it), "10.0.0.1:1".parse().unwrap()));
+    let callers =
+        ["ada", "node", "CN=bob"].map(|it| CallContext::new(Principal::user(it), "10.0.0.1:1".parse().unwrap()));
     let served = |now| callers.each_ref().map(|it| authorizer.check_lease(it, || now).is_ok());
-    assert_eq!([served(start), served(start.plus(LEASE))], [[true; 3], [false, true, true]]);
+    assert_eq!(
+        [served(start), served(start.plus(LEASE))],
+        [[true; 3], [false, true, true]]
+    );
 }
 
 #[test]

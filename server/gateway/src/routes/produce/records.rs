@@ -6,6 +6,7 @@ use bytes::Bytes;
 use client::{CallContext, ProduceRecord};
 use model::record_batch::RecordHeader;
 use model::{PartitionIndex, Timestamp, TopicName};
+use schemas::{Part, Style};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -16,6 +17,8 @@ use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};
 use crate::routes::outgoing::{Outgoing, WriteFormats};
 use crate::routes::time_field;
+use crate::schema_reading::RecordSchema;
+use crate::schema_writing::{Choice, Encoder, Pending};
 use crate::streaming_produce::{Drafted, Settled};
 
 /// Maximum headers per record.
@@ -47,6 +50,10 @@ pub(crate) struct NewRecord<'a> {
     key_format: Option<Format>,
     /// Replaces the request's `value_format` for this record.
     value_format: Option<Format>,
+    /// With the format `schema`: the key's schema, by default the latest version of the subject `TOPIC-key`.
+    key_schema: Option<Box<RecordSchema>>,
+    /// With the format `schema`: the value's schema, by default the latest version of the subject `TOPIC-value`.
+    value_schema: Option<Box<RecordSchema>>,
     /// Ignored, so that a record that was read can be written again.
     #[serde(rename = "offset")]
     _offset: Option<i64>,
@@ -95,11 +102,18 @@ pub(super) struct Drafts<'a> {
     finished: usize,
     formats: WriteFormats,
     outgoing: Outgoing<'a>,
+    /// What must still be encoded by a schema. The indexes count from `finished`.
+    pending: Vec<Pending>,
 }
 
 impl Destination {
     pub(super) fn outgoing(&self, formats: WriteFormats) -> Outgoing<'_> {
         Outgoing::new(&self.gateway, &self.context, &self.topic, &formats)
+    }
+
+    pub(super) async fn encode(&self, pending: Vec<Pending>, records: &mut [Drafted]) -> Result<(), Problem> {
+        let encoder = Encoder::new(&self.gateway, &self.context, &self.topic, Style::Plain);
+        encoder.encode(pending, records).await.map(drop)
     }
 
     pub(super) fn drafts(&self, count: usize) -> Drafts<'_> {
@@ -109,22 +123,45 @@ impl Destination {
             finished: 0,
             formats: self.formats,
             outgoing: self.outgoing(self.formats),
+            pending: Vec::new(),
         }
     }
 }
 
 impl Drafts<'_> {
     /// Adds a record that was parsed from `body`.
-    pub(super) async fn add(&mut self, record: NewRecord<'_>, body: &Bytes) -> Result<(), Problem> {
+    pub(super) async fn add(&mut self, mut record: NewRecord<'_>, body: &Bytes) -> Result<(), Problem> {
         let formats = WriteFormats {
             key_format: record.key_format.or(self.destination.formats.key_format),
             value_format: record.value_format.or(self.destination.formats.value_format),
         };
         if formats != self.formats {
             // Boxed, so that the future of each record stays small.
-            Box::pin(self.outgoing.finish(&mut self.records[self.finished..])).await?;
+            Box::pin(self.pass_on()).await?;
             (self.finished, self.formats) = (self.records.len(), formats);
             self.outgoing = self.destination.outgoing(formats);
+        }
+        for (part, format, named) in [
+            (Part::Key, self.outgoing.key_format, record.key_schema.take()),
+            (Part::Value, self.outgoing.value_format, record.value_schema.take()),
+        ] {
+            if format == Format::Schema {
+                let choice = Choice {
+                    named: *named.unwrap_or_default(),
+                    ..Choice::default()
+                };
+                self.pending.push(Pending {
+                    index: self.records.len() - self.finished,
+                    part,
+                    choice,
+                });
+            } else if named.is_some() {
+                self.refuse(RecordProblem::invalid(format!(
+                    "`{0}_schema` needs `{0}_format=schema`",
+                    part.name()
+                )));
+                return Ok(());
+            }
         }
         let record = record.read(body, self.outgoing.key_format, self.outgoing.value_format);
         self.records.push(record.map_err(RecordProblem::invalid));
@@ -136,8 +173,16 @@ impl Drafts<'_> {
     }
 
     pub(super) async fn finish(mut self) -> Result<Vec<Drafted>, Problem> {
-        self.outgoing.finish(&mut self.records[self.finished..]).await?;
+        self.pass_on().await?;
         Ok(self.records)
+    }
+
+    async fn pass_on(&mut self) -> Result<(), Problem> {
+        let records = &mut self.records[self.finished..];
+        if !self.pending.is_empty() {
+            Box::pin(self.destination.encode(std::mem::take(&mut self.pending), records)).await?;
+        }
+        self.outgoing.finish(records).await
     }
 }
 

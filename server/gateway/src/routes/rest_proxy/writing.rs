@@ -17,8 +17,6 @@ use crate::streaming_produce::Drafted;
 
 /// Maximum headers per record.
 const HEADERS_MAX: usize = 1000;
-pub(super) const NO_SCHEMA_REGISTRY: &str = "Avro, Protobuf and JSON Schema need a schema registry, which this server does not have; use binary, JSON or \
-     string data";
 const AUTO_CREATE_KEY: &str = "auto.create.topics.enable";
 
 /// A header with a value in base64.
@@ -87,10 +85,6 @@ pub(super) fn compact_key(key: Option<Bytes>, format: Format) -> Option<Bytes> {
         Some(Ok(json)) if format == Format::Json => Some(jackson::compact(json).into()),
         _ => key,
     }
-}
-
-pub(super) fn no_schema_registry() -> Problem {
-    Problem::unprocessable("no_schema_registry", NO_SCHEMA_REGISTRY)
 }
 
 /// Refuses a topic that holds the node's own data.

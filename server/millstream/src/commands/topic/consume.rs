@@ -8,7 +8,7 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use cli::config::{group_id, topic_name};
 use cli::offset_argument::OffsetArgument;
-use cli::options::{IsolationArgs, OutputFormat, Session};
+use cli::options::{ClusterArgs, IsolationArgs, OutputFormat, Session};
 use cli::output::{is_closed_pipe, joined, tell};
 use cli::stop::Stop;
 use cli::topic::chosen_partitions;
@@ -18,6 +18,7 @@ use client::{Chunk, GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutO
 use model::record_batch::Record;
 use model::{ErrorCode, GroupId, Offset, TopicName, TopicPartition};
 
+use super::by_schema::Decoder;
 use super::record_format::{RecordFormat, envelope, write_readable};
 
 const CONSUME_EXAMPLES: &str = "\
@@ -67,6 +68,11 @@ pub(crate) struct ConsumeArgs {
     /// Same as --output json.
     #[arg(short, long)]
     json: bool,
+    /// Print keys and values that have a registered schema as JSON. On a terminal, that is the default.
+    #[arg(long)]
+    schema: bool,
+    #[command(flatten)]
+    api: cli::HttpArgs,
     /// Join this consumer group and commit the offsets of printed records.
     #[arg(short, long, value_name = "ID", value_parser = group_id, conflicts_with = "partitions")]
     group: Option<GroupId>,
@@ -93,9 +99,10 @@ fn output_argument(text: &str) -> Result<OutputArgument, String> {
         .map_err(|error| format!("expected text or json; for a position, {error}"))
 }
 
-pub(crate) async fn run(session: &Session, mut args: ConsumeArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(cluster: &ClusterArgs, mut args: ConsumeArgs) -> anyhow::Result<()> {
+    let session = &cluster.connect().await?;
     args.apply_output()?;
-    let mut printer = Printer::new(&args)?;
+    let mut printer = Printer::new(&args, cluster)?;
     let mut without_end = tokio::select! {
         () = printer.stop.requested() => return Ok(()),
         found = partition_without_end(session, &args) => found,
@@ -343,6 +350,9 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
 /// Prints records up to a count.
 struct Printer {
     form: Form,
+    decoder: Option<Decoder>,
+    /// Otherwise a record that cannot be decoded is shown as it is.
+    must_decode: bool,
     left: Option<u64>,
     stop: Stop,
 }
@@ -355,7 +365,7 @@ enum Form {
 }
 
 impl Printer {
-    fn new(args: &ConsumeArgs) -> anyhow::Result<Self> {
+    fn new(args: &ConsumeArgs, cluster: &ClusterArgs) -> anyhow::Result<Self> {
         let form = match &args.format {
             Some(format) if format.is_json() => Form::Json,
             Some(format) => Form::Format(format.clone()),
@@ -364,6 +374,8 @@ impl Printer {
             None => Form::Format(r"%v\n".parse::<RecordFormat>().map_err(anyhow::Error::msg)?),
         };
         Ok(Printer {
+            decoder: (args.schema || matches!(form, Form::Terminal)).then(|| Decoder::new(args.api.clone(), cluster)),
+            must_decode: args.schema,
             form,
             left: args.count,
             stop: Stop::on_signal_or_closed_output()?,
@@ -374,6 +386,26 @@ impl Printer {
         self.left == Some(0)
     }
 
+    async fn decode(&mut self, partition: &TopicPartition, records: &[Record]) -> anyhow::Result<Option<Vec<Record>>> {
+        let Some(decoder) = &mut self.decoder else {
+            return Ok(None);
+        };
+        let mut decoded = records.to_vec();
+        for record in &mut decoded {
+            let Err(error) = decoder.decode(&partition.topic, record).await else {
+                continue;
+            };
+            let error = error.context(format!("cannot decode offset {} of {partition}", record.offset));
+            if self.must_decode {
+                return Err(error);
+            }
+            tell(&format!("warning: {error:#}; printing the bytes from here on"));
+            self.decoder = None;
+            break;
+        }
+        Ok(Some(decoded))
+    }
+
     /// Prints records up to the remaining count and returns how many were printed.
     async fn print(&mut self, partition: &TopicPartition, records: &[Record]) -> anyhow::Result<usize> {
         let wanted = self
@@ -382,7 +414,8 @@ impl Printer {
         let records = &records[..records.len().min(wanted)];
         let index = partition.partition.get();
         let mut buffer: Vec<u8> = Vec::new();
-        for record in records {
+        let decoded = self.decode(partition, records).await?;
+        for record in decoded.as_deref().unwrap_or(records) {
             match &self.form {
                 Form::Format(format) => format.write(&mut buffer, &partition.topic, index, record),
                 Form::Terminal => write_readable(&mut buffer, record.value.as_deref().unwrap_or_default()),

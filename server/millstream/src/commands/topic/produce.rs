@@ -5,7 +5,7 @@ use std::io::{BufReader, Write};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use cli::config::{key_value, topic_name};
-use cli::options::{OutputArgs, Session};
+use cli::options::{ClusterArgs, OutputArgs};
 use cli::output::{counted, ignore_closed_pipe, tell};
 use cli::stop::Stop;
 use cli::time::time_argument;
@@ -15,6 +15,7 @@ use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use super::by_schema::{EncodeArgs, Encoder};
 use super::json_input;
 use super::lines::{LineArgs, Lines};
 use super::record_format::unescape;
@@ -22,6 +23,7 @@ use super::record_format::unescape;
 const PRODUCE_EXAMPLES: &str = "\
 Examples:
   millstream topic produce orders < orders.txt
+  millstream topic produce orders --schema < orders.jsonl
   millstream topic produce users --key-separator '\\t' < users.tsv
   millstream topic consume orders --exit -o json | millstream topic produce copy --format json";
 
@@ -49,6 +51,8 @@ pub(crate) struct ProduceArgs {
     repartition: bool,
     #[command(flatten)]
     lines: LineArgs,
+    #[command(flatten)]
+    encoding: EncodeArgs,
     /// Key for every record.
     #[arg(short, long, conflicts_with = "key_separator")]
     key: Option<String>,
@@ -113,7 +117,8 @@ impl From<Codec> for Compression {
     }
 }
 
-pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(cluster: &ClusterArgs, args: ProduceArgs) -> anyhow::Result<()> {
+    let session = cluster.connect().await?;
     if args.format == InputFormat::Json && args.key_separator.is_some() {
         anyhow::bail!("--key-separator cannot be used with --format json");
     }
@@ -125,7 +130,8 @@ pub(crate) async fn run(session: &Session, args: ProduceArgs) -> anyhow::Result<
     };
     let producer = Producer::new(session.client.clone(), session.context.clone(), options);
     let mut counts = Counts::default();
-    let result = write_input(&producer, &args, &mut counts).await;
+    let encoder = args.encoding.encoder(cluster, &args.topic).await?;
+    let result = write_input(&producer, &args, &encoder, &mut counts).await;
     if result.is_ok() || counts.written > 0 {
         tell(&format!(
             "{} written to {}",
@@ -175,7 +181,12 @@ struct Counts {
 }
 
 /// Stops at the first invalid line, after writing all lines before it.
-async fn write_input(producer: &Producer, args: &ProduceArgs, counts: &mut Counts) -> anyhow::Result<()> {
+async fn write_input(
+    producer: &Producer,
+    args: &ProduceArgs,
+    encoder: &Encoder,
+    counts: &mut Counts,
+) -> anyhow::Result<()> {
     let stop = Stop::on_signal()?;
     let mut lines = read_lines(args.lines);
     loop {
@@ -195,7 +206,7 @@ async fn write_input(producer: &Producer, args: &ProduceArgs, counts: &mut Count
         for line in ready {
             counts.lines += 1;
             counts.with_cr += u64::from(line.as_ref().is_ok_and(|line| line.contains(&b'\r')));
-            let mut record = line.and_then(|line| args.record(&line));
+            let mut record = line.and_then(|line| args.record(&line)?.map_or(Ok(None), |it| encoder.encode(it)));
             if let Ok(Some(found)) = &record
                 && let Some(partition) = found.partition
             {

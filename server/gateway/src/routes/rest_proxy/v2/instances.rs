@@ -10,7 +10,7 @@ use client::Isolation;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::media::{Body, Embedded, answer};
+use super::media::{BINARY, Body, answer, named};
 use crate::base_url::base_url;
 use crate::consumers::{Api, ConsumerId, Delivery, Reset, Search, Settings, Source, TOPICS_MAX, idle_timeout};
 use crate::gateway::Gateway;
@@ -123,7 +123,7 @@ struct Properties(BTreeMap<String, Value>);
 
 impl Properties {
     fn settings(mut self) -> Result<Settings, Problem> {
-        let format = self.take(&["format"], |name| Embedded::named(&name.to_ascii_lowercase()))?;
+        let format = self.take(&["format"], |name| named(&name.to_ascii_lowercase()))?;
         let reset = self.take(&["auto.offset.reset"], |name| {
             match name.to_ascii_lowercase().as_str() {
                 "earliest" => Some(Reset::Earliest),
@@ -165,7 +165,7 @@ impl Properties {
             reset: reset.unwrap_or(Reset::Latest),
             isolation: isolation.unwrap_or(Isolation::ReadCommitted),
             idle_timeout: idle_timeout(idle).map_err(|reason| invalid("consumer.instance.timeout.ms", &reason))?,
-            format: format.unwrap_or(Embedded::Unspecified).format()?,
+            format: format.unwrap_or(BINARY),
             wait: Duration::from_millis(wait.unwrap_or(WAIT_MS_DEFAULT)),
             bytes_min: usize::try_from(bytes_min).unwrap_or(0),
         })

@@ -8,11 +8,10 @@ use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 
 use crate::bodies::{JsonBody, SMALL_BYTES_MAX};
-use crate::format::Format;
+use crate::format::{Embedded, Format};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::rest_proxy_errors::V2_JSON;
-use crate::routes::rest_proxy::writing::no_schema_registry;
 
 const GENERIC_TYPES: [&str; 4] = [
     V2_JSON,
@@ -21,51 +20,32 @@ const GENERIC_TYPES: [&str; 4] = [
     "application/octet-stream",
 ];
 
-/// What a media type says about keys and values.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Embedded {
-    Unspecified,
-    Plain(Format),
-    Schema,
+pub(super) const BINARY: Embedded = Embedded::Plain(Format::Base64);
+const FORMATS: [(&str, Embedded); 7] = [
+    ("binary", BINARY),
+    ("json", Embedded::Plain(Format::Json)),
+    ("text", Embedded::Plain(Format::Text)),
+    ("string", Embedded::Plain(Format::Text)),
+    ("avro", Embedded::Schema(schemas::Format::Avro)),
+    ("jsonschema", Embedded::Schema(schemas::Format::Json)),
+    ("protobuf", Embedded::Schema(schemas::Format::Protobuf)),
+];
+
+pub(super) fn named(name: &str) -> Option<Embedded> {
+    FORMATS.iter().find(|it| it.0 == name).map(|it| it.1)
 }
 
-impl Embedded {
-    pub(super) fn named(name: &str) -> Option<Self> {
-        match name {
-            "binary" => Some(Embedded::Plain(Format::Base64)),
-            "json" => Some(Embedded::Plain(Format::Json)),
-            "text" | "string" => Some(Embedded::Plain(Format::Text)),
-            "avro" | "jsonschema" | "protobuf" => Some(Embedded::Schema),
-            _ => None,
-        }
-    }
-
-    fn of_type(media_type: &str) -> Option<Self> {
-        if GENERIC_TYPES.contains(&media_type) {
-            return Some(Embedded::Unspecified);
-        }
-        Embedded::named(
-            media_type
-                .strip_prefix("application/vnd.kafka.")?
-                .strip_suffix(".v2+json")?,
-        )
-    }
-
-    pub(super) fn format(self) -> Result<Format, Problem> {
-        match self {
-            Embedded::Unspecified => Ok(Format::Base64),
-            Embedded::Plain(format) => Ok(format),
-            Embedded::Schema => Err(no_schema_registry()),
-        }
-    }
+fn of_type(media_type: &str) -> Option<Embedded> {
+    named(
+        media_type
+            .strip_prefix("application/vnd.kafka.")?
+            .strip_suffix(".v2+json")?,
+    )
 }
 
-pub(super) fn type_of(format: Format) -> &'static str {
-    match format {
-        Format::Base64 => "application/vnd.kafka.binary.v2+json",
-        Format::Json => "application/vnd.kafka.json.v2+json",
-        Format::Text => "application/vnd.kafka.text.v2+json",
-    }
+pub(super) fn type_of(format: Embedded) -> String {
+    let name = FORMATS.iter().find(|it| it.1 == format).map_or("binary", |it| it.0);
+    format!("application/vnd.kafka.{name}.v2+json")
 }
 
 /// The media types in a header, in lowercase and without parameters.
@@ -80,8 +60,7 @@ pub(super) fn types(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item
 
 /// The formats that `Accept` names. If there is none, any will do.
 pub(super) fn accepted(headers: &HeaderMap) -> Vec<Embedded> {
-    let known = types(headers, ACCEPT).filter_map(|media_type| Embedded::of_type(&media_type));
-    known.filter(|embedded| *embedded != Embedded::Unspecified).collect()
+    types(headers, ACCEPT).filter_map(|it| of_type(&it)).collect()
 }
 
 pub(super) fn answer(document: impl Serialize) -> Response {
@@ -91,7 +70,8 @@ pub(super) fn answer(document: impl Serialize) -> Response {
 /// A request body in one of the media types of v2.
 pub(super) struct Body<const BYTES_MAX: usize = SMALL_BYTES_MAX> {
     pub(super) json: JsonBody<BYTES_MAX>,
-    pub(super) embedded: Embedded,
+    /// `None` for a generic type.
+    pub(super) embedded: Option<Embedded>,
 }
 
 impl<const BYTES_MAX: usize> Body<BYTES_MAX> {
@@ -115,14 +95,15 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for Body<BYTES_MAX> {
         // Only a GET gets here without a content type. Of a list, a browser would go by the last entry.
         let said: Vec<String> = types(request.headers(), CONTENT_TYPE).collect();
         let embedded = match &said[..] {
-            [] => Some(Embedded::Unspecified),
-            [media_type] => Embedded::of_type(media_type),
+            [] => Some(None),
+            [media_type] if GENERIC_TYPES.contains(&media_type.as_str()) => Some(None),
+            [media_type] => of_type(media_type).map(Some),
             _ => None,
         };
         let embedded = embedded.ok_or_else(|| {
             let detail = format!(
                 "the content type must be {V2_JSON}, or a type such as {}",
-                type_of(Format::Json)
+                type_of(Embedded::Plain(Format::Json))
             );
             Problem::of_status(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail)
         })?;

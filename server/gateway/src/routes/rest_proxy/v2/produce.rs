@@ -5,13 +5,14 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::ProduceRecord;
-use serde::de::IgnoredAny;
+use model::TopicName;
+use schemas::{Part, Style};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::media::{Body, Embedded};
+use super::media::Body;
 use crate::bodies::at_most;
-use crate::format::Format;
+use crate::format::{Embedded, Format, plain_text};
 use crate::idempotency::Answer;
 use crate::problem::Problem;
 use crate::rest_proxy_errors::{V2_JSON, Version};
@@ -19,6 +20,8 @@ use crate::routes::rest_proxy::call::Call;
 use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::{self, Header};
 use crate::routes::time_field;
+use crate::schema_reading::RecordSchema;
+use crate::schema_writing::{Choice, Encoder, Pending};
 use crate::streaming_produce::{self, Drafted, Settled};
 
 const RECORDS_MAX: usize = 20_000;
@@ -28,10 +31,14 @@ const REQUEST_HEADERS_MAX: usize = 100_000;
 struct Produce<'a> {
     #[serde(borrow, deserialize_with = "at_most::<_, _, RECORDS_MAX>")]
     records: Vec<&'a RawValue>,
-    key_schema: Option<IgnoredAny>,
-    key_schema_id: Option<IgnoredAny>,
-    value_schema: Option<IgnoredAny>,
-    value_schema_id: Option<IgnoredAny>,
+    #[serde(borrow)]
+    key_schema: Option<&'a RawValue>,
+    #[serde(borrow)]
+    key_schema_id: Option<&'a RawValue>,
+    #[serde(borrow)]
+    value_schema: Option<&'a RawValue>,
+    #[serde(borrow)]
+    value_schema_id: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -49,11 +56,11 @@ struct NewRecord<'a> {
     timestamp: Option<i64>,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 struct Produced {
     offsets: Vec<Outcome>,
-    key_schema_id: (),
-    value_schema_id: (),
+    key_schema_id: Option<i32>,
+    value_schema_id: Option<i32>,
 }
 
 #[derive(Default, Serialize)]
@@ -67,8 +74,23 @@ struct Outcome {
 }
 
 pub(super) async fn produce(call: Call, headers: HeaderMap, body: Body<{ usize::MAX }>) -> Result<Response, Problem> {
-    let format = body.embedded.format()?;
-    let mut drafts = read_records(&body, format)?;
+    let wanted: Produce<'_> = body.parse()?;
+    let schemas = [
+        (wanted.key_schema, wanted.key_schema_id),
+        (wanted.value_schema, wanted.value_schema_id),
+    ];
+    // With another explicit format, the REST Proxy ignores a schema.
+    let format = match body.embedded {
+        Some(Embedded::Plain(format)) => format,
+        Some(Embedded::Schema(_)) => Format::Schema,
+        None if schemas.iter().all(|it| it.0.or(it.1).is_none()) => Format::Base64,
+        None => {
+            let detail =
+                "a schema needs a content type that names its format, such as application/vnd.kafka.avro.v2+json";
+            return Err(Problem::unprocessable("wrong_schema", detail));
+        }
+    };
+    let mut drafts = read_records(wanted.records, &body, format)?;
     let topic = writing::destination(&call).await?;
     if call.has("partition") {
         let (_, partition) = call.partition().await?;
@@ -76,6 +98,10 @@ pub(super) async fn produce(call: Call, headers: HeaderMap, body: Body<{ usize::
             record.partition.get_or_insert(partition.index);
         }
     }
+    let [key_schema_id, value_schema_id] = match body.embedded {
+        Some(Embedded::Schema(format)) => Box::pin(encode(&call, &topic, format, schemas, &mut drafts)).await?,
+        _ => [None; 2],
+    };
     writing::apply_plugins(&call, &topic, [format; 2], &mut drafts).await?;
     let (producer, bytes, format) = (call.producer(), body.json.bytes.clone(), [format as u8]);
     let write = async move {
@@ -84,7 +110,8 @@ pub(super) async fn produce(call: Call, headers: HeaderMap, body: Body<{ usize::
         drop(body);
         let produced = Produced {
             offsets: outcomes.into_iter().map(shown).collect(),
-            ..Produced::default()
+            key_schema_id,
+            value_schema_id,
         };
         Ok(Answer(
             StatusCode::OK,
@@ -96,23 +123,75 @@ pub(super) async fn produce(call: Call, headers: HeaderMap, body: Body<{ usize::
     Ok(([(CONTENT_TYPE, V2_JSON)], response).into_response())
 }
 
-fn read_records(body: &Body<{ usize::MAX }>, format: Format) -> Result<Vec<Drafted>, Problem> {
-    let wanted: Produce<'_> = body.parse()?;
-    let schema = wanted
-        .key_schema
-        .or(wanted.key_schema_id)
-        .or(wanted.value_schema)
-        .or(wanted.value_schema_id);
-    // With an explicit format, the REST Proxy ignores a schema.
-    if schema.is_some() && body.embedded == Embedded::Unspecified {
-        return Err(writing::no_schema_registry());
+/// `schemas` has the text and the id that the request gives, for keys and for values. Returns the ids.
+async fn encode(
+    call: &Call,
+    topic: &TopicName,
+    format: schemas::Format,
+    schemas: [(Option<&RawValue>, Option<&RawValue>); 2],
+    drafts: &mut [Drafted],
+) -> Result<[Option<i32>; 2], Problem> {
+    let (encoder, mut ids) = (
+        Encoder::new(&call.gateway, &call.context, topic, Style::RestProxy),
+        [None; 2],
+    );
+    for (at, (part, (text, id))) in [Part::Key, Part::Value].into_iter().zip(schemas).enumerate() {
+        let name = part.name();
+        if text.or(id).is_none() {
+            if drafts
+                .iter()
+                .flatten()
+                .any(|it| if part == Part::Key { &it.key } else { &it.value }.is_some())
+            {
+                let detail =
+                    format!("the records have {name}s, so the request needs `{name}_schema` or `{name}_schema_id`");
+                return Err(Problem::unprocessable(
+                    ["key_schema_missing", "value_schema_missing"][at],
+                    detail,
+                ));
+            }
+            continue;
+        }
+        let id = id.map(|it| plain_text(it).parse()).transpose();
+        let named = RecordSchema {
+            id: id.map_err(|_| Problem::field(&format!("{name}_schema_id"), "must be a number"))?,
+            ..Default::default()
+        };
+        let mut choice = Choice {
+            named,
+            text: text.map(|it| plain_text(it).into()),
+            format: Some(format),
+            subject_prefix: None,
+        };
+        ids[at] = Some(encoder.choose(part, &choice).await?.0.id);
+        (choice.named.id, choice.text) = (ids[at], None);
+        let pending = Vec::from_iter((0..drafts.len()).map(|index| Pending {
+            index,
+            part,
+            choice: choice.clone(),
+        }));
+        encoder.encode(pending, drafts).await?;
     }
-    if wanted.records.is_empty() {
+    match drafts
+        .iter()
+        .enumerate()
+        .find_map(|(index, it)| Some((index, it.as_ref().err()?)))
+    {
+        Some((index, problem)) => Err(Problem::unprocessable(
+            "invalid_for_schema",
+            format!("records[{index}]: {}", problem.detail),
+        )),
+        None => Ok(ids),
+    }
+}
+
+fn read_records(records: Vec<&RawValue>, body: &Body<{ usize::MAX }>, format: Format) -> Result<Vec<Drafted>, Problem> {
+    if records.is_empty() {
         return Err(Problem::field("records", "must contain at least one record"));
     }
     let mut headers = 0;
-    let mut drafts = Vec::with_capacity(wanted.records.len());
-    for (index, text) in wanted.records.into_iter().enumerate() {
+    let mut drafts = Vec::with_capacity(records.len());
+    for (index, text) in records.into_iter().enumerate() {
         let record = read_record(text, format, &body.json.bytes)
             .map_err(|error| Problem::field(&format!("records[{index}]"), error))?;
         headers += record.headers.len();

@@ -7,23 +7,24 @@ use axum::http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, USER_AGENT};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use client::{FetchLimits, Start};
-use model::record_batch::RecordHeader;
+use client::{CallContext, FetchLimits, Start};
+use model::record_batch::{Record, RecordHeader};
 use model::{Offset, TopicPartition};
 use plugin::serde::Part;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::media::{Embedded, accepted, type_of};
+use super::media::{BINARY, accepted, type_of};
 use crate::consumers::{ConsumerId, PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadLimits};
-use crate::decoded::show_part;
-use crate::format::{Format, Rendered};
+use crate::decoded::Renderer;
+use crate::format::{Embedded, Format, ReadFormat, Rendered};
 use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
 use crate::routes::parameters::{Caller, Parameters};
 use crate::routes::rest_proxy::call::Call;
+use crate::schema_reading::Decoding;
 
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const PARTITION_WAIT_DEFAULT: Duration = Duration::from_secs(1);
@@ -98,7 +99,7 @@ pub(super) async fn of_instance(
     }
     let consumer = gateway.consumers.get(&id)?;
     let (format, accepted) = (consumer.settings.format, accepted(&headers));
-    if !accepted.is_empty() && !accepted.contains(&Embedded::Plain(format)) {
+    if !accepted.is_empty() && !accepted.contains(&format) {
         let detail = format!(
             "`accept` does not match the format of the instance, which is {}",
             type_of(format)
@@ -109,7 +110,7 @@ pub(super) async fn of_instance(
         .read(&wanted.limits(consumer.settings.wait), wanted.received)
         .await?;
     consumer.authorize(&caller, &page)?;
-    let mut records = show(&gateway, &page, format, &wanted).await;
+    let mut records = show(&gateway, &caller, &page, format, &wanted).await?;
     if wanted.received.is_some() {
         let ends = consumer.offer(&page)?;
         records.retain(|it| ends.get(it.source).is_some_and(|end| it.offset < end.get()));
@@ -134,7 +135,7 @@ pub(super) async fn of_partition(
     Parameters(wanted): Parameters<ReadParameters>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let format = accepted(&headers).first().unwrap_or(&Embedded::Unspecified).format()?;
+    let format = *accepted(&headers).first().unwrap_or(&BINARY);
     let offset = wanted.offset.and_then(Offset::from_wire);
     let offset = offset.ok_or_else(|| Problem::invalid("`offset` is required and must not be negative"))?;
     let (partition, _) = call.partition().await?;
@@ -153,7 +154,10 @@ pub(super) async fn of_partition(
         fetched = fetching => page.add(&partition, fetched?, &limits),
         _ = stop.wait_for(|stop| *stop) => {}
     }
-    Ok(respond(format, &show(&call.gateway, &page, format, &wanted).await))
+    Ok(respond(
+        format,
+        &show(&call.gateway, &call.context, &page, format, &wanted).await?,
+    ))
 }
 
 impl ReadParameters {
@@ -171,20 +175,42 @@ impl ReadParameters {
     }
 }
 
-fn respond(format: Format, records: &[ShownRecord<'_>]) -> Response {
+fn respond(format: Embedded, records: &[ShownRecord<'_>]) -> Response {
     (
-        [(CONTENT_TYPE, type_of(format)), (CACHE_CONTROL, "no-store")],
+        [(CONTENT_TYPE, type_of(format)), (CACHE_CONTROL, "no-store".to_owned())],
         Json(records),
     )
         .into_response()
 }
 
-async fn show<'a>(gateway: &Shared, page: &'a Page, format: Format, wanted: &ReadParameters) -> Vec<ShownRecord<'a>> {
-    let mut shown = Vec::new();
+async fn show<'a>(
+    gateway: &Shared,
+    caller: &CallContext,
+    page: &'a Page,
+    format: Embedded,
+    wanted: &ReadParameters,
+) -> Result<Vec<ShownRecord<'a>>, Problem> {
+    let (mut shown, decoding) = (
+        Vec::new(),
+        Decoding {
+            style: schemas::Style::RestProxy,
+            is_exact: false,
+        },
+    );
     for (partition, records) in &page.records {
-        let render = |part, stored| show_part(&gateway.coders, &partition.topic, part, Some(format.into()), stored);
-        let (keys, values) = records.iter().map(|it| (it.key.clone(), it.value.clone())).unzip();
-        let (keys, values) = (render(Part::Key, keys).await, render(Part::Value, values).await);
+        let (renderer, all) = (
+            Renderer {
+                gateway,
+                caller,
+                topic: &partition.topic,
+                decoding,
+            },
+            Vec::from_iter(records),
+        );
+        let (keys, values) = (
+            render(renderer, Part::Key, format, &all).await?,
+            render(renderer, Part::Value, format, &all).await?,
+        );
         for (record, (key, value)) in records.iter().zip(keys.into_iter().zip(values)) {
             shown.push(ShownRecord {
                 source: partition,
@@ -204,7 +230,32 @@ async fn show<'a>(gateway: &Shared, page: &'a Page, format: Format, wanted: &Rea
             });
         }
     }
-    shown
+    Ok(shown)
+}
+
+async fn render(
+    renderer: Renderer<'_>,
+    part: Part,
+    format: Embedded,
+    records: &[&Record],
+) -> Result<Vec<Rendered>, Problem> {
+    let wanted = match format {
+        Embedded::Plain(format) => return renderer.show(part, Some(format.into()), records).await,
+        Embedded::Schema(_) => Some(ReadFormat::Schema),
+    };
+    let mut shown = renderer.show(part, wanted, records).await?;
+    for (shown, record) in shown.iter_mut().zip(records) {
+        let stored = if part == Part::Key { &record.key } else { &record.value };
+        // A key is often plain text beside a value with a schema.
+        let is_text_key = part == Part::Key && shown.format == Some(Format::Text);
+        if let Some(stored) = stored
+            .as_ref()
+            .filter(|_| shown.schema.is_none() && shown.error.is_none() && !is_text_key)
+        {
+            *shown = Rendered::bytes(stored, "the bytes name no registered schema".to_owned());
+        }
+    }
+    Ok(shown)
 }
 
 /// Bytes that are not in the format. A client that does not know `value_error` would take null for a tombstone.

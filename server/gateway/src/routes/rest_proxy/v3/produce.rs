@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use chrono::{DateTime, SecondsFormat};
 use client::ProduceRecord;
 use model::TopicName;
+use schemas::{Part, Style};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -24,7 +25,9 @@ use crate::problem::{Problem, RecordProblem};
 use crate::rest_proxy_errors::{ErrorDocument, Version};
 use crate::routes::rest_proxy::call::Call;
 use crate::routes::rest_proxy::jackson;
-use crate::routes::rest_proxy::writing::{self, Header, NO_SCHEMA_REGISTRY};
+use crate::routes::rest_proxy::writing::{self, Header};
+use crate::schema_reading::RecordSchema;
+use crate::schema_writing::{Choice, Encoder, Pending};
 use crate::streaming_produce::{self, Codec, Drafted, Settled};
 
 const BATCH_ENTRIES_MAX: usize = 1000;
@@ -34,7 +37,11 @@ const TYPES: [(&str, Format); 3] = [
     ("JSON", Format::Json),
     ("STRING", Format::Text),
 ];
-const SCHEMA_TYPES: [&str; 3] = ["AVRO", "JSONSCHEMA", "PROTOBUF"];
+const SCHEMA_TYPES: [(&str, schemas::Format); 3] = [
+    ("AVRO", schemas::Format::Avro),
+    ("JSONSCHEMA", schemas::Format::Json),
+    ("PROTOBUF", schemas::Format::Protobuf),
+];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -60,11 +67,13 @@ struct Data<'a> {
     kind: Option<&'a str>,
     #[serde(borrow)]
     data: Option<&'a RawValue>,
-    subject: Option<IgnoredAny>,
-    subject_name_strategy: Option<IgnoredAny>,
-    schema_id: Option<IgnoredAny>,
-    schema_version: Option<IgnoredAny>,
-    schema: Option<IgnoredAny>,
+    subject: Option<String>,
+    subject_name_strategy: Option<String>,
+    #[serde(default, deserialize_with = "jackson::quotable")]
+    schema_id: Option<i32>,
+    #[serde(default, deserialize_with = "jackson::quotable")]
+    schema_version: Option<i32>,
+    schema: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -79,7 +88,7 @@ struct EntryId {
 }
 
 /// What a report says about a key or a value.
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Serialize)]
 struct DataReport {
     #[serde(rename = "type")]
     kind: &'static str,
@@ -87,6 +96,15 @@ struct DataReport {
     size: i64,
     #[serde(skip)]
     format: Format,
+    #[serde(flatten)]
+    schema: Option<Box<SchemaReport>>,
+}
+
+#[derive(Clone, Serialize)]
+struct SchemaReport {
+    subject: String,
+    schema_id: i32,
+    schema_version: i32,
 }
 
 /// For the key and the value.
@@ -187,6 +205,34 @@ impl Records {
         })
     }
 
+    async fn encode(
+        &self,
+        pending: Vec<Pending>,
+        notes: &mut [DataReports],
+        drafts: &mut [Drafted],
+    ) -> Result<(), Problem> {
+        let places = Vec::from_iter(pending.iter().map(|it| (it.index, usize::from(it.part == Part::Value))));
+        let encoder = Encoder::new(&self.scope.gateway, &self.scope.context, &self.topic, Style::RestProxy);
+        for ((index, part), version) in places.into_iter().zip(encoder.encode(pending, drafts).await?) {
+            if let (Some(report), Some(version)) = (&mut notes[index][part], version) {
+                report.kind = SCHEMA_TYPES
+                    .iter()
+                    .find(|it| it.1 == version.content.format)
+                    .map_or(report.kind, |it| it.0);
+                let (subject, schema_id, schema_version) = (version.subject.to_string(), version.id, version.number);
+                report.schema = Some(
+                    SchemaReport {
+                        subject,
+                        schema_id,
+                        schema_version,
+                    }
+                    .into(),
+                );
+            }
+        }
+        Ok(())
+    }
+
     fn describe(
         &self,
         [key, value]: DataReports,
@@ -218,15 +264,21 @@ impl Codec for Records {
     async fn prepare(&mut self, texts: Vec<Bytes>) -> Result<Vec<(DataReports, Drafted)>, Problem> {
         self.is_empty = false;
         let mut notes = vec![DataReports::default(); texts.len()];
-        let mut drafts: Vec<Drafted> = texts
-            .iter()
-            .zip(&mut notes)
-            .map(|(text, note)| read_record(text, note))
-            .collect();
+        let (mut drafts, mut pending) = (Vec::with_capacity(texts.len()), Vec::new());
+        for (index, (text, note)) in texts.iter().zip(&mut notes).enumerate() {
+            let mut encode = |part, choice| pending.push(Pending { index, part, choice });
+            drafts.push(read_record(text, &self.topic, note, &mut encode));
+        }
+        if !pending.is_empty() {
+            Box::pin(self.encode(pending, &mut notes, &mut drafts)).await?;
+        }
         // Plugins run once for each run of records that have the same formats.
         let formats: Vec<_> = notes
             .iter()
-            .map(|note| note.map(|it| it.map_or(Format::Json, |it| it.format)))
+            .map(|note| {
+                note.each_ref()
+                    .map(|it| it.as_ref().map_or(Format::Json, |it| it.format))
+            })
             .collect();
         let mut start = 0;
         while let Some(first) = formats.get(start) {
@@ -265,46 +317,88 @@ fn write_line(document: &impl Serialize, out: &mut Vec<u8>) {
     out.extend_from_slice(b"\r\n");
 }
 
-fn read_record(text: &Bytes, [key, value]: &mut DataReports) -> Drafted {
+/// Calls `encode` for each part that needs a schema.
+fn read_record(
+    text: &Bytes,
+    topic: &TopicName,
+    [key, value]: &mut DataReports,
+    encode: &mut dyn FnMut(Part, Choice),
+) -> Drafted {
     let record: NewRecord<'_> = writing::parse_record(text).map_err(RecordProblem::invalid)?;
     let envelope = writing::envelope(
         record.partition_id,
         record.timestamp,
         record.headers.unwrap_or_default(),
     );
-    let written_key = read_data("the key", record.key, text, key)?;
+    let mut read = |part, data: Option<Data<'_>>, report: &mut Option<DataReport>| -> Result<_, RecordProblem> {
+        let Some(data) = data else { return Ok(None) };
+        let (json, what) = (data.data, if part == Part::Key { "the key" } else { "the value" });
+        let (kind, format, choice) = data
+            .read_type(topic)
+            .map_err(|reason| RecordProblem::invalid(format!("{what}: {reason}")))?;
+        choice.into_iter().for_each(|choice| encode(part, choice));
+        *report = Some(DataReport {
+            kind,
+            size: -1,
+            format,
+            schema: None,
+        });
+        let bytes = writing::field(what, format, json, text).map_err(RecordProblem::invalid)?;
+        Ok(if part == Part::Key {
+            writing::compact_key(bytes, format)
+        } else {
+            bytes
+        })
+    };
     Ok(ProduceRecord {
-        key: key.and_then(|it| writing::compact_key(written_key, it.format)),
-        value: read_data("the value", record.value, text, value)?,
+        key: read(Part::Key, record.key, key)?,
+        value: read(Part::Value, record.value, value)?,
         ..envelope.map_err(RecordProblem::invalid)?
     })
 }
 
-fn read_data(
-    what: &str,
-    data: Option<Data<'_>>,
-    text: &Bytes,
-    report: &mut Option<DataReport>,
-) -> Result<Option<Bytes>, RecordProblem> {
-    let Some(data) = data else { return Ok(None) };
-    let is_type = |name: &str| data.kind.is_some_and(|kind| kind.eq_ignore_ascii_case(name));
-    let schema = [
-        data.subject,
-        data.subject_name_strategy,
-        data.schema_id,
-        data.schema_version,
-        data.schema,
-    ];
-    // Data without a type means the topic's latest schema.
-    if data.kind.is_none() || schema.iter().any(Option::is_some) || SCHEMA_TYPES.into_iter().any(is_type) {
-        let detail = format!("{what} needs a `type` and no schema: {NO_SCHEMA_REGISTRY}");
-        return Err(RecordProblem::refused("no_schema_registry", detail));
+impl Data<'_> {
+    /// Data without a type has a schema, by default the latest of the topic's subject.
+    fn read_type(self, topic: &TopicName) -> Result<(&'static str, Format, Option<Choice>), &'static str> {
+        let is_type = |name: &str| self.kind.is_some_and(|kind| kind.eq_ignore_ascii_case(name));
+        let named = RecordSchema {
+            id: self.schema_id,
+            subject: self.subject,
+            version: self.schema_version,
+            message: None,
+        };
+        let names_schema =
+            named != RecordSchema::default() || self.schema.is_some() || self.subject_name_strategy.is_some();
+        let schema_type = SCHEMA_TYPES.into_iter().find(|it| is_type(it.0));
+        match TYPES.into_iter().find(|it| is_type(it.0)) {
+            Some(_) if names_schema => return Err("a schema needs the `type` AVRO, JSONSCHEMA or PROTOBUF"),
+            Some((kind, format)) => return Ok((kind, format, None)),
+            None if self.kind.is_some() != schema_type.is_some() => {
+                return Err("`type` must be BINARY, JSON, STRING, AVRO, JSONSCHEMA or PROTOBUF");
+            }
+            None if self.schema.is_some() && schema_type.is_none() => return Err("`schema` needs a `type`"),
+            None if [named.id.is_some(), named.version.is_some(), self.schema.is_some()]
+                .iter()
+                .filter(|it| **it)
+                .count()
+                > 1 =>
+            {
+                return Err("only one of `schema_id`, `schema_version` and `schema` can be given");
+            }
+            None => {}
+        }
+        let subject_prefix = match self.subject_name_strategy.as_deref() {
+            None | Some("TOPIC_NAME") => None,
+            Some("RECORD_NAME") => Some(String::new()),
+            Some("TOPIC_RECORD_NAME") => Some(format!("{topic}-")),
+            Some(_) => return Err("`subject_name_strategy` must be TOPIC_NAME, RECORD_NAME or TOPIC_RECORD_NAME"),
+        };
+        let choice = Choice {
+            named,
+            text: self.schema.map(Into::into),
+            format: schema_type.map(|it| it.1),
+            subject_prefix,
+        };
+        Ok((schema_type.map_or("AVRO", |it| it.0), Format::Schema, Some(choice)))
     }
-    let Some((kind, format)) = TYPES.into_iter().find(|(name, _)| is_type(name)) else {
-        return Err(RecordProblem::invalid(format!(
-            "the `type` of {what} must be BINARY, JSON or STRING"
-        )));
-    };
-    *report = Some(DataReport { kind, size: -1, format });
-    writing::field(what, format, data.data, text).map_err(RecordProblem::invalid)
 }

@@ -1,0 +1,255 @@
+//! Refuses the records of a topic with schema validation unless they name a schema of their subject.
+//!
+//! A batch is judged by the schemas in memory. Only if that refuses a record does the broker catch up with the registry, and judge again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use config::{SchemaValidation, SubjectNameStrategy};
+use model::record_batch::{Batch, BatchError, Compression, DecompressionLimit, RecordReader, RecordView};
+use model::{ErrorCode, Timestamp};
+use registry::Registry;
+use schemas::store::in_context;
+use schemas::{Framed, Part, Schema, SchemaKey};
+use storage::{AppendError, ValidatedBatch};
+
+use super::{Validators, unavailable};
+use crate::errors::Refusal;
+use crate::partitions::Partition;
+
+const REFUSED_MAX: usize = 1024;
+/// The schemas of one batch that are remembered.
+const SCHEMAS_MAX: usize = 64;
+const BATCH_TIME_MAX: Duration = Duration::from_secs(10);
+/// A connection's other requests wait meanwhile.
+const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// For keys and for values.
+type Wanted = [Option<SchemaValidation>; 2];
+
+#[derive(Clone)]
+struct Check {
+    registry: Arc<Registry>,
+    partition: Arc<Partition>,
+    batch: Bytes,
+    wanted: Wanted,
+}
+
+/// The check of the keys or of the values in one batch.
+struct PartCheck<'a> {
+    of: &'a Check,
+    part: Part,
+    wanted: SchemaValidation,
+    /// The last schema that has passed by its id alone. Most batches have only one.
+    passed: Option<SchemaKey>,
+    parsed: BTreeMap<SchemaKey, Arc<Schema>>,
+}
+
+#[derive(Default)]
+struct Verdict {
+    /// The index in the batch, and the reason.
+    refused: Vec<(i32, String)>,
+    /// Whether a newer state of the registry could change it.
+    has_unknown_schema: bool,
+}
+
+impl Validators {
+    /// `checked` and the result are the batch after the log's own validation, if that has been done.
+    ///
+    /// # Errors
+    /// INVALID_RECORD with the refused records, or a retriable error if the registry cannot be read.
+    pub(crate) async fn check_schemas(
+        &self,
+        wanted: Wanted,
+        partition: &Arc<Partition>,
+        batch: &Bytes,
+        checked: Option<ValidatedBatch>,
+        now: Timestamp,
+    ) -> Result<Option<ValidatedBatch>, Refusal> {
+        let registry = self
+            .registry
+            .get()
+            .ok_or_else(|| unavailable("the schema registry has not started"))?;
+        let check = Check {
+            registry: registry.clone(),
+            partition: partition.clone(),
+            batch: batch.clone(),
+            wanted,
+        };
+        let mut verdict = self.run(&check).await;
+        if verdict.as_ref().is_ok_and(|it| it.has_unknown_schema) {
+            let caught_up = tokio::time::timeout(CATCH_UP_WAIT_MAX, registry.catch_up()).await;
+            caught_up
+                .map_err(|_| unavailable("the schema registry cannot read its topic"))?
+                .map_err(unavailable)?;
+            verdict = self.run(&check).await;
+        }
+        let refused = verdict?.refused;
+        let Some((index, reason)) = refused.first() else {
+            return Ok(checked);
+        };
+        // A corrupt batch must get the log's error, and a batch that the log has must get its offsets.
+        let checked = checked.map_or_else(|| ValidatedBatch::new(batch, &partition.options(), now), Ok)?;
+        if partition.has_batch(batch) {
+            return Ok(Some(checked));
+        }
+        let refusal = Refusal::new(
+            ErrorCode::InvalidRecord,
+            format!("record {index} of the batch: {reason}"),
+        );
+        Err(Refusal {
+            record_errors: refused,
+            ..refusal
+        })
+    }
+
+    async fn run(&self, check: &Check) -> Result<Verdict, Refusal> {
+        let is_plain = Batch::split_first(&check.batch)
+            .is_ok_and(|it| matches!(it.0.header.attributes.compression(), Ok(Compression::None)));
+        if is_plain && check.wanted.iter().flatten().all(|it| !needs_parsing(*it)) {
+            return check.judge();
+        }
+        let (check, permit) = (check.clone(), self.slots.clone().acquire_owned().await);
+        let judged = tokio::task::spawn_blocking(move || (check.judge(), permit).0).await;
+        judged.map_err(|_| unavailable("the check was aborted"))?
+    }
+}
+
+fn needs_parsing(wanted: SchemaValidation) -> bool {
+    wanted.checks_payload || wanted.strategy != SubjectNameStrategy::Topic
+}
+
+impl Check {
+    fn judge(&self) -> Result<Verdict, Refusal> {
+        let limit = self.partition.options().decompression_limit;
+        let verdict = self.read(limit).map_err(AppendError::Corrupt)?;
+        let seconds = BATCH_TIME_MAX.as_secs();
+        verdict.ok_or_else(|| {
+            unavailable(format!(
+                "the schemas took more than {seconds} seconds; send smaller batches"
+            ))
+        })
+    }
+
+    /// `None` if it takes too long.
+    fn read(&self, limit: DecompressionLimit) -> Result<Option<Verdict>, BatchError> {
+        let check = |part, wanted: Option<_>| {
+            Some(PartCheck {
+                of: self,
+                part,
+                wanted: wanted?,
+                passed: None,
+                parsed: BTreeMap::new(),
+            })
+        };
+        let mut parts = [check(Part::Key, self.wanted[0]), check(Part::Value, self.wanted[1])];
+        let deadline = self
+            .wanted
+            .iter()
+            .flatten()
+            .any(|it| needs_parsing(*it))
+            .then(|| Instant::now() + BATCH_TIME_MAX);
+        let mut reader = RecordReader::new(Batch::split_first(&self.batch)?.0, limit)?;
+        let (mut verdict, mut index) = (Verdict::default(), 0);
+        while let Some(record) = reader.next_record()? {
+            for part in parts.iter_mut().flatten() {
+                if let Err(reason) = part.judge(&record, &mut verdict.has_unknown_schema) {
+                    verdict.refused.push((index, reason));
+                    break;
+                }
+            }
+            if verdict.refused.len() >= REFUSED_MAX {
+                break;
+            }
+            if deadline.is_some_and(|it| Instant::now() > it) {
+                return Ok(None);
+            }
+            index += 1;
+        }
+        Ok(Some(verdict))
+    }
+}
+
+impl PartCheck<'_> {
+    #[inline]
+    fn judge(&mut self, record: &RecordView<'_>, is_unknown: &mut bool) -> Result<(), String> {
+        let Some(data) = (if self.part == Part::Key {
+            record.key
+        } else {
+            record.value
+        }) else {
+            return Ok(());
+        };
+        let header = record
+            .headers
+            .filter(|it| it.key == self.part.header())
+            .last()
+            .and_then(|it| it.value);
+        match Framed::of(data, header) {
+            Some(framed) if self.passed == Some(framed.key) => Ok(()),
+            Some(framed) => self.judge_framed(&framed, is_unknown),
+            None => Err(format!(
+                "the {} names no schema, which this topic requires; write it with a schema registry's serializer",
+                self.part.name()
+            )),
+        }
+    }
+
+    #[inline(never)]
+    fn judge_framed(&mut self, data: &Framed<'_>, is_unknown: &mut bool) -> Result<(), String> {
+        let (topic, part, key) = (self.of.partition.topic().as_str(), self.part.name(), data.key);
+        let usual = self.part.subject(topic);
+        let schema = needs_parsing(self.wanted).then(|| self.schema(key, &usual)).transpose();
+        let schema = schema.inspect_err(|_| *is_unknown = true)?;
+        let name = || {
+            schema
+                .as_ref()
+                .and_then(|it| it.record_name(Some(data)))
+                .ok_or_else(|| format!("{key} has no name for a subject"))
+        };
+        let subject = match self.wanted.strategy {
+            SubjectNameStrategy::Topic => usual,
+            SubjectNameStrategy::Record => name()?,
+            SubjectNameStrategy::TopicRecord => format!("{topic}-{}", name()?),
+        };
+        let is_registered = self.of.registry.known().is_some_and(|store| {
+            let subject = store.alias(&subject).unwrap_or_else(|| subject.clone());
+            store
+                .holders(key, &subject)
+                .any(|it| *it.subject == in_context(schemas::store::context_of(&it.subject), &subject))
+        });
+        if !is_registered {
+            *is_unknown = true;
+            return Err(format!(
+                "the {part} has {key}, which is not registered under subject {subject}"
+            ));
+        }
+        match schema.filter(|_| self.wanted.checks_payload) {
+            Some(schema) => schema
+                .check(data)
+                .map_err(|error| format!("the {part} does not fit {key}: {error}"))?,
+            None if needs_parsing(self.wanted) => {}
+            None => self.passed = Some(key),
+        }
+        Ok(())
+    }
+
+    fn schema(&mut self, key: SchemaKey, subject: &str) -> Result<Arc<Schema>, String> {
+        if let Some(known) = self.parsed.get(&key) {
+            return Ok(known.clone());
+        }
+        let source = self
+            .of
+            .registry
+            .known()
+            .and_then(|store| Some(store.source(store.holders(key, subject).next()?)));
+        let source = source.ok_or_else(|| format!("the {} has {key}, which is not registered", self.part.name()))?;
+        let schema = source.schema().map_err(|error| error.to_string())?;
+        if self.parsed.len() >= SCHEMAS_MAX {
+            self.parsed.clear();
+        }
+        Ok(self.parsed.entry(key).or_insert(schema).clone())
+    }
+}

@@ -1,0 +1,232 @@
+//! Decodes the keys or values that name a registered schema.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::TopicName;
+use model::record_batch::Record;
+use registry::Registry;
+use schemas::store::{Code, Deleted, Source, Store, Version};
+use schemas::{Framed, Part, Schema, SchemaKey, Style};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use crate::format::{Format, Rendered};
+use crate::problem::Problem;
+use crate::schema_access::SchemaUser;
+
+/// The different schemas in one page of records.
+const SCHEMAS_MAX: usize = 1000;
+/// A few bytes can decode to megabytes.
+const PAGE_BYTES_MAX: usize = 64 << 20;
+
+/// The schema of a key or value. A write needs only some of the fields, and uses the latest version of the topic's subject by default.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RecordSchema {
+    pub(crate) id: Option<i32>,
+    pub(crate) subject: Option<String>,
+    pub(crate) version: Option<i32>,
+    /// The full name of a Protobuf message. A write uses the file's first by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) message: Option<String>,
+}
+
+/// How records are decoded.
+#[derive(Clone, Copy)]
+pub(crate) struct Decoding {
+    pub(crate) style: Style,
+    /// A record is left alone unless its JSON would be encoded to the same bytes.
+    pub(crate) is_exact: bool,
+}
+
+/// The schemas that one part of some records names.
+pub(crate) struct Decoders {
+    part: Part,
+    /// Without an entry, the bytes only look like a schema's id.
+    by_key: BTreeMap<SchemaKey, Result<(Version, Arc<Schema>), String>>,
+}
+
+impl Decoders {
+    /// # Errors
+    /// If an id is not known, and the registry cannot be read.
+    pub(crate) async fn find(
+        registry: &Registry,
+        user: &SchemaUser,
+        topic: &TopicName,
+        part: Part,
+        records: &[Record],
+    ) -> Result<Self, Problem> {
+        let (mut keys, mut has_header) = (BTreeSet::new(), false);
+        for record in records {
+            keys.extend(framed(record, part).map(|it| it.key));
+            has_header |= header(record, part).is_some();
+        }
+        let subject = part.subject(topic.as_str());
+        let is_settled = |store: &Store| {
+            keys.iter()
+                .all(|key| user.find_settled(store, *key, &subject).is_some())
+        };
+        if !keys.is_empty() && !registry.known().is_some_and(|it| is_settled(&it)) {
+            match registry.catch_up().await {
+                // A worker can still show the bytes.
+                Err(error) if error.code == Code::NotPermitted => {
+                    let by_key = keys.into_iter().map(|key| (key, Err(error.to_string())));
+                    return Ok(Decoders {
+                        part,
+                        by_key: by_key.collect(),
+                    });
+                }
+                caught_up => caught_up?,
+            }
+        }
+        let sources = {
+            let (store, mut known) = (registry.store(), 0);
+            let expects_schemas = has_header || store.versions(&subject, Deleted::Included).is_ok();
+            let named = keys
+                .into_iter()
+                .filter(|key| expects_schemas || store.holders(*key, &subject).next().is_some());
+            Vec::from_iter(named.map(|key| {
+                let version = user
+                    .find(&store, key, &subject)
+                    .map_err(|problem| problem.detail().to_owned());
+                known += usize::from(version.is_ok());
+                let too_many = || format!("the page has more than {SCHEMAS_MAX} schemas; ask for fewer records");
+                (
+                    key,
+                    version.and_then(|it| (known <= SCHEMAS_MAX).then(|| store.source(it)).ok_or_else(too_many)),
+                )
+            }))
+        };
+        let mut by_key = BTreeMap::new();
+        for (key, source) in sources {
+            let found = match source {
+                Ok(source) => {
+                    let version = source.version.clone();
+                    parsed(source)
+                        .await
+                        .map(|it| (version, it))
+                        .map_err(|problem| problem.detail().to_owned())
+                }
+                Err(reason) => Err(reason),
+            };
+            by_key.insert(key, found);
+        }
+        Ok(Decoders { part, by_key })
+    }
+
+    /// Replaces `out` with the plain form. `None` if the record names no schema. With `only`, other fields may be left out.
+    pub(crate) fn decode(
+        &self,
+        record: &Record,
+        only: Option<&[String]>,
+        out: &mut Vec<u8>,
+    ) -> Option<Result<(), String>> {
+        let data = framed(record, self.part)?;
+        out.clear();
+        Some(match self.by_key.get(&data.key)? {
+            Ok((_, schema)) => schema
+                .decode(&data, Style::Plain, only, out)
+                .map_err(|error| misfit(&data, &error)),
+            Err(reason) => Err(reason.clone()),
+        })
+    }
+
+    /// `None` for each record that names no schema.
+    pub(crate) async fn render(self, records: Vec<Record>, how: Decoding) -> Result<Vec<Option<Rendered>>, Problem> {
+        if self.by_key.is_empty() {
+            return Ok(records.iter().map(|_| None).collect());
+        }
+        let render = move || {
+            let mut bytes = 0;
+            records
+                .iter()
+                .map(|record| self.render_one(record, how, &mut bytes))
+                .collect()
+        };
+        Ok(tokio::task::spawn_blocking(render).await?)
+    }
+
+    fn render_one(&self, record: &Record, how: Decoding, page_bytes: &mut usize) -> Option<Rendered> {
+        let (stored, data) = (stored(record, self.part)?, framed(record, self.part)?);
+        let decoded = self
+            .by_key
+            .get(&data.key)?
+            .as_ref()
+            .map_err(String::clone)
+            .and_then(|(version, schema)| {
+                if *page_bytes > PAGE_BYTES_MAX {
+                    return Err(format!(
+                        "the page decodes to more than {} MiB; ask for fewer records",
+                        PAGE_BYTES_MAX >> 20
+                    ));
+                }
+                let mut json = Vec::new();
+                let decoded = schema.decode(&data, how.style, None, &mut json);
+                *page_bytes += json.len();
+                decoded.map_err(|error| misfit(&data, &error))?;
+                let json = String::from_utf8(json)
+                    .ok()
+                    .and_then(|it| RawValue::from_string(it).ok());
+                Ok((version, schema, json.ok_or("the decoded value is not JSON")?))
+            });
+        let (version, schema, json) = match decoded {
+            Ok(decoded) => decoded,
+            Err(_) if how.is_exact => return Some(Format::Base64.show(Some(stored)).labelled(Format::Base64)),
+            Err(reason) => return Some(Rendered::bytes(stored, reason)),
+        };
+        let message = schema.message_of(&data);
+        // JSON's null would be written as a tombstone, and a line has no room for a line break.
+        let is_same = || {
+            let again = schema.encode(version.id, json.get(), message.as_deref(), how.style);
+            json.get() != "null" && !json.get().contains(['\n', '\r']) && again.is_ok_and(|it| it == stored)
+        };
+        if how.is_exact && !is_same() {
+            return Some(Format::Base64.show(Some(stored)).labelled(Format::Base64));
+        }
+        let named = RecordSchema {
+            id: Some(version.id),
+            subject: Some(version.subject.to_string()),
+            version: Some(version.number),
+            message,
+        };
+        Some(Rendered {
+            schema: Some(named.into()),
+            ..Rendered::json(json).labelled(Format::Schema)
+        })
+    }
+}
+
+/// Parsing can take a while, so it does not run on an async thread.
+pub(crate) async fn parsed(source: Source) -> Result<Arc<Schema>, Problem> {
+    match source.known() {
+        Some(known) => Ok(known?),
+        None => Ok(tokio::task::spawn_blocking(move || source.schema()).await??),
+    }
+}
+
+fn misfit(data: &Framed<'_>, error: &schemas::ValueError) -> String {
+    format!("the bytes do not fit {}: {error}", data.key)
+}
+
+fn stored(record: &Record, part: Part) -> Option<&[u8]> {
+    if part == Part::Key {
+        record.key.as_deref()
+    } else {
+        record.value.as_deref()
+    }
+}
+
+fn header(record: &Record, part: Part) -> Option<&[u8]> {
+    record
+        .headers
+        .iter()
+        .rfind(|it| it.key == part.header())?
+        .value
+        .as_deref()
+}
+
+fn framed(record: &Record, part: Part) -> Option<Framed<'_>> {
+    Framed::of(stored(record, part)?, header(record, part))
+}

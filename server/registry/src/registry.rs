@@ -1,0 +1,205 @@
+//! Keeps the subjects in memory, and tells when they are current.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
+
+use client::admin::{ClusterFault, FaultKind};
+use client::{CallContext, Client, Isolation, Start};
+use model::causes::describe;
+use model::record_batch::Record;
+use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use schemas::store::{Code, Error, Store, TOPIC};
+use tokio::sync::{Mutex, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::writing::Permission;
+
+/// Longer than the election of a leader.
+const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
+const TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const LOST_REMEDY: &str = "Register the schemas again with their ids, as `millstream schema copy` does from another registry. If they \
+    are not needed, restart the broker.";
+
+pub struct Registry {
+    pub(crate) client: Client,
+    store: RwLock<Store>,
+    followed: watch::Sender<Followed>,
+    /// Work that reads the store for long holds it, and so does a change of the store. A quick reader then never queues behind a change
+    /// that waits for such work.
+    turn: Arc<Mutex<()>>,
+    /// Held during a write.
+    pub(crate) permission: Mutex<Option<Permission>>,
+    /// How many versions there were when the topic was deleted or lost records.
+    lost: AtomicUsize,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Followed {
+    /// The store has all records below it.
+    next: Offset,
+    /// Before the end of the topic was first reached, an id may still have a schema that was removed later.
+    has_reached_end: bool,
+}
+
+impl Registry {
+    #[must_use]
+    pub fn new(client: Client) -> Arc<Self> {
+        Arc::new(Registry {
+            client,
+            store: RwLock::default(),
+            followed: watch::Sender::default(),
+            turn: Arc::default(),
+            permission: Mutex::default(),
+            lost: AtomicUsize::new(0),
+        })
+    }
+
+    /// Applies records in log order. It may block.
+    pub fn apply(&self, records: &[Record], is_at_end: bool) {
+        if !records.is_empty() {
+            self.update(|store| {
+                for record in records {
+                    store.apply(
+                        record.key.as_deref(),
+                        record.value.as_deref(),
+                        record.timestamp.millis(),
+                    );
+                }
+            });
+        }
+        self.followed.send_modify(|it| it.has_reached_end |= is_at_end);
+    }
+
+    /// All records below `next` have been applied.
+    pub fn note_followed(&self, next: Offset) {
+        self.followed.send_modify(|it| it.next = next);
+    }
+
+    /// The topic is read again from its beginning.
+    pub fn reset(&self) {
+        self.followed.send_replace(Followed::default());
+        // This runs on an async thread, which must not wait for a turn. It is rare enough to delay quick readers.
+        let versions = self.store.write().unwrap_or_else(PoisonError::into_inner).reset();
+        self.lost.fetch_max(versions, Ordering::Relaxed);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Store)) {
+        let _turn = self.turn.blocking_lock();
+        change(&mut self.store.write().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// The store as it is. What it has is right, but it may lack the latest changes. `None` during the first reading of the topic.
+    pub fn known(&self) -> Option<RwLockReadGuard<'_, Store>> {
+        let has_reached_end = self.followed.borrow().has_reached_end;
+        has_reached_end.then(|| self.store())
+    }
+
+    /// The store with every change that any node has acknowledged. Keep it only briefly.
+    ///
+    /// # Errors
+    /// If the topic cannot be read.
+    pub async fn current(&self) -> Result<RwLockReadGuard<'_, Store>, Error> {
+        self.catch_up().await.map(|()| self.store())
+    }
+
+    /// Runs work that parses or compares schemas on the current store. One piece runs at a time, which also bounds its memory.
+    ///
+    /// # Errors
+    /// That of the work, or if the topic cannot be read.
+    pub async fn examine<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Store) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        self.examine_at(work).await.map(|(found, _)| found)
+    }
+
+    /// Also returns an offset below which the store had all records.
+    pub(crate) async fn examine_at<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Store) -> Result<T, Error> + Send + 'static,
+    ) -> Result<(T, Offset), Error> {
+        self.catch_up().await?;
+        let (turn, registry) = (self.turn.clone().lock_owned().await, self.clone());
+        let worked = tokio::task::spawn_blocking(move || {
+            let (_turn, store) = (turn, registry.store());
+            let next = registry.followed.borrow().next;
+            work(&store).map(|found| (found, next))
+        });
+        worked
+            .await
+            .map_err(|_| Code::Storage.because("the schema could not be processed"))?
+    }
+
+    /// # Errors
+    /// If the topic cannot be read.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        if self.client.local_id().is_none() {
+            return Err(Code::NotPermitted.because("this node is a worker, which has no schema registry"));
+        }
+        let waiting = async { Ok(self.await_followed(self.end().await?).await) };
+        let cause = match timeout(CATCH_UP_WAIT_MAX, Box::pin(waiting)).await {
+            Ok(Ok::<_, client::Error>(())) => return Ok(()),
+            Ok(Err(error)) => describe(&error),
+            Err(_) => "its leader does not answer, or this broker is still reading it".to_owned(),
+        };
+        Err(Code::Timeout.because(format!("the schema registry cannot read topic {TOPIC}: {cause}")))
+    }
+
+    pub(crate) async fn await_followed(&self, end: Offset) {
+        drop(self.followed.subscribe().wait_for(|it| it.next >= end).await);
+    }
+
+    async fn end(&self) -> Result<Offset, client::Error> {
+        let (context, partition) = (CallContext::node(), partition());
+        loop {
+            match self.client.topic(&context, &partition.topic).await {
+                Ok(_) => {
+                    return self
+                        .client
+                        .position(&context, &partition, Start::Latest, Isolation::ReadUncommitted)
+                        .await;
+                }
+                Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => return Err(error),
+                // The first write may have gone through a broker that has newer metadata.
+                Err(_) if self.client.is_unknown_to_all(&context, &partition.topic).await? => return Ok(Offset::ZERO),
+                Err(_) => sleep(TOPIC_POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// The store as it is, for a caller that has caught up.
+    pub fn store(&self) -> RwLockReadGuard<'_, Store> {
+        self.store.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number of versions, and of the records that could not be read.
+    pub fn counts(&self) -> (usize, u64) {
+        let store = self.store();
+        (store.version_count(), store.skipped())
+    }
+
+    pub fn fault(&self, broker: BrokerId) -> Option<ClusterFault> {
+        let before = Some(self.lost.load(Ordering::Relaxed)).filter(|it| *it > 0)?;
+        let now = self.store().version_count();
+        if now >= before {
+            self.lost.store(0, Ordering::Relaxed);
+            return None;
+        }
+        Some(ClusterFault {
+            kind: FaultKind::LostSchemas,
+            detail: format!(
+                "Topic {TOPIC} was deleted or has lost records. Broker {broker} had {before} schema versions, and now has {now}."
+            ),
+            remedy: LOST_REMEDY.to_owned(),
+            nodes: vec![broker],
+            partitions: Vec::new(),
+        })
+    }
+}
+
+pub(crate) fn partition() -> TopicPartition {
+    TopicName::new(TOPIC)
+        .expect("the name is valid")
+        .partition(PartitionIndex::new(0))
+}
