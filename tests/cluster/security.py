@@ -76,6 +76,7 @@ def only_a_user_with_read_gets_records(cluster, _admin):
         for path in (f"topics/orders/{it}value_format=text" for it in reads):
             contains(allowed.request("GET", path)[1], "confidential")
             equal(403, denied.status("GET", path), f"the status of {path} on {node}")
+            equal(403, denied.status("GET", path.replace("format=text", "format=schema")), f"the status of {path} by schema")
         equal(403, denied.status("GET", "topics/orders/records", headers=EVENTS), "the status of an event stream")
         equal(403, allowed.status("POST", "topics/orders/records", {"records": [{"value": 1}]}), "the status of a write")
         equal(403, denied.status("POST", f"groups/shop-{node.id}/consumers/clerk/poll", POLL), "the status of a poll")
@@ -122,9 +123,12 @@ def an_http_consumer_serves_only_its_creator_through_every_node(cluster, _admin)
 def every_route_is_open_by_design_or_needs_a_login(cluster, _admin):
     stranger = Secured(cluster, 1).nodes[0].https()
     routes = stranger.api("GET", "/openapi.json")["paths"]
-    assert {"/metrics", "/api/v1/topics"} <= set(routes), list(routes)
+    assert {"/metrics", "/api/v1/topics", "/schemas/ids/{id}"} <= set(routes), list(routes)
     # The REST Proxy's routes are not in that document.
     routes |= {"/topics": ["get"], "/topics/1": ["get", "post"], "/consumers/1": ["post"], "/v3/clusters": ["get"]}
+    # Nor are the other spellings of the schema registry's routes.
+    of_registry = {route: it for route, it in routes.items() if re.match("/(subjects|schemas|compatibility|config|mode)", route)}
+    routes |= {spelling.format(route): it for route, it in of_registry.items() for spelling in ("{}/", "/contexts/1{}")}
     for route, methods in routes.items():
         for method in {"get", "post", "put", "patch", "delete"} & set(methods):
             status = stranger.status(method.upper(), re.sub(r"\{.*?\}", "1", route))

@@ -4,10 +4,12 @@ import collections
 import contextlib
 import json
 import random
+import re
 import shutil
 import threading
 from time import sleep
 import types
+import uuid
 
 import server as harness
 from atomic_writes import written
@@ -30,6 +32,8 @@ EXACT = {"from": "earliest", "guarantee": "exactly_once"}
 REKEY = {"input": "orders", "output": "by-user", "rekey": {"field": "user"}, **EXACT}
 # The grace period covers the whole test, so the pace of the rekey's tasks makes no order late.
 WINDOW = {"type": "tumbling", "size_ms": WINDOW_MS, "grace_ms": 1000 * WINDOW_MS}
+# The routes of the schema registry that do not depend on its content.
+CONSTANT_ROUTES = {"/schemas/types", "/associations/resources/{namespace}/{resource}", "/v1/metadata/id", "/v1/metadata/version"}
 
 
 @contextlib.contextmanager
@@ -179,6 +183,28 @@ def check_refusals(worker):
     status, text = worker.request("POST", "cluster/elections", {})
     equal(501, status, text)
     contains(text, "not_a_broker")
+
+
+@extended_scenario
+def a_worker_has_no_schema_registry(cluster, _admin):
+    with apache_kafka(cluster) as kafka:
+        [worker] = start_workers(cluster, kafka, 1)
+        routes = worker.api("GET", "/openapi.json")["paths"]
+        calls = [(method, route) for route in routes for method, it in routes[route].items() if "schemas" in it["tags"]]
+        assert ("post", "/subjects/{subject}/versions") in calls, calls
+        body = {"schema": '"int"', "compatibility": "NONE", "mode": "READONLY"}
+        for method, route in (it for it in calls if it[1] not in CONSTANT_ROUTES):
+            path = re.sub(r"\{.*?\}", "1", route.replace("{guid}", str(uuid.UUID(int=1))))
+            status, text = worker.request(method.upper(), path, body if method in ("post", "put") else None)
+            equal(422, status, f"the status of {method} {path}, with {text}")
+            contains(text, "this node is a worker, which has no schema registry")
+        worker.api("POST", "topics", {"name": "orders", "partitions": 1})
+        worker.api("POST", "topics/orders/records?value_format=base64", {"records": [{"value": "AAAAAAEC"}]})
+        [record] = worker.api("GET", "topics/orders/records?from=earliest&value_format=schema")["records"]
+        equal("AAAAAAEC", record["value"], "the bytes of a record that names a schema")
+        contains(record["value_error"], "no schema registry")
+        contains(worker.request("POST", "topics/orders/records?value_format=schema", {"records": [{"value": 1}]})[1], "no schema registry")
+        assert "_schemas" not in Producer(client_config(kafka.bootstrap)).list_topics(timeout=60).topics
 
 
 def freeze_past_session(shop, worker):

@@ -171,6 +171,11 @@ class Topic:
         fetches = self._fetch_all(partition, READ_UNCOMMITTED)
         return [value for fetched in fetches for value in records_in(fetched["Records"]).values()]
 
+    def read_pairs(self, partition=0):
+        """Like `read`, but returns each key and value as bytes or None."""
+        batches = (each for it in self._fetch_all(partition, READ_UNCOMMITTED) for each in wire.batches(it["Records"]))
+        return [(key, value) for each in batches for _, key, value in each.records]
+
     def read_stable(self, partition=0):
         """The `judged_records` below the last stable offset."""
         return [record for it in self._fetch_all(partition, READ_COMMITTED) for record in judged_records(it)]
