@@ -29,7 +29,7 @@ export default defineConfig({
   server: {
     host: "127.0.0.1",
     proxy: {
-      "/api": {
+      "^/(api|subjects|schemas|config)/": {
         target: node,
         changeOrigin: true,
         configure: (proxy) => {

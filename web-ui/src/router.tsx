@@ -10,6 +10,7 @@ import { rangeSearch } from "./parts/Throughput";
 import { editorSearch, pipelineSearch, pipelinesSearch } from "./pipelines/search";
 import { logsSearch } from "./processors/logs";
 import { processorSearch, processorsSearch, resultsSearch, stateSearch, windowsSearch } from "./processors/search";
+import { newSchemaSearch, subjectSearch, subjectsSearch } from "./schemas/search";
 import { parseSearch, stringifySearch, zoneOf } from "./search";
 import { BrokenPage, MissingPage } from "./shell/ErrorPages";
 import { Shell } from "./shell/Shell";
@@ -64,6 +65,26 @@ const configs = createRoute({
   path: "/configs",
   validateSearch: configsSearch,
   component: lazyRouteComponent(() => import("./topics/ConfigsPage"), "ConfigsPage"),
+});
+const subjects = createRoute({
+  getParentRoute: () => root,
+  path: "/schemas",
+  validateSearch: subjectsSearch,
+  component: lazyRouteComponent(() => import("./schemas/SubjectsPage"), "SubjectsPage"),
+});
+const newSchema = createRoute({
+  getParentRoute: () => root,
+  path: "/schemas/-/new",
+  validateSearch: newSchemaSearch,
+  component: lazyRouteComponent(() => import("./schemas/NewSchemaPage"), "NewSchemaPage"),
+});
+const subject = createRoute({
+  getParentRoute: () => root,
+  path: "/schemas/$subject",
+  validateSearch: subjectSearch,
+  // An open dialog must not carry over to another subject.
+  remountDeps: ({ params }) => params.subject,
+  component: lazyRouteComponent(() => import("./schemas/SubjectPage"), "SubjectPage"),
 });
 const pipelines = createRoute({
   getParentRoute: () => root,
@@ -227,6 +248,9 @@ export const router = createRouter({
     overview,
     topics,
     topic.addChildren([topicIndex, messages, partitions, usage, configs]),
+    subjects,
+    newSchema,
+    subject,
     pipelines,
     newPipeline,
     editPipeline,

@@ -18,6 +18,8 @@ export const ofTopic = (name?: string): Resource => ({ type: "topic", name });
 /** ACLs have no resource type for these two, so a topic stands for each. */
 export const ofProcessor = (name: string): Resource => ofTopic(`${name}-changelog`);
 export const ofPipeline = (name: string): Resource => ofTopic(`${name}.`);
+/** The subjects `T-key` and `T-value` follow the topic T, and any other the topic of its own name. A context does not count. */
+export const ofSubject = (name?: string): Resource => ofTopic(name?.replace(/^:\.[^:]*:/, "").replace(/(?<=.)-(key|value)$/, ""));
 
 const RIGHTS_POLL_MS = 30_000;
 

@@ -18,6 +18,15 @@ export function isForbidden(error: unknown): boolean {
   return error instanceof ProblemError && error.problem.status === 403;
 }
 
+export function isMissing(error: unknown): boolean {
+  return error instanceof ProblemError && error.problem.status === 404;
+}
+
+/** The error format of Confluent's API. */
+function isRegistryError(value: unknown): value is { error_code: number; message: string } {
+  return typeof value === "object" && value !== null && "error_code" in value && "message" in value;
+}
+
 function isProblem(value: unknown): value is Problem {
   return typeof value === "object" && value !== null && "code" in value && "detail" in value;
 }
@@ -25,12 +34,14 @@ function isProblem(value: unknown): value is Problem {
 /** Converts an error response. The body may come from a proxy and not be a problem document. */
 export function problemOf(status: number, body: unknown): ProblemError {
   if (isProblem(body)) return new ProblemError(body);
+  const cause = isRegistryError(body)
+    ? { detail: body.message, code: String(body.error_code) }
+    : { detail: `unexpected response with status ${status}, probably from a proxy`, code: "no_problem_document" };
   return new ProblemError({
     type: "about:blank",
     title: `HTTP ${status}`,
     status,
-    detail: `unexpected response with status ${status}, probably from a proxy`,
-    code: "no_problem_document",
+    ...cause,
     request_id: "",
   } as Problem);
 }

@@ -12,8 +12,9 @@ export interface NewRecord {
   headers: RecordHeader[];
 }
 
-function payloadMembers(name: "key" | "value", { kind, text }: Payload): string {
+function payloadMembers(name: "key" | "value", { kind, text, schema }: Payload): string {
   if (kind === "null") return `"${name}":null`;
+  if (kind === "json" && schema !== undefined) return `"${name}":${text},"${name}_format":"schema","${name}_schema":${JSON.stringify(schema)}`;
   return `"${name}":${kind === "json" ? text : JSON.stringify(text)},"${name}_format":"${kind}"`;
 }
 

@@ -6,11 +6,19 @@ import { serverUrl } from "./client";
 import { problemOfResponse } from "./problem";
 import { send } from "./session";
 
-/** The requested format. `auto` uses the topic's serde, else JSON, else text, else base64. */
-export type PayloadFormat = "auto" | "text" | "base64";
+/** The requested format. `auto` uses the topic's serde, else JSON, else text, else base64. `schema` is the same for a record without a schema. */
+export type PayloadFormat = "schema" | "auto" | "text" | "base64";
 
 /** The server reads only committed records unless it gets this. */
 export type Isolation = "read_uncommitted" | undefined;
+
+/** A registered schema. `message` is the name of a Protobuf message. */
+export interface RecordSchema {
+  id: number;
+  subject: string;
+  version: number;
+  message?: string;
+}
 
 /** A key or a value. */
 export interface Payload {
@@ -19,6 +27,8 @@ export interface Payload {
   text: string;
   /** Why the payload could not be decoded in the requested format. */
   decodeError?: string;
+  /** The schema that converts between the JSON and the stored bytes. Other kinds ignore it. */
+  schema?: RecordSchema;
 }
 
 export interface RecordHeader {
@@ -51,6 +61,8 @@ function payload(found: Map<string, string>, name: "key" | "value", format: Payl
   const base64 = stringOf(found.get(`${name}_base64`));
   if (base64 !== null) return raw(base64, decodeError ?? undefined);
   const text = found.get(name);
+  const schema = found.get(`${name}_schema`);
+  if (text !== undefined && schema?.startsWith("{")) return { kind: "json", text, schema: JSON.parse(schema) as RecordSchema };
   const kind = stringOf(found.get(`${name}_format`)) ?? format;
   // A stored JSON `null` has a format, and a tombstone has none.
   if (text === undefined || (text === "null" && kind !== "json")) return NULL_PAYLOAD;

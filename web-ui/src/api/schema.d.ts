@@ -13,7 +13,7 @@ export interface paths {
         };
         /**
          * Redirect to the web UI
-         * @description A request that accepts a REST Proxy type, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
+         * @description A request that accepts a type of the REST Proxy or the schema registry, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
          */
         get: operations["root"];
         put?: never;
@@ -1158,6 +1158,60 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/subjects": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List subjects with their latest version and settings */
+        get: operations["list_subjects"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/subjects/{subject}/check": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Check a new version of a subject
+         * @description Nothing is registered. An invalid schema gets 422.
+         */
+        post: operations["check_schema"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/subjects/{subject}/fields": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Describe the fields of a subject's schema */
+        get: operations["describe_schema_fields"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/tokens": {
         parameters: {
             query?: never;
@@ -1590,6 +1644,135 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/associations/resources/{namespace}/{resource}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the subjects that are associated with a topic
+         * @description This registry has no associations. Confluent's serializers ask for them, and then use the topic's name.
+         */
+        get: operations["list_associations"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/compatibility/subjects/{subject}/versions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Check a schema against the versions that its subject's level names */
+        post: operations["check_compatibility"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/compatibility/subjects/{subject}/versions/{version}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Check a schema against one version */
+        post: operations["check_compatibility_with_version"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/config": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the default configuration of subjects */
+        get: operations["read_registry_config"];
+        /** Change the default configuration of subjects */
+        put: operations["set_registry_config"];
+        post?: never;
+        /** Reset the default configuration of subjects */
+        delete: operations["delete_registry_config"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/config/{subject}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Read a subject's configuration
+         * @description A subject without one of its own gets 404, unless `defaultToGlobal` is set.
+         */
+        get: operations["read_subject_config"];
+        /** Change a subject's configuration */
+        put: operations["set_subject_config"];
+        post?: never;
+        /** Remove a subject's own configuration */
+        delete: operations["delete_subject_config"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/contexts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the contexts of subjects */
+        get: operations["list_contexts"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/contexts/{context}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /** Delete a context that has no subjects */
+        delete: operations["delete_context"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/docs": {
         parameters: {
             query?: never;
@@ -1683,6 +1866,50 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/mode": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the default mode of subjects */
+        get: operations["read_registry_mode"];
+        /** Set the default mode of subjects */
+        put: operations["set_registry_mode"];
+        post?: never;
+        /** Reset the default mode of subjects */
+        delete: operations["delete_registry_mode"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/mode/{subject}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Read a subject's mode
+         * @description A subject without one of its own gets 404, unless `defaultToGlobal` is set.
+         */
+        get: operations["read_subject_mode"];
+        /**
+         * Set a subject's mode
+         * @description `IMPORT` needs AlterConfigs on the cluster, and a subject without versions unless `force` is set.
+         */
+        put: operations["set_subject_mode"];
+        post?: never;
+        /** Remove a subject's own mode */
+        delete: operations["delete_subject_mode"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/openapi.json": {
         parameters: {
             query?: never;
@@ -1692,6 +1919,273 @@ export interface paths {
         };
         /** Get the OpenAPI document */
         get: operations["openapi"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List schemas */
+        get: operations["list_schemas"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/guids/{guid}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read a schema by its GUID */
+        get: operations["read_schema_by_guid"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/guids/{guid}/ids": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the ids that a schema has in each context */
+        get: operations["list_ids_of_schema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/ids/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read a schema by its id */
+        get: operations["read_schema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/ids/{id}/schema": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read only the text of a schema */
+        get: operations["read_schema_text"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/ids/{id}/subjects": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the subjects that have a schema */
+        get: operations["list_subjects_of_schema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/ids/{id}/versions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the versions that have a schema */
+        get: operations["list_versions_of_schema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/types": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the formats of schemas */
+        get: operations["list_schema_types"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the names of subjects */
+        get: operations["list_subject_names"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects/{subject}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Find the version of a subject that has a schema */
+        post: operations["look_up_schema"];
+        /**
+         * Delete a subject
+         * @description The ids of its schemas still resolve, so records can be read. A second request with `permanent=true` removes them.
+         */
+        delete: operations["delete_subject"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects/{subject}/metadata": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Find the latest version with these properties in its metadata */
+        get: operations["find_schema_by_metadata"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects/{subject}/versions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the versions of a subject */
+        get: operations["list_schema_versions"];
+        put?: never;
+        /**
+         * Register a schema
+         * @description If the subject has the schema already, that version is returned. An incompatible schema gets 409, with each reason and its fix.
+         */
+        post: operations["register_schema"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects/{subject}/versions/{version}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read a version of a subject */
+        get: operations["read_schema_version"];
+        put?: never;
+        post?: never;
+        /**
+         * Delete a version
+         * @description Its id still resolves, so records can be read. A second request with `permanent=true` removes it.
+         */
+        delete: operations["delete_schema_version"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects/{subject}/versions/{version}/referencedby": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the schemas that reference a version */
+        get: operations["list_schema_referrers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/subjects/{subject}/versions/{version}/schema": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read only the text of a version */
+        get: operations["read_schema_version_text"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1743,6 +2237,40 @@ export interface paths {
         };
         /** Get a file or page of the web UI */
         get: operations["ui_path"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/metadata/id": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the registry's cluster id */
+        get: operations["read_registry_id"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/metadata/version": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the registry's version */
+        get: operations["read_registry_version"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1979,7 +2507,7 @@ export interface components {
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
-             *     `unenforced_acls`, `outdated_acls`, `certificate`, `processor_fault` or `worker_disconnected`.
+             *     `unenforced_acls`, `outdated_acls`, `certificate`, `lost_schemas`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -2106,6 +2634,11 @@ export interface components {
          * @enum {string}
          */
         ComparisonGap: "processor_behind" | "shadow_behind" | "limit_reached" | "results_deleted" | "settings_differ";
+        Compatibility: {
+            is_compatible: boolean;
+            /** @description The reasons, with `verbose=true`. */
+            messages?: string[] | null;
+        };
         /** @description A configuration key and its effective value. */
         Config: {
             /** @description The valid values, or the valid entries of a list. */
@@ -2204,6 +2737,11 @@ export interface components {
          * @enum {string}
          */
         ConsumerStart: "earliest" | "latest";
+        ContextId: {
+            context: string;
+            /** Format: int32 */
+            id: number;
+        };
         CreateToken: {
             /**
              * Format: int64
@@ -2393,7 +2931,7 @@ export interface components {
          * @description The representation of a key or value in JSON.
          * @enum {string}
          */
-        Format: "text" | "json" | "base64";
+        Format: "text" | "json" | "base64" | "schema";
         /** @description A group with its members, offsets and lag. */
         Group: {
             /** @description The partition assignor, such as `range`. */
@@ -2748,6 +3286,7 @@ export interface components {
             /** @description The key in `key_format`. Records with the same key go to the same partition. */
             key?: unknown;
             key_format?: components["schemas"]["Format"] | null;
+            key_schema?: components["schemas"]["RecordSchema"] | null;
             /**
              * Format: int64
              * @description Ignored, so that a record that was read can be written again.
@@ -2767,6 +3306,29 @@ export interface components {
             /** @description The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone. */
             value: unknown;
             value_format?: components["schemas"]["Format"] | null;
+            value_schema?: components["schemas"]["RecordSchema"] | null;
+        };
+        /** @description A schema to register, look up or check. */
+        NewSchema: {
+            /**
+             * Format: int32
+             * @description Only in the mode `IMPORT`.
+             */
+            id?: number | null;
+            /** @description `tags`, `properties` and `sensitive`. Without it, a new version keeps that of the previous one. */
+            metadata?: unknown;
+            references?: components["schemas"]["SchemaReference"][] | null;
+            /** @description It is stored for the clients, and not executed. */
+            ruleSet?: unknown;
+            /** @description The schema's text. For Protobuf, it can also be a file descriptor in base64. */
+            schema: string;
+            /** @description `AVRO` (the default), `PROTOBUF` or `JSON`. */
+            schemaType?: string | null;
+            /**
+             * Format: int32
+             * @description The next version or -1. In the mode `IMPORT`, any version.
+             */
+            version?: number | null;
         };
         /** @description A node of the cluster. */
         NodeStatus: {
@@ -3939,7 +4501,7 @@ export interface components {
          * @description The representation of a key or value that is read.
          * @enum {string}
          */
-        ReadFormat: "text" | "json" | "base64" | "auto";
+        ReadFormat: "text" | "json" | "base64" | "auto" | "schema";
         /** @description A stored record. */
         ReadRecord: {
             headers: components["schemas"]["Header"][];
@@ -3950,6 +4512,7 @@ export interface components {
             /** @description The reason the key could not be decoded. If present, `key` is null. */
             key_error?: string | null;
             key_format?: components["schemas"]["Format"] | null;
+            key_schema?: components["schemas"]["RecordSchema"] | null;
             /** Format: int64 */
             offset: number;
             /** Format: int32 */
@@ -3969,6 +4532,7 @@ export interface components {
             /** @description The reason the value could not be decoded. If present, `value` is null. */
             value_error?: string | null;
             value_format?: components["schemas"]["Format"] | null;
+            value_schema?: components["schemas"]["RecordSchema"] | null;
         };
         /**
          * @description The key or the value of a record.
@@ -3979,10 +4543,22 @@ export interface components {
         RecordProblem: {
             code: string;
             detail: string;
+            /** @description With `invalid_for_schema`: the path of the field that does not fit, such as `legs[2].km`. Empty for the whole key or value. */
+            field?: string | null;
             kafka_error?: string | null;
             /** @description True if the record may have been written despite the error. */
             outcome_open: boolean;
             retryable: boolean;
+        };
+        /** @description The schema of a key or value. A write needs only some of the fields, and uses the latest version of the topic's subject by default. */
+        RecordSchema: {
+            /** Format: int32 */
+            id?: number | null;
+            /** @description The full name of a Protobuf message. A write uses the file's first by default. */
+            message?: string | null;
+            subject?: string | null;
+            /** Format: int32 */
+            version?: number | null;
         };
         /** @description A page of records. */
         Records: {
@@ -4025,6 +4601,36 @@ export interface components {
             sent: number;
             /** @description Passed over: results, duplicates and records whose content was omitted. */
             skipped: number;
+        };
+        /** @description A schema, and where it is registered. */
+        RegisteredSchema: {
+            deleted?: boolean | null;
+            guid: string;
+            /** Format: int32 */
+            id: number;
+            metadata?: unknown;
+            references?: components["schemas"]["SchemaReference"][];
+            ruleSet?: unknown;
+            schema: string;
+            /** @description `AVRO`, `PROTOBUF` or `JSON`. */
+            schemaType: string;
+            subject?: string | null;
+            /**
+             * Format: int64
+             * @description When the version was written, in milliseconds since 1970.
+             */
+            ts?: number | null;
+            /** Format: int32 */
+            version: number;
+        };
+        /** @description An error of the schema registry. */
+        RegistryError: {
+            /**
+             * Format: int32
+             * @description An HTTP status, alone or followed by two digits.
+             */
+            error_code: number;
+            message: string;
         };
         /** @description Dead letters whose reasons differ only in numbers. */
         RejectionReason: {
@@ -4149,6 +4755,62 @@ export interface components {
             topic: string;
             truncated: boolean;
             value: string | null;
+        };
+        SchemaCheck: {
+            compatible: boolean;
+            level: string;
+            reasons: components["schemas"]["SchemaDifference"][];
+            /**
+             * Format: int32
+             * @description The version that has this schema already, or null.
+             */
+            version: number | null;
+            /** @description Changes that the level allows, but that can damage data. */
+            warnings: components["schemas"]["SchemaDifference"][];
+        };
+        SchemaDifference: {
+            /** @description Null for a warning. */
+            fix: string | null;
+            /** @description The field, such as `legs[].km`. Empty for the whole schema. */
+            path: string;
+            reason: string;
+        };
+        /** @description The shape of a value in the plain form. */
+        SchemaField: {
+            /** @description As JSON text. */
+            default?: string | null;
+            doc?: string | null;
+            /** @description Of an `object`. */
+            fields: components["schemas"]["SchemaField"][];
+            /** @description `object`, `string`, `integer`, `number`, `boolean`, `enum`, or `json` for anything else. */
+            kind: string;
+            /** @description Empty for the whole value. */
+            name: string;
+            nullable: boolean;
+            required: boolean;
+            /** @description Of an `enum`. */
+            symbols: string[];
+            /** @description In the schema's own words, such as `timestamp-millis`. */
+            type_name: string;
+        };
+        SchemaFields: {
+            /** Format: int32 */
+            id: number;
+            /** @description The full names of Protobuf's messages. */
+            messages: string[];
+            value: components["schemas"]["SchemaField"];
+            /** Format: int32 */
+            version: number;
+        };
+        SchemaReference: {
+            /** @description What the schema calls it: the full name of an Avro type, a Protobuf import, or a `$ref`. */
+            name: string;
+            subject: string;
+            /**
+             * Format: int32
+             * @description In a request, -1 is the latest version.
+             */
+            version: number;
         };
         /**
          * @description Which records come first.
@@ -4279,6 +4941,56 @@ export interface components {
             kind: "cluster" | "broker" | "topic" | "group" | "processor";
             /** @description The name, or a broker's id. Empty for the cluster. */
             name: string;
+        };
+        /** @description What is left out comes from the subject's context. */
+        SubjectConfig: {
+            /** @description The subject to which requests for this one go. */
+            alias?: string | null;
+            /** @description In a change: `NONE`, `BACKWARD`, `FORWARD` or `FULL`, the last three also with `_TRANSITIVE`. */
+            compatibility?: string | null;
+            /** @description A property of the metadata. Only versions with the same value are compared. */
+            compatibilityGroup?: string | null;
+            /** @description The same level, as a read returns it. */
+            compatibilityLevel?: string | null;
+            /** @description `STRICT` or `LENIENT`. The latter lets a JSON Schema gain and lose optional properties. */
+            compatibilityPolicy?: string | null;
+            defaultMetadata?: unknown;
+            defaultRuleSet?: unknown;
+            normalize?: boolean | null;
+            overrideMetadata?: unknown;
+            overrideRuleSet?: unknown;
+        };
+        SubjectList: {
+            /** @description The number of subjects on all pages. */
+            matched: number;
+            subjects: components["schemas"]["SubjectSummary"][];
+        };
+        SubjectMode: {
+            /** @description `READWRITE`, `READONLY`, `READONLY_OVERRIDE` or `IMPORT`. */
+            mode: string;
+        };
+        SubjectSummary: {
+            deleted: boolean;
+            /** @description `AVRO`, `PROTOBUF` or `JSON`. */
+            format: string;
+            /**
+             * Format: int32
+             * @description Of the latest version.
+             */
+            id: number;
+            /** Format: int32 */
+            latest_version: number;
+            /** @description The compatibility level that applies. */
+            level: string;
+            mode: string;
+            name: string;
+            /** @description The topic that the name belongs to, which need not exist. Null unless it ends in `-key` or `-value`. */
+            topic: string | null;
+        };
+        SubjectVersion: {
+            subject: string;
+            /** Format: int32 */
+            version: number;
         };
         /**
          * @description The state of a task. `backing_off`: it retries automatically. `stopped`: it restarts when the processor is redeployed
@@ -7302,6 +8014,115 @@ export interface operations {
             };
         };
     };
+    list_subjects: {
+        parameters: {
+            query?: {
+                /** @description Text that the name must contain, in any case. */
+                search?: string;
+                /** @description Also list the subjects whose versions are all soft-deleted. */
+                deleted?: boolean;
+                offset?: number;
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The subjects, sorted by name */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SubjectList"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    check_schema: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewSchema"];
+            };
+        };
+        responses: {
+            /** @description The verdict */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SchemaCheck"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_schema_fields: {
+        parameters: {
+            query?: {
+                /** @description By default, the latest. */
+                version?: number;
+                /** @description For Protobuf, by default the file's first. */
+                message?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The fields */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SchemaFields"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_tokens: {
         parameters: {
             query?: never;
@@ -8075,7 +8896,10 @@ export interface operations {
                  *     encodes only `json` keys.
                  */
                 key_format?: components["schemas"]["Format"];
-                /** @description The format of values in the request (default `json`). If the topic has a value serde, it encodes `json` values. */
+                /**
+                 * @description The format of values in the request (default `json`). If the topic has a value serde, it encodes `json` values.
+                 *     `schema` encodes them by the latest version of the subject `TOPIC-value`.
+                 */
                 value_format?: components["schemas"]["Format"];
                 /** @description Only for NDJSON: which records are reported (default `all`). */
                 reports?: components["schemas"]["Reports"];
@@ -8591,6 +9415,382 @@ export interface operations {
             };
         };
     };
+    list_associations: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                resource: string;
+                /** @description The cluster's id, or `-` */
+                namespace: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description An empty list */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": unknown[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    check_compatibility: {
+        parameters: {
+            query?: {
+                /** @description Return the reasons */
+                verbose?: boolean;
+                /** @description Sort what has no meaningful order, so that equivalent texts are one schema */
+                normalize?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewSchema"];
+            };
+        };
+        responses: {
+            /** @description The verdict */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["Compatibility"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    check_compatibility_with_version: {
+        parameters: {
+            query?: {
+                /** @description Return the reasons */
+                verbose?: boolean;
+                /** @description Sort what has no meaningful order, so that equivalent texts are one schema */
+                normalize?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The version's number, or `latest` */
+                version: string;
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewSchema"];
+            };
+        };
+        responses: {
+            /** @description The verdict */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["Compatibility"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_registry_config: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The configuration */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectConfig"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    set_registry_config: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SubjectConfig"];
+            };
+        };
+        responses: {
+            /** @description What was set */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectConfig"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_registry_config: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The configuration before */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectConfig"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_subject_config: {
+        parameters: {
+            query?: {
+                /** @description Include what the subject inherits */
+                defaultToGlobal?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The configuration */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectConfig"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    set_subject_config: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SubjectConfig"];
+            };
+        };
+        responses: {
+            /** @description What was set */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectConfig"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_subject_config: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The configuration before */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectConfig"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_contexts: {
+        parameters: {
+            query?: {
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Their names. The default one is `.`. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": string[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_context: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The context's name, such as `.test` */
+                context: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The context was deleted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
     docs: {
         parameters: {
             query?: never;
@@ -8762,6 +9962,212 @@ export interface operations {
             };
         };
     };
+    read_registry_mode: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The mode */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectMode"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    set_registry_mode: {
+        parameters: {
+            query?: {
+                /** @description Allow `IMPORT` beside existing versions */
+                force?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SubjectMode"];
+            };
+        };
+        responses: {
+            /** @description The mode */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectMode"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_registry_mode: {
+        parameters: {
+            query?: {
+                /** @description For a context, also remove the modes of its subjects */
+                recursive?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The mode before */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectMode"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_subject_mode: {
+        parameters: {
+            query?: {
+                /** @description Include what the subject inherits */
+                defaultToGlobal?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The mode */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectMode"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    set_subject_mode: {
+        parameters: {
+            query?: {
+                /** @description Allow `IMPORT` beside existing versions */
+                force?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SubjectMode"];
+            };
+        };
+        responses: {
+            /** @description The mode */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectMode"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_subject_mode: {
+        parameters: {
+            query?: {
+                /** @description For a context, also remove the modes of its subjects */
+                recursive?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The mode before */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectMode"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
     openapi: {
         parameters: {
             query?: never;
@@ -8778,6 +10184,691 @@ export interface operations {
                 };
                 content: {
                     "application/json": unknown;
+                };
+            };
+        };
+    };
+    list_schemas: {
+        parameters: {
+            query?: {
+                /** @description The start of the subjects' names. `:*:` before it stands for all contexts. */
+                subjectPrefix?: string;
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description List only the latest version of each subject */
+                latestOnly?: boolean;
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The versions, by subject */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"][];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_schema_by_guid: {
+        parameters: {
+            query?: {
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The schema's GUID */
+                guid: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schema */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_ids_of_schema: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The schema's GUID */
+                guid: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The ids */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["ContextId"][];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_schema: {
+        parameters: {
+            query?: {
+                /** @description A subject in the context of the id */
+                subject?: string;
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The schema's id */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schema */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_schema_text: {
+        parameters: {
+            query?: {
+                /** @description A subject in the context of the id */
+                subject?: string;
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The schema's id */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schema's text */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": string;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_subjects_of_schema: {
+        parameters: {
+            query?: {
+                /** @description A subject in the context of the id */
+                subject?: string;
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The schema's id */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Their names */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": string[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_versions_of_schema: {
+        parameters: {
+            query?: {
+                /** @description A subject in the context of the id */
+                subject?: string;
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The schema's id */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The versions */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["SubjectVersion"][];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_schema_types: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Their names */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": string[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_subject_names: {
+        parameters: {
+            query?: {
+                /** @description The start of the subjects' names. `:*:` before it stands for all contexts. */
+                subjectPrefix?: string;
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description List only what is soft-deleted */
+                deletedOnly?: boolean;
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The names, sorted */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": string[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    look_up_schema: {
+        parameters: {
+            query?: {
+                /** @description Sort what has no meaningful order, so that equivalent texts are one schema */
+                normalize?: boolean;
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewSchema"];
+            };
+        };
+        responses: {
+            /** @description The version */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_subject: {
+        parameters: {
+            query?: {
+                /** @description Remove what is soft-deleted for good. Records with these schemas can no longer be decoded. */
+                permanent?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The deleted versions */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": number[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    find_schema_by_metadata: {
+        parameters: {
+            query?: {
+                /** @description The name of a property. It can be repeated. */
+                key?: string;
+                /** @description The value of the property that `key` names */
+                value?: string;
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The version */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_schema_versions: {
+        parameters: {
+            query?: {
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description List only what is soft-deleted */
+                deletedOnly?: boolean;
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The version numbers */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": number[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    register_schema: {
+        parameters: {
+            query?: {
+                /** @description Sort what has no meaningful order, so that equivalent texts are one schema */
+                normalize?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewSchema"];
+            };
+        };
+        responses: {
+            /** @description The version */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_schema_version: {
+        parameters: {
+            query?: {
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The version's number, or `latest` */
+                version: string;
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The version */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegisteredSchema"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    delete_schema_version: {
+        parameters: {
+            query?: {
+                /** @description Remove what is soft-deleted for good. Records with these schemas can no longer be decoded. */
+                permanent?: boolean;
+            };
+            header?: never;
+            path: {
+                /** @description The version's number, or `latest` */
+                version: string;
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The deleted version */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": number;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    list_schema_referrers: {
+        parameters: {
+            query?: {
+                /** @description The entries to skip */
+                offset?: number;
+                /** @description The most entries to return, or -1 for all */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description The version's number, or `latest` */
+                version: string;
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Their ids */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": number[];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_schema_version_text: {
+        parameters: {
+            query?: {
+                /** @description Include soft-deleted versions */
+                deleted?: boolean;
+                /** @description `serialized` gives Protobuf as a descriptor in base64, and `resolved` Avro with its references written out */
+                format?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The version's number, or `latest` */
+                version: string;
+                /** @description The subject's name, such as `orders-value` */
+                subject: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The schema's text */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": string;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
                 };
             };
         };
@@ -8857,6 +10948,64 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_registry_id: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The ids of the cluster and the registry */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": unknown;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
+                };
+            };
+        };
+    };
+    read_registry_version: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Millstream's version and commit */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": unknown;
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/vnd.schemaregistry.v1+json": components["schemas"]["RegistryError"];
                 };
             };
         };

@@ -22,8 +22,8 @@ const FILE_FORMATS = [
 
 /** `fields` are the JSON fields that the table shows. */
 export function DownloadDialog({ fields }: { fields: string[] }) {
-  const { topic, search, closeDialog } = useMessagesRoute();
-  const { text, filter, partition, isolation_level, format = "auto" } = search;
+  const { topic, search, format, usualFormat, closeDialog } = useMessagesRoute();
+  const { text, filter, partition, isolation_level } = search;
   const { data: detail } = useQuery(topicQuery(topic));
   const [zone] = useZone();
   const [file, setFile] = useState<FileFormat>("ndjson");
@@ -38,7 +38,7 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
   const period = { since: parseTypedTime(since, zone), until: parseTypedTime(until, zone) };
   const sinceError = since !== "" && period.since === undefined ? TIME_HINT : null;
   const untilError = until !== "" && period.until === undefined ? TIME_HINT : orderError(period);
-  const decoded = format === "text" ? "text" : "auto";
+  const decoded = format === "base64" ? usualFormat : format;
   const url = exportUrl(
     { topic, text, filter, partition, isolation_level, ...period, order: "oldest", format: isRaw ? "base64" : decoded },
     file,

@@ -2,6 +2,7 @@
 import { ofTopic } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { useMessagesRoute } from "./route";
+import { FORMATS } from "./search";
 
 const DIALOGS = [
   ["columns", "Columns"],
@@ -9,16 +10,14 @@ const DIALOGS = [
 ] as const;
 
 export function ListActions() {
-  const { topic, search, change, replace } = useMessagesRoute();
+  const { topic, format, usualFormat, change, replace } = useMessagesRoute();
   return (
     <div className="list-actions optional">
       <label className="field">
         Show as
-        <select
-          value={search.format ?? "auto"}
-          onChange={({ target: { value } }) => change({ format: value === "text" || value === "base64" ? value : undefined })}
-        >
-          <option>auto</option>
+        <select value={format} onChange={({ target }) => change({ format: FORMATS.find((one) => one === target.value && one !== usualFormat) })}>
+          <option value={usualFormat}>auto</option>
+          {usualFormat === "schema" && <option value="auto">no schema</option>}
           <option>text</option>
           <option>base64</option>
         </select>

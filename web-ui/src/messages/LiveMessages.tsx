@@ -21,8 +21,8 @@ const RENDER_EVERY_MS = 200;
 const RATE_EVERY_MS = 1000;
 
 export function LiveMessages({ heldBack }: { heldBack: number[] }) {
-  const { topic, search, change } = useMessagesRoute();
-  const { partition, text, filter, isolation_level, format = "auto" } = search;
+  const { topic, search, format, change } = useMessagesRoute();
+  const { partition, text, filter, isolation_level } = search;
   // The first row of the page that the user has paused on, or null. An open message also pauses the list.
   const [pausedAt, setPausedAt] = useState<number | null>(null);
   const isPaused = pausedAt !== null || search.open !== undefined;

@@ -62,8 +62,8 @@ export function MessageDetail({ id, hit, onPrevious, onNext, onClose }: MessageD
 
 // Memoized, because the list renders again with every step of a search or stream.
 const Contents = memo(function Contents({ id, hit }: MessageProps) {
-  const { topic, search, replace } = useMessagesRoute();
-  const { format = "auto", isolation_level } = search;
+  const { topic, search, format, replace } = useMessagesRoute();
+  const { isolation_level } = search;
   const [zone] = useZone();
   const query = useQuery(recordQuery(topic, id, format, isolation_level));
   const stored = useQuery(recordQuery(topic, id, "base64", isolation_level)).data?.row;
@@ -84,7 +84,7 @@ const Contents = memo(function Contents({ id, hit }: MessageProps) {
       <footer>
         <CopyButton text={link}>Copy link</CopyButton>
         <CopyButton text={json}>Copy as JSON</CopyButton>
-        <CopyButton text={`curl ${shellWord(recordUrl(topic, id, { ...(search.format && formatParameters(format)), isolation_level }))}`}>
+        <CopyButton text={`curl ${shellWord(recordUrl(topic, id, { ...((search.format ?? row.key.schema ?? row.value.schema) && formatParameters(format)), isolation_level }))}`}>
           Copy as curl
         </CopyButton>
         <Needs right="Write" on={ofTopic(topic)}>

@@ -12,11 +12,11 @@ import { ProduceAgainDialog, ProduceDialog } from "./ProduceForm";
 import { useMessagesRoute } from "./route";
 
 export function MessagesPage() {
-  const { topic, search } = useMessagesRoute();
-  const { partition, within, format, text, filter, isolation_level, dialog, open } = search;
+  const { topic, search, format } = useMessagesRoute();
+  const { partition, within, text, filter, isolation_level, dialog, open } = search;
   const { data: detail } = useQuery(topicQuery(topic));
   // A phone hides the less common controls, but never one that is in effect when a link is opened.
-  const [showsOptions, setShowsOptions] = useState((partition ?? within ?? format ?? isolation_level) !== undefined);
+  const [showsOptions, setShowsOptions] = useState((partition ?? within ?? search.format ?? isolation_level) !== undefined);
 
   if (detail === undefined) return <Loading what="the topic" />;
   const partitionCount = detail.partitions.length;

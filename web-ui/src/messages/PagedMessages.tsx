@@ -57,17 +57,17 @@ export function PagedMessages({ logs }: { logs: Logs }) {
 
 /** Reads the page that the URL selects. The latest messages follow the log, unless one is open. */
 function usePage(logs: Logs) {
-  const { topic, search } = useMessagesRoute();
+  const { topic, search, format } = useMessagesRoute();
   const [scan] = useState(() => new Scan());
   const view = useSyncExternalStore(scan.subscribe, scan.snapshot);
-  const { text, filter, partition, within, from, cursor, back, limit, format, isolation_level } = search;
+  const { text, filter, partition, within, from, cursor, back, limit, isolation_level } = search;
   const selection = JSON.stringify([text, filter, partition, within, from, cursor, back, limit, format, isolation_level, logs.isPartial]);
   const offsets = [...logs.ranges.map(({ start, end }) => `${start}-${end}`), ...logs.heldBack].join();
   const offsetsRead = useRef(offsets);
 
   const reload = () => {
     offsetsRead.current = offsets;
-    void scan.start(pageSource(topic, search, logs));
+    void scan.start(pageSource(topic, { ...search, format }, logs));
   };
   const onOutdated = useEffectEvent(reload);
   useEffect(() => {

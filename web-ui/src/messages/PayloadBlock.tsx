@@ -4,6 +4,7 @@ import { bytesOfBase64, type Payload } from "../api/records";
 import { formatCount, formatQuantity } from "../format";
 import { pretty } from "../json/text";
 import { CopyButton } from "../parts/Copy";
+import { SubjectLink } from "../schemas/SubjectLink";
 import { hexDump } from "./hex";
 import { ColoredJson, Highlighted } from "./PayloadText";
 
@@ -62,6 +63,12 @@ export function PayloadBlock({ name, payload, stored, hit }: PayloadBlockProps) 
         </button>
         <CopyButton text={payload.text} label={`Copy ${name}`} isBare />
       </div>
+      {payload.schema !== undefined && (
+        <p className="quiet wrap">
+          Decoded by <SubjectLink subject={payload.schema.subject} version={payload.schema.version} />
+          {payload.schema.message !== undefined && `, as ${payload.schema.message}`}
+        </p>
+      )}
       {payload.decodeError !== undefined && <p className="warn">Not decoded: {payload.decodeError}</p>}
       <pre data-payload={name}>
         <Text text={text} hit={isHex || payload.kind === "base64" ? null : hit} />

@@ -3,35 +3,34 @@ import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type FormEvent, useState } from "react";
 import { produce } from "../api/produce";
-import type { Payload } from "../api/records";
-import { jsonError } from "../json/text";
-import { Check, Choice } from "../parts/Controls";
+import { Check } from "../parts/Controls";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { ProblemNotice, QueryState } from "../parts/Notice";
-import { type Draft, draftOf, type Original, recordOf } from "./draft";
+import { useHasRegistry } from "../schemas/queries";
+import { type Blanks, type Draft, draftOf, type Original, recordOf } from "./draft";
 import { PartitionSelect } from "./PartitionSelect";
+import { payloadError, PayloadField } from "./PayloadField";
 import { recordQuery } from "./queries";
 import { useMessagesRoute } from "./route";
-
-const FORMATS = [
-  ["json", "JSON"],
-  ["text", "Text"],
-  ["base64", "Base64"],
-] as const;
+import { blanksQuery } from "./schemaQueries";
 
 export function ProduceDialog({ partitionCount }: { partitionCount: number }) {
   const { topic, closeDialog } = useMessagesRoute();
+  const blanks = useQuery({ ...blanksQuery(topic), enabled: useHasRegistry(), retry: false });
+  // The dialog focuses its first field when it opens, so it waits for the form.
+  if (blanks.isLoading) return null;
   return (
     <Dialog title={`Produce to ${topic}`} onClose={closeDialog}>
-      <ProduceForm partitionCount={partitionCount} />
+      {blanks.isError && <ProblemNotice error={blanks.error} title="Could not load the topic's schemas. The message is written without one." />}
+      <ProduceForm partitionCount={partitionCount} blanks={blanks.data} />
     </Dialog>
   );
 }
 
 export function ProduceAgainDialog({ id, partitionCount }: { id: string; partitionCount: number }) {
-  const { topic, search, closeDialog } = useMessagesRoute();
-  const decoded = useQuery(recordQuery(topic, id, search.format ?? "auto", search.isolation_level));
+  const { topic, search, format, closeDialog } = useMessagesRoute();
+  const decoded = useQuery(recordQuery(topic, id, format, search.isolation_level));
   const stored = useQuery(recordQuery(topic, id, "base64", search.isolation_level));
   return (
     <Dialog title="Produce again" onClose={closeDialog}>
@@ -45,12 +44,11 @@ export function ProduceAgainDialog({ id, partitionCount }: { id: string; partiti
   );
 }
 
-function ProduceForm({ partitionCount, original }: { partitionCount: number; original?: Original }) {
+function ProduceForm({ partitionCount, original, blanks }: { partitionCount: number; original?: Original; blanks?: Blanks }) {
   const { topic } = useMessagesRoute();
   const queries = useQueryClient();
   const [target, setTarget] = useState(topic);
-  const [draft, setDraft] = useState(() => draftOf(original));
-  const edit = (change: Partial<Draft>) => setDraft({ ...draft, ...change });
+  const [draft, setDraft] = useState(() => draftOf(original, blanks));
   // The partitions of this topic mean nothing in another.
   const partition = target === topic ? draft.partition : undefined;
 
@@ -58,6 +56,10 @@ function ProduceForm({ partitionCount, original }: { partitionCount: number; ori
     mutationFn: async (to: string) => produce(to, recordOf({ ...draft, partition }, original)),
     onSuccess: (_, to) => void queries.invalidateQueries({ queryKey: ["topic", to] }),
   });
+  const edit = (change: Partial<Draft>) => {
+    if (writing.isError) writing.reset();
+    setDraft({ ...draft, ...change });
+  };
   const submit = (event: FormEvent) => {
     event.preventDefault();
     writing.mutate(target);
@@ -66,8 +68,8 @@ function ProduceForm({ partitionCount, original }: { partitionCount: number; ori
   return (
     <form onSubmit={submit}>
       <div className="form">
-        <PayloadField label="Key" absent="No key" rows={1} payload={draft.key} onChange={(key) => edit({ key })} />
-        <PayloadField label="Value" absent="Tombstone" rows={5} payload={draft.value} onChange={(value) => edit({ value })} />
+        <PayloadField part="key" error={writing.error} payload={draft.key} onChange={(key) => edit({ key })} />
+        <PayloadField part="value" error={writing.error} payload={draft.value} onChange={(value) => edit({ value })} />
         <Field label="Headers" hint="One per line, for example trace: 7" isWhole>
           {(control) => (
             <textarea {...control} rows={3} value={draft.headers} onChange={(event) => edit({ headers: event.target.value })} />
@@ -115,44 +117,5 @@ function WrittenLink({ topic, partition, offset }: { topic: string; partition: n
     <Link to="/topics/$topic/messages" params={{ topic }} search={{ open: `${partition}:${offset}` }}>
       Written to partition {partition} at offset {offset}
     </Link>
-  );
-}
-
-function payloadError({ kind, text }: Payload): string | null {
-  return kind === "json" ? jsonError(text) : null;
-}
-
-interface PayloadFieldProps {
-  label: string;
-  /** The name of the option that writes null. */
-  absent: string;
-  rows: number;
-  payload: Payload;
-  onChange: (payload: Payload) => void;
-}
-
-function PayloadField({ label, absent, rows, payload, onChange }: PayloadFieldProps) {
-  const { kind, text } = payload;
-  return (
-    <div className="whole payload-field">
-      <Field label={label} error={text === "" ? null : payloadError(payload)}>
-        {(control) => (
-          <textarea
-            {...control}
-            rows={rows}
-            spellCheck={false}
-            disabled={kind === "null"}
-            value={kind === "null" ? "" : text}
-            onChange={(event) => onChange({ kind, text: event.target.value })}
-          />
-        )}
-      </Field>
-      <Choice
-        label={`${label} format`}
-        value={kind}
-        options={[...FORMATS, ["null", absent]]}
-        onChange={(chosen) => onChange({ kind: chosen, text })}
-      />
-    </div>
   );
 }

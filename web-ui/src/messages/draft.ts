@@ -18,9 +18,13 @@ export interface Original {
   stored: RecordRow;
 }
 
-export function draftOf(original: Original | undefined): Draft {
+/** The key and value that a new message starts with, if its topic has schemas. */
+export type Blanks = Partial<Pick<Draft, "key" | "value">>;
+
+export function draftOf(original: Original | undefined, blanks: Blanks = {}): Draft {
   if (original === undefined) {
-    return { key: { kind: "text", text: "" }, value: { kind: "json", text: "" }, headers: "", keepsTimestamp: false };
+    const { key = { kind: "text", text: "" }, value = { kind: "json", text: "" } } = blanks;
+    return { key, value, headers: "", keepsTimestamp: false };
   }
   const { key, value, headers, partition } = original.decoded;
   return { key, value, headers: headers.map(headerLine).join("\n"), partition, keepsTimestamp: false };
@@ -28,17 +32,26 @@ export function draftOf(original: Original | undefined): Draft {
 
 /** Each key, value and header that was not edited keeps the original's bytes. Throws on an invalid header. */
 export function recordOf(draft: Draft, original: Original | undefined): NewRecord {
-  const payload = (name: "key" | "value") => {
-    const { kind, text } = draft[name];
-    return original?.decoded[name].kind === kind && original.decoded[name].text === text ? original.stored[name] : draft[name];
-  };
-  return {
+  const record: NewRecord = {
     partition: draft.partition,
     timestamp: draft.keepsTimestamp ? original?.stored.timestamp : undefined,
-    key: payload("key"),
-    value: payload("value"),
+    key: draft.key,
+    value: draft.value,
     headers: readHeaders(draft.headers, original?.stored.headers ?? []),
   };
+  if (original === undefined) return record;
+  for (const part of ["key", "value"] as const) {
+    const [before, now] = [original.decoded[part], draft[part]];
+    const namesSchema = ({ name }: RecordHeader) => name === `__${part}_schema_id`;
+    const isEdited = before.kind !== now.kind || before.text !== now.text || before.schema?.message !== now.schema?.message;
+    // Bytes whose schema is named in a header cannot be read without that header.
+    const losesSchema =
+      now.schema !== undefined && original.stored.headers.findLast(namesSchema) !== record.headers.findLast(namesSchema);
+    // The header describes the old bytes, and would make readers misread new ones.
+    if (isEdited || losesSchema) record.headers = record.headers.filter((header) => !namesSchema(header));
+    else record[part] = original.stored[part];
+  }
+  return record;
 }
 
 function headerLine({ name, value, isBase64 }: RecordHeader): string {

@@ -1,11 +1,13 @@
 // Reads and changes the URL of the Messages tab.
 import { getRouteApi } from "@tanstack/react-router";
 import { useMemo } from "react";
+import type { PayloadFormat } from "../api/records";
+import { useHasRegistry } from "../schemas/queries";
 import type { MessagesSearch } from "./search";
 
 const route = getRouteApi("/topics/$topic/messages");
 
-/** `change` adds an entry to the browser's history. `replace` is for steps that Back should skip. */
+/** `change` adds an entry to the browser's history. `replace` is for steps that Back should skip. `format` is the one in effect. */
 export function useMessagesRoute() {
   const { topic } = route.useParams();
   const search: MessagesSearch = route.useSearch();
@@ -19,5 +21,6 @@ export function useMessagesRoute() {
       closeDialog: () => go({ dialog: undefined }, true),
     };
   }, [navigate]);
-  return { topic, search, ...actions };
+  const usualFormat: PayloadFormat = useHasRegistry() ? "schema" : "auto";
+  return { topic, search, format: search.format ?? usualFormat, usualFormat, ...actions };
 }

@@ -30,6 +30,7 @@ export interface MessagesSearch extends ZoneSearch {
   /** The page ends at the position. */
   back?: true;
   limit?: number;
+  /** If absent, `schema` on a broker and `auto` on a worker. */
   format?: PayloadFormat;
   /** Includes the messages of open and aborted transactions. */
   isolation_level?: Isolation;
@@ -45,6 +46,7 @@ export interface MessagesSearch extends ZoneSearch {
 /** Goes with every change that selects other messages. */
 export const FIRST_PAGE = { cursor: undefined, back: undefined, open: undefined };
 
+export const FORMATS = ["auto", "text", "base64"] as const;
 const DIALOGS = ["produce", "produce-again", "import", "download", "columns"] as const;
 const FROM = /^(earliest|live|offset:\d{1,16}|time:\d{1,19})$/;
 
@@ -61,7 +63,7 @@ export function messagesSearch(raw: Record<string, unknown>): MessagesSearch {
     cursor: textOf(raw, "cursor"),
     back: String(raw.back) === "true" || undefined,
     limit: countOf(raw, "limit", 1000) || undefined,
-    format: oneOf(raw, "format", ["text", "base64"] as const),
+    format: oneOf(raw, "format", FORMATS),
     isolation_level: oneOf(raw, "isolation_level", ["read_uncommitted"] as const),
     columns: textOf(raw, "columns"),
     open: open !== undefined && /^\d+:\d+$/.test(open) ? open : undefined,

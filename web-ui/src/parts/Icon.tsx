@@ -4,6 +4,7 @@ const PATHS = {
   brand: "M8 2a4.6 4.6 0 1 0 .01 0M8 2v9.2M4 4.3l8 4.6M12 4.3 4 8.9M1.2 14.2c1.3-1.3 2.7-1.3 4 0s2.7 1.3 4 0 2.7-1.3 4 0",
   overview: "M1.5 10.5h3l2-6 3 9 2-6h3",
   topics: "M2 3.5h12M2 8h12M2 12.5h7",
+  schemas: "M3 1.5h7l3 3v10H3zM5.5 7h1M8.5 7h2M5.5 10.5h1M8.5 10.5h2",
   groups: "M2 4h8.5M2 8h5M2 12h7.5M13 2.5v11",
   pipelines: "M3.5 1.5h9v4h-9zM3.5 10.5h9v4h-9zM8 5.5v5",
   processors: "M1.5 4h3.5l3 4 3-4h3.5M8 8v6",

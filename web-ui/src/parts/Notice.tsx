@@ -1,7 +1,7 @@
 // Notes, and the error, empty and loading states.
 import type { UseQueryResult } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
-import { ProblemError, errorMessage } from "../api/problem";
+import { ProblemError, errorMessage, isMissing } from "../api/problem";
 import { Mark } from "./Mark";
 import { Time } from "./Time";
 
@@ -95,9 +95,8 @@ export function QueryState({ query, what, children }: { query: UseQueryResult; w
   if (error === null) return query.isPending ? <Loading what={what} /> : null;
   const retry = () => void query.refetch();
   if (query.data === undefined) {
-    const isMissing = error instanceof ProblemError && error.problem.status === 404;
     return (
-      <Fault error={error} title={`Could not ${isMissing ? "find" : "load"} ${what}`} onRetry={retry}>
+      <Fault error={error} title={`Could not ${isMissing(error) ? "find" : "load"} ${what}`} onRetry={retry}>
         {children}
       </Fault>
     );

@@ -1,11 +1,12 @@
 // Edits a pipeline's text, checks it while it is typed, and leads to its plan.
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useBlocker } from "@tanstack/react-router";
-import { type FormEvent, type ReactNode, useEffect, useRef, useState } from "react";
+import { type FormEvent, type ReactNode, useRef, useState } from "react";
 import { formatQuantity } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Section } from "../parts/Head";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { useSettled } from "../parts/settled";
 import { withCode } from "../parts/Todo";
 import { Reason } from "../processors/Reason";
 import { applyEdit, CodeArea } from "./CodeArea";
@@ -14,9 +15,6 @@ import { titleOf } from "./flow";
 import { PlanDialog } from "./PlanDialog";
 import { type Draft, type Preview, previewQuery, putPipeline, type TextError, textErrorsOf } from "./requests";
 import { Samples } from "./Samples";
-
-/** The pause in typing after which the text is checked. */
-const TYPING_PAUSE_MS = 400;
 
 interface EditorProps {
   /** Empty while a new pipeline has no valid name. */
@@ -83,16 +81,6 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
       <LeaveGuard isChanged={text !== saved} />
     </>
   );
-}
-
-/** Follows the value once it has stopped changing. */
-function useSettled(value: string): string {
-  const [settled, setSettled] = useState(value);
-  useEffect(() => {
-    const timer = setTimeout(() => setSettled(value), TYPING_PAUSE_MS);
-    return () => clearTimeout(timer);
-  }, [value]);
-  return settled;
 }
 
 interface NotesProps {

@@ -11,6 +11,7 @@ import { Dialog } from "../parts/Dialog";
 import { Icon } from "../parts/Icon";
 import { changeSettings, type Theme, useSettings } from "../parts/settings";
 import { useZone } from "../parts/zone";
+import { useHasRegistry } from "../schemas/queries";
 import type { Zone } from "../time";
 import { KEYS, useKeyboard } from "./keyboard";
 import { LoginGate, useLogin } from "./LoginGate";
@@ -65,15 +66,16 @@ function Navigation() {
   const describes = useRight("Describe", CLUSTER);
   const { attention, faults = [] } = useQuery({ ...overviewQuery, enabled: describes }).data ?? {};
   const counts: Partial<Record<string, number>> = { ...attention, ...attentionOf(faults, useProcessorsFor(faults)) };
+  const isShown: Partial<Record<string, boolean>> = { overview: describes, brokers: describes, schemas: useHasRegistry() };
   return (
     <nav className="nav" aria-label="Pages">
-      {PAGES.filter(({ area }) => describes || (area !== "overview" && area !== "brokers")).map(({ area, name, to }) => {
+      {PAGES.filter(({ area }) => isShown[area] ?? true).map(({ area, name, to }) => {
         const count = counts[area] ?? 0;
         const description = count > 0 ? `${formatQuantity(count, "needs", "need")} attention` : undefined;
         return (
           <Link key={area} to={to} title={description} activeOptions={{ exact: to === "/", includeSearch: false }}>
             <Icon name={area} />
-            {name}
+            <span className="label">{name}</span>
             {count > 0 && (
               <span className="count" aria-hidden="true" data-attention={area}>
                 {formatCount(count)}

@@ -7,6 +7,7 @@ import { formatBytes, formatQuantity, formatRate } from "../format";
 import { messagesSearch } from "../messages/search";
 import { PageHead } from "../parts/Head";
 import { QueryState } from "../parts/Notice";
+import { TopicSubjects } from "../schemas/TopicSubjects";
 import { BoundPlugins } from "./BoundPlugins";
 import { retentionText } from "./configs";
 import { recordCount, type TopicDetail, topicHistoryQuery, topicQuery } from "./queries";
@@ -83,7 +84,8 @@ function Summary({ detail }: { detail: TopicDetail }) {
           {(stats.rate_in ?? 0) > 0 && `, ${formatRate(stats.rate_in)} new per second`}. Retention: {retentionText(stats)}
         </span>
       )}
-      . {detail.configs.length > 0 && <BoundPlugins topic={detail.name} />}
+      . <TopicSubjects topic={detail.name} />
+      {detail.configs.length > 0 && <BoundPlugins topic={detail.name} />}
     </>
   );
 }

@@ -1,1 +1,0 @@
-import{Ht as e,Nn as t}from"./shared-Cz96lz1R.js";import{l as n,n as r}from"./describe-D-IL7uJE.js";function i({text:i}){let[a]=t();return e(n(r(i),a))}export{i as t};
