@@ -99,7 +99,7 @@ def a_change_is_visible_at_once_on_every_node(cluster, admin):
     equal(INVALID_RECORD, produce(orders, other, framed(1)), "the error for an id of another subject")
 
 
-@scenario
+@extended_scenario
 def deletions_and_the_highest_id_survive_compaction_and_a_restart(cluster, admin):
     """Confluent 4420: a key in an old spelling. Karapace 170: only the `deleted` record is left."""
     [node] = cluster.form(combined=1, settings={"log.cleaner.backoff.ms": 20})
@@ -129,7 +129,7 @@ def deletions_and_the_highest_id_survive_compaction_and_a_restart(cluster, admin
     equal(highest + 1, register(node, "next", "next"), "the next id")
 
 
-@scenario
+@extended_scenario
 def unreadable_records_at_the_end_of_the_topic_are_skipped(cluster, _admin):
     """Karapace 894."""
     [node] = cluster.form(combined=1)
@@ -145,7 +145,7 @@ def unreadable_records_at_the_end_of_the_topic_are_skipped(cluster, _admin):
         equal(version, register(node, "orders", f"field{version}"), "the next id")
 
 
-@scenario
+@extended_scenario
 def a_metadata_request_creates_the_topic_compacted(cluster, _admin):
     """Redpanda 31213."""
     [node] = cluster.form(combined=1, settings={"auto.create.topics.enable": "true", "num.partitions": 3})
@@ -156,7 +156,7 @@ def a_metadata_request_creates_the_topic_compacted(cluster, _admin):
     equal(1, register(node, "orders", "first"), "the first id")
 
 
-@scenario
+@extended_scenario
 def running_nodes_repeat_no_id_after_a_client_deletes_the_topic(cluster, admin):
     """Redpanda 4903."""
     nodes = cluster.form(combined=1, brokers=1)
@@ -173,7 +173,7 @@ def running_nodes_repeat_no_id_after_a_client_deletes_the_topic(cluster, admin):
         until(lambda: node.api("GET", "cluster/health")["faults"], "a fault shows", lambda it: "lost_schemas" in str(it))
 
 
-@scenario
+@extended_scenario
 def a_topic_with_another_layout_takes_no_writes(cluster, admin):
     [node] = cluster.form(combined=1)
     for assignment, configs, reason in [
@@ -190,7 +190,7 @@ def a_topic_with_another_layout_takes_no_writes(cluster, admin):
     until_equal(1, lambda: attempt(node, "orders", "first").get("id"), "the first id after the repair")
 
 
-@scenario
+@extended_scenario
 def writes_are_refused_while_another_registry_has_a_member(cluster, _admin):
     nodes = cluster.form(combined=1, brokers=1)
     first = register(nodes[0], "orders", "first")
@@ -315,7 +315,7 @@ def expect_hidden(api, method, path, body=None, status=403):
     return text
 
 
-@scenario
+@extended_scenario
 def a_schema_reaches_only_users_who_may_describe_its_topic(cluster, _admin):
     subjects = Subjects(cluster)
     root, hidden = subjects.root, subjects.hidden
@@ -361,7 +361,7 @@ def a_schema_reaches_only_users_who_may_describe_its_topic(cluster, _admin):
         expect_hidden(owner, "POST", "topics/orders/records?value_format=schema", body)
 
 
-@scenario
+@extended_scenario
 def each_change_of_a_subject_needs_its_own_right(cluster, _admin):
     subjects = Subjects(cluster)
     rights = {it: [f"--operation {it} --topic payments"] for it in ("Describe", "Write", "AlterConfigs", "Delete")}
