@@ -10,7 +10,8 @@ import samples
 from api import call, case, own_node, write
 from cluster import PANIC
 from plugin_files import upload
-from samples import ACTIVE_GROUP, GROUP, PROCESSOR, TOPIC
+from registry import ask, register
+from samples import ACTIVE_GROUP, GROUP, PROCESSOR, SUBJECT, TOPIC
 
 FINDINGS_PER_ROUTE_MAX = 4
 CONSUMER, PIPELINE = "sample-consumer", "sample-pipeline"
@@ -33,12 +34,16 @@ def create_resources():
     call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC], "limit": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}", {"name": CONSUMER, "consumer.request.timeout.ms": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}/instances/{CONSUMER}/assignments", {"partitions": [samples.PARTITION]}, ok=204)
+    schema = register(SUBJECT, samples.FIELDS["schema"])
+    ask("PUT", f"/config/{SUBJECT}", {"compatibility": "FULL"})
+    ask("PUT", f"/mode/{SUBJECT}", {"mode": "READWRITE"})
     cluster = get("cluster")
     return {
         "topics": TOPIC, "lags": TOPIC, "assignments": TOPIC, "groups": GROUP, "consumer-groups": GROUP,
         "consumers": CONSUMER, "instances": CONSUMER, "processors": PROCESSOR, "modules": module, "docs": "page.js",
         "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"], "pipelines": PIPELINE,
         "brokers": cluster["controller"], "replicas": cluster["controller"], "voters": cluster["controller"],
+        "subjects": SUBJECT, "config": SUBJECT, "mode": SUBJECT, "versions": 1, "ids": schema["id"], "guids": schema["guid"],
     }  # fmt: skip
 
 
@@ -48,6 +53,7 @@ def stored_state():
         "partitions and configs": get(f"topics/{TOPIC}"),
         "offsets": [[it["committed"] for it in get(f"groups/{group}")["offsets"]] for group in (GROUP, ACTIVE_GROUP)],
         "modules": get("modules"),
+        "schemas": get("topics/_schemas/records?value_format=text&limit=1000")["records"],
         "processors": [(it["name"], it["version"], it["state"] == "paused") for it in get("processors")["processors"]],
     }
 
@@ -60,7 +66,7 @@ def check(request, must_fail):
         # This route streams, so it reports errors in the body.
         status = int(str(json.JSONDecoder().raw_decode(answer.text)[0]["error_code"])[:3])
     assert (400 if must_fail else 200) <= status < 500, f"status {status}: {answer.text}"
-    if answer.status >= 400 and request.route.operation:
+    if answer.status >= 400 and request.route.operation and not request.route.is_registry:
         answer.problem(status, answer.json["code"])
     elif answer.status >= 400:
         assert answer.json.keys() == {"error_code", "message"} and answer.json["message"], answer.text

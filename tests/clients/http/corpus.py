@@ -32,6 +32,9 @@ def invalid(sample, names):
     if not route.path.startswith("/ui/"):
         yield from (sample.but(segments={name: "%FF"}) for name in sample.segments)
     for name, schema in _parameters(sample, "query").items():
+        # As in Confluent's registry, a flag is false unless it is `true`.
+        if route.is_registry and routes.types(schema)[:1] == ["boolean"]:
+            continue
         if "enum" in schema or (routes.types(schema) and "string" not in routes.types(schema)):
             yield from (sample.but(query={name: text}) for text in ["other", "1.5", 2**64, *_out_of_range(schema)])
     if sample.body is not None and str(route) not in BODY_IS_IGNORED:

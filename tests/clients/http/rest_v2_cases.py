@@ -296,8 +296,7 @@ def v2_errors_have_their_codes():
     refused(40401, "GET", "/topics/http-absent")
     refused(40402, "POST", f"{path}/partitions/1", one)
     for embedded in ("avro", "protobuf", "jsonschema"):
-        assert "schema registry" in refused(42205, "POST", path, one, content_type=media(embedded))
-        refused(42205, "POST", "/consumers/g", {"format": embedded})
+        assert "value_schema" in refused(42202, "POST", path, one, content_type=media(embedded))
     refused(42205, "POST", path, {**one, "value_schema_id": 1})
     for bad in ({"value": "not base64"}, {"vaule": "MQ=="}, [], {"partition": -1}):
         assert "records[1]" in refused(42206, "POST", path, {"records": [{"value": "MQ=="}, bad]})

@@ -167,7 +167,7 @@ def bad_records_get_a_report_and_do_not_end_the_stream():
         (400, text(1)),
         (400, "no JSON\n"),
         (400, {"value": {"type": "XML"}}),
-        (42205, {"value": {"type": "AVRO", "schema": '"int"', "data": 1}}),
+        (42205, {"value": {"type": "AVRO", "schema": '"unknown"', "data": 1}}),
         (42205, {"value": {"data": 1}}),
         (40403, {"partition_id": 5}),
         (200, text("last")),

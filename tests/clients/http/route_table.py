@@ -43,7 +43,7 @@ class RouteTable:
     def add(self, case, calls):
         self.call_counts[case] = len(calls)
         for method, target, status in calls:
-            path = re.sub(r"^/kafka(?=/v3/)|\?.*", "", target)
+            path = re.sub(r"^/kafka(?=/v3/)|^/contexts/[^/]+(?=/)|\?.*", "", target)
             route = routes.find(method, path) or routes.find(method, path.rstrip("/"))
             if status >= 400:
                 self.errors[route].add(status)

@@ -21,6 +21,11 @@ class Route:
     def __str__(self):
         return f"{self.method} {self.path}"
 
+    @property
+    def is_registry(self):
+        """Whether it belongs to Confluent's Schema Registry API."""
+        return "schemas" in self.operation.get("tags", []) and not self.path.startswith("/api/")
+
     @functools.cached_property
     def pattern(self):
         return re.compile("[^/]+".join(map(re.escape, PARAMETER.split(self.path)[::2])))

@@ -6,7 +6,7 @@ import re
 
 import routes
 
-TOPIC, GROUP, PROCESSOR = "sample-topic", "sample-group", "sample-processor"
+TOPIC, GROUP, PROCESSOR, SUBJECT = "sample-topic", "sample-group", "sample-processor", "sample-subject"
 # GROUP has no members, so that its offsets can be reset.
 ACTIVE_GROUP = "sample-active-group"
 PARTITION = {"topic": TOPIC, "partition": 0}
@@ -14,7 +14,7 @@ PIPELINE = {"from": TOPIC, "start": "latest", "steps": [{"filter": "false"}], "t
 # Values for the fields of native bodies, where the schema alone does not give a valid one.
 FIELDS = {
     "topic": TOPIC, "topics": [TOPIC], "input": TOPIC, "output": "sample-output", "from": "earliest", "count": 2,
-    "configs": {"retention.ms": "-1"},
+    "configs": {"retention.ms": "-1"}, "schema": '"string"', "mode": "READWRITE",
 }  # fmt: skip
 V3_RECORD = {
     "partition_id": 0, "headers": [{"name": "h", "value": "AA=="}], "timestamp": "2026-01-01T00:00:00Z",
