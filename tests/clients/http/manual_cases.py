@@ -5,6 +5,7 @@ The scenarios `readme` and `cluster` of tests/install run the commands that star
 
 import contextlib
 import csv
+import itertools
 import json
 import os
 import select
@@ -308,6 +309,26 @@ def operate(page, shell):
     consume(shell, "flight-delays-dead-letter", 1)
     equal(1, page.json("/redrive")["sent"])
     equal([7, "unknown", "unknown"], [it["delay"] for it in values(read("flights"))])
+
+
+@case
+def the_examples_of_the_schema_registry_print_what_their_page_shows():
+    with reader() as shell, Page("docs/schemas.md", shell) as page:
+        for name, text in (("order.avsc", '"name": "Order"'), ("label.proto", "message Label"), ("labels.yaml", "# labels.yaml")):
+            (shell.directory / name).write_text(page.block(text))
+        for (language, text), (following, shown) in itertools.pairwise(blocks(page.name)):
+            if language != "sh" or "schema copy" in text:
+                continue
+            assert following == "text", f"the page shows no output of {text}"
+            *first, last = map(page.take, commands_in(text))
+            printed = "".join(map(shell.run, first))
+            code, output, errors = shell.attempt(last)
+            printed += output + (errors if code else "")
+            assert printed.endswith(shown) and code == ("error: " in shown), f"{last} exits with {code}:\n{printed}"
+            if "registered version 2" in shown:
+                with reader() as other:
+                    copy = page.take("schema copy").replace("http://old-registry:8081", shell.node.http)
+                    equal((0, "", page.block("copied")), other.attempt(copy))
 
 
 @case
