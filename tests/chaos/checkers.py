@@ -27,6 +27,8 @@ class Evidence:
     committed: dict | None = None
     # Descriptions of the transactions that were open at that time.
     still_open: list = dataclasses.field(default_factory=list)
+    # Node id → [(subject, version, id, schema)], listed after the last fault. Empty if the run ended early.
+    versions: dict = dataclasses.field(default_factory=dict)
 
     def of_kind(self, *kinds):
         return (event for event in self.events if event["kind"] in kinds)
@@ -149,6 +151,23 @@ def replicas_are_identical(evidence):
                 break
 
 
+def no_id_has_two_schemas(evidence):
+    named = [(event["id"], event["schema"]) for event in evidence.of_kind("registered")]
+    named += [(schema_id, schema) for listed in evidence.versions.values() for _, _, schema_id, schema in listed]
+    schemas = {}
+    for schema_id, schema in named:
+        if schemas.setdefault(schema_id, schema) != schema:
+            yield f"id {schema_id} is {schemas[schema_id]} and {schema}"
+
+
+def no_schema_version_is_lost(evidence):
+    """A version that any node lists counts like an acknowledged one."""
+    known = {(it["subject"], it["version"], it["id"], it["schema"]) for it in evidence.of_kind("registered")}
+    known = known.union(*evidence.versions.values())
+    for node_id, listed in evidence.versions.items():
+        yield from (f"node {node_id} lacks {version}" for version in sorted(known - set(listed)))
+
+
 def no_node_panics_or_exits(evidence):
     for node_id, lines in evidence.output.items():
         yield from (f"node {node_id}: {line.strip()}" for line in lines if "panicked" in line)
@@ -168,11 +187,13 @@ def recovery_is_within_the_bound(evidence):
 
 def applicable(evidence):
     """The checkers that have the evidence they need."""
-    found = [no_node_panics_or_exits, clients_see_no_errors, each_offset_has_one_value]
+    found = [no_node_panics_or_exits, clients_see_no_errors, each_offset_has_one_value, no_id_has_two_schemas]
     found += [latest_offsets_never_go_back, last_stable_offsets_never_go_back, committed_offsets_never_go_back]
     if evidence.logs is not None:
         found += [nothing_is_lost, nothing_is_duplicated, nothing_is_reordered, offsets_are_consecutive]
         found.append(the_group_reads_everything_in_order)
+    if evidence.versions:
+        found.append(no_schema_version_is_lost)
     if evidence.replicas is not None:
         found.append(replicas_are_identical)
     if evidence.available_within is not None:

@@ -13,6 +13,7 @@ import pipeline
 import probes
 import processors
 import protection
+import registrations
 import server as harness
 import writers
 from connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
@@ -49,6 +50,7 @@ REPLICATED = [
     *((TOPIC, partition) for partition in range(PARTITIONS)),
     *itertools.product((OFFSETS_TOPIC, TRANSACTIONS_TOPIC), range(COORDINATORS)),
     *pipeline.KEYS,
+    (registrations.TOPIC, 0),
 ]
 
 
@@ -73,6 +75,7 @@ class Experiment:
         self.inspector = probes.Inspector(history, view)
         self.producers = [Producer(partition, history, view) for partition in range(PARTITIONS)]
         self.writers, self.copier = writers.of_sources(history, view), writers.Copier(history, view)
+        self.registrars = [registrations.Registrar(node_id, history) for node_id in NODE_IDS]
         self.members, self.reader = [], None
 
     @property
@@ -81,7 +84,8 @@ class Experiment:
 
     @property
     def clients(self):
-        return *self.probes, self.inspector, *self.producers, *self.writers, self.copier, *self.members, self.reader
+        writing = *self.producers, *self.writers, self.copier, *self.registrars
+        return *self.probes, self.inspector, *writing, *self.members, self.reader
 
     def run(self):
         """Raises ServerError if the run cannot continue. The evidence then holds what was seen so far."""
@@ -128,6 +132,7 @@ class Experiment:
         self._wait("the topics are created", self._create_topics)
         self._wait("the group has offsets", self._commit_start)
         self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
+        self._wait("the schema registry has its topic", lambda: registrations.create_topic(NODE_IDS[0]))
 
     def _create_acls(self):
         for node_id in NODE_IDS:
@@ -233,12 +238,14 @@ class Experiment:
     def _settle(self):
         """Waits for the replicas and the clients. Returns the seconds from healing until all replicas were in sync."""
         sent = {producer: producer.sent for producer in self.producers}
+        registered = {it: it.sent for it in self.registrars if it.node_id in {machine.id for machine in self.survivors}}
         commits = sum(member.commits for member in self.members)
         counts = {topic: self.reader.counts[topic] for topic in pipeline.DERIVED}
         self._wait("all replicas are in sync", self._lagging)
         self.inspector.calm_since = in_sync_at = time.monotonic()
         healed_at = self.view.healed_at
         self._wait("the producers continue", lambda: [it.name for it in sent if it.acknowledged <= sent[it]])
+        self._wait("each node registers a schema", lambda: [it.name for it in registered if it.acknowledged <= registered[it]])
         self._wait("the group commits", lambda: sum(member.commits for member in self.members) == commits)
         self._wait("new transactions commit", lambda: [it.name for it in self.writers if it.committed_from < healed_at])
         self._wait("results continue", lambda: [it for it in counts if self.reader.counts[it] == counts[it]])
@@ -258,7 +265,8 @@ class Experiment:
 
     def _drain(self):
         self._settle()
-        self._stop([*self.producers, *self.writers, *self.probes])
+        self._stop([*self.producers, *self.writers, *self.probes, *self.registrars])
+        self._wait("the schemas are listed", self._list_versions)
         logs = {partition: [] for partition in range(PARTITIONS)}
         self._wait("the topic is read", lambda: self._read(logs))
         self.evidence.logs = logs
@@ -270,6 +278,9 @@ class Experiment:
             # If the results never became complete, the checkers can say which are missing.
             self._read_committed()
         self._wait("the replicas are identical", self._compare_replicas)
+
+    def _list_versions(self):
+        self.evidence.versions = {machine.id: registrations.versions(machine.id) for machine in self.survivors}
 
     def _drain_transactions(self):
         self._wait_until_closed()

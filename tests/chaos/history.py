@@ -10,6 +10,7 @@
     seen     topic partition offset …   the read_committed reader got a record, with its `key`, `value` and `window`
     transaction  name size ending …     a transaction of `size` records is over for its writer; see writers.py
     overdue  what seconds calm_seconds  a transaction was open this long after its timeout, and after the last recovery
+    registered  subject version id schema  the schema registry acknowledged a version
     error    text                       a client reported an error to its application
     note     text                       faults, leader changes and retries, for the reader
 

@@ -18,13 +18,17 @@ GUARANTEE = "exactly_once"
 GRACE_MS = 365 * 86_400_000
 
 
-def api(node_id, method, path, body=None):
-    """Returns the parsed response. An error status raises ConnectionError, so that the caller tries again."""
+def api(node_id, method, path, body=None, seconds=RESPONSE_SECONDS):
+    """Returns the parsed response. An error status raises ConnectionError, so that the caller tries again.
+
+    A relative path is below /api/v1.
+    """
+    path = path if path.startswith("/") else f"/api/v1/{path}"
     headers = {"content-type": "application/wasm" if isinstance(body, bytes) else "application/json"}
     tls = {"context": protection.contexts["client"]} if protection.contexts else {}
     connect = http.client.HTTPSConnection if tls else http.client.HTTPConnection
-    with contextlib.closing(connect(address(node_id), HTTP_PORT, timeout=RESPONSE_SECONDS, **tls)) as node:
-        node.request(method, f"/api/v1/{path}", json.dumps(body) if isinstance(body, dict) else body, headers)
+    with contextlib.closing(connect(address(node_id), HTTP_PORT, timeout=seconds, **tls)) as node:
+        node.request(method, path, json.dumps(body) if isinstance(body, dict) else body, headers)
         response = node.getresponse()
         text = response.read().decode()
     if response.status >= 300:

@@ -31,6 +31,10 @@ def transaction(name, size, outcome, ending="commit"):
     return event("transaction", None, name=name, size=size, outcome=outcome, ending=ending)
 
 
+def registered(version, schema_id, schema):
+    return event("registered", None, subject="s", version=version, id=schema_id, schema=schema)
+
+
 def overdue(seconds, calm_seconds):
     return event("overdue", None, what="producer 1", seconds=seconds, calm_seconds=calm_seconds)
 
@@ -80,7 +84,9 @@ def correct():
     }
     more, committed = correct_transactions()
     output = {1: ["INFO ready"]}
-    return checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed)
+    events.append(registered(1, 1, "a"))
+    versions = {node_id: [("s", 1, 1, "a"), ("s", 2, 2, "b")] for node_id in (1, 2)}
+    return checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions)
 
 
 def adding(added):
@@ -125,6 +131,10 @@ DAMAGE = [
     (checkers.replicas_are_identical, lambda it: it.replicas["t-0"][2].pop(2)),
     (checkers.replicas_are_identical, lambda it: it.replicas.update({"t-1": {1: {}, 2: {}}})),
     (checkers.replicas_are_identical, lambda it: it.replicas[checkers.METADATA_LOG][2].update({1: "other"})),
+    (checkers.no_id_has_two_schemas, adding(registered(3, 1, "c"))),
+    (checkers.no_id_has_two_schemas, lambda it: it.versions[2].append(("t", 1, 2, "c"))),
+    (checkers.no_schema_version_is_lost, adding(registered(2, 3, "c"))),
+    (checkers.no_schema_version_is_lost, lambda it: it.versions[2].pop()),
     (checkers.no_node_panics_or_exits, lambda it: it.output[1].append("thread 'main' panicked at log.rs")),
     (checkers.no_node_panics_or_exits, lambda it: it.exits[1].append(0)),
     (checkers.clients_see_no_errors, adding(event("error", None, text="OUT_OF_ORDER_SEQUENCE_NUMBER"))),
