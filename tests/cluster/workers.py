@@ -12,15 +12,19 @@ import types
 import uuid
 
 import server as harness
+import wire
 from atomic_writes import written
 from beside_kafka import SETTINGS as MIXED_SETTINGS
 from beside_kafka import UNSERVED_FEATURES, add_kafka
 from cluster import BROKER, CONTROLLER, until, until_equal
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from processors import KEEP, WINDOW_MS, at_once, specification
+from schemas import framed
 from steps import transaction
 from steps.load import client_config
+from steps.pipelines import Pipelines, total
 from steps.scenario import contains, equal, extended_scenario, scenario
+from steps.security import HTTP_PORT, Secured, User, produce
 from steps.topic import all_topics
 
 MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
@@ -34,6 +38,19 @@ REKEY = {"input": "orders", "output": "by-user", "rekey": {"field": "user"}, **E
 WINDOW = {"type": "tumbling", "size_ms": WINDOW_MS, "grace_ms": 1000 * WINDOW_MS}
 # The routes of the schema registry that do not depend on its content.
 CONSTANT_ROUTES = {"/schemas/types", "/associations/resources/{namespace}/{resource}", "/v1/metadata/id", "/v1/metadata/version"}
+LABELS = """
+topics:
+  orders: { partitions: 1 }
+schemas:
+  labels-value: label.avsc
+pipelines:
+  labels:
+    from: orders
+    steps:
+      - map: { name: value.item.name, size: value.?size.orValue(0) }
+    to: labels
+    output_subject: labels-value
+"""
 
 
 @contextlib.contextmanager
@@ -201,10 +218,99 @@ def a_worker_has_no_schema_registry(cluster, _admin):
         worker.api("POST", "topics", {"name": "orders", "partitions": 1})
         worker.api("POST", "topics/orders/records?value_format=base64", {"records": [{"value": "AAAAAAEC"}]})
         [record] = worker.api("GET", "topics/orders/records?from=earliest&value_format=schema")["records"]
-        equal("AAAAAAEC", record["value"], "the bytes of a record that names a schema")
+        equal("AAAAAAEC", record["value_base64"], "the bytes of a record that names a schema")
         contains(record["value_error"], "no schema registry")
         contains(worker.request("POST", "topics/orders/records?value_format=schema", {"records": [{"value": 1}]})[1], "no schema registry")
         assert "_schemas" not in Producer(client_config(kafka.bootstrap)).list_topics(timeout=60).topics
+
+
+def avro_record(title, **fields):
+    described = [{"name": name, "type": kind} | ({"default": 0} if kind == "int" else {}) for name, kind in fields.items()]
+    return json.dumps({"type": "record", "name": title, "fields": described})
+
+
+def avro_bytes(schema_id, text, *numbers):
+    return framed(schema_id, wire.varint(len(text)) + text.encode() + b"".join(map(wire.varint, numbers)))
+
+
+@extended_scenario
+def a_pipeline_on_a_worker_uses_a_remote_registry_and_waits_for_it(cluster, _admin):
+    secured = Secured(cluster, 1)
+    [registry], file = secured.nodes, cluster.directory / "worker.properties"
+    user = secured.add_user("worker", "--operation Describe --topic orders", "--operation Write --topic labels")
+    secured.settle()
+    root, labels = registry.https(secured.admin), []
+    root.api("POST", "/subjects/items/versions", {"schema": avro_record("Item", name="string")})
+    (cluster.directory / "label.avsc").write_text(avro_record("Label", name="string", size="int"))
+
+    def register(**fields):
+        body = {"schema": avro_record("Order", item="Item", **fields), "references": [{"name": "Item", "subject": "items", "version": 1}]}
+        return root.api("POST", "/subjects/orders-value/versions", body)["id"]
+
+    def start_as(login):
+        """Without a login, the worker has no registry."""
+        keys = login and {
+            "url": f"https://{registry.host}:{HTTP_PORT}",
+            "basic.auth.user.info": f"{login.name}:{login.password}",
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.location": secured.directory / "ca.pem",
+        }
+        file.write_text("".join(f"schema.registry.{key}={value}\n" for key, value in (keys or {}).items()))
+        if worker.is_up:
+            worker.stop()
+        worker.start()
+
+    def order(schema_id, name, *numbers):
+        equal(None, produce(client_config(kafka.bootstrap), "orders", avro_bytes(schema_id, name, *numbers)), "the error")
+        labels.append(avro_bytes(label_id, name, *numbers[:1] or [0]))
+
+    def expect_labels():
+        until_equal(labels, lambda: [it.value() for it in committed(kafka, "labels")], "the results")
+        equal(0, total(pipelines.settle("labels"), "rejected"), "the number of dead letters")
+
+    def expect_waiting(reason):
+        pipelines.wait("labels", f"waits because of {reason!r}", lambda it: it["state"] == "backing_off" and reason in str(it))
+
+    with apache_kafka(cluster) as kafka:
+        worker, first = cluster.add_worker(kafka.bootstrap), register()
+        command = worker.command()
+        worker.command = lambda: [*command, "--command-config", file]
+        start_as(user)
+        pipelines = Pipelines(cluster.directory, kafka.bootstrap, lambda: worker)
+        contains(pipelines.command("plan", pipelines.save(LABELS.replace("item.name", "item.nane")), code=1), "did you mean `name`")
+        pipelines.apply(LABELS)
+        label_id = root.api("GET", "/subjects/labels-value/versions/latest")["id"]
+        order(first, "tea")
+        expect_labels()
+        order(register(size="int"), "milk", 2)
+        expect_labels()
+        records = worker.api("GET", "topics/orders/records?from=earliest&value_format=schema")["records"]
+        equal([{"item": {"name": "tea"}}, {"item": {"name": "milk"}, "size": 2}], [it["value"] for it in records], "the orders")
+
+        # The worker must not learn of this version before the registry stops.
+        worker.freeze()
+        third = register(size="int", price="int")
+        registry.stop()
+        worker.thaw()
+        order(first, "known")
+        expect_labels()
+        order(third, "unknown", 3, 199)
+        order(first, "behind")
+        expect_waiting("schema registry")
+        secured.start()
+        expect_labels()
+
+        stranger, copy = User(user.name), {"from": "orders", "steps": [], "to": "copies", "output_subject": "labels-value"}
+        for login, reason in [(stranger, "401"), (None, "schema.registry.url")]:
+            start_as(login)
+            order(third, reason, 4, 199)
+            expect_waiting(reason)
+            status, text = worker.request("PUT", "pipelines/copy", copy)
+            assert status >= 400, f"a pipeline with a schema is accepted: {text}"
+            contains(text, reason)
+        start_as(user)
+        expect_labels()
+        equal([], [it for it in (user, stranger) if it.password in worker.log_file.read_text()], "the logged passwords")
 
 
 def freeze_past_session(shop, worker):
