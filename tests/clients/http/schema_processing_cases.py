@@ -1,0 +1,382 @@
+"""Processors and pipelines that read and write records with schemas. The cases encode the expected bytes themselves."""
+
+import collections
+import contextlib
+import functools
+import json
+import pathlib
+import tempfile
+
+import processors
+import server
+import wire
+from api import KEEPS, TOPICS, call, case, read, topic, write
+from pipeline_api_cases import millstream, preview, settled, shown, topics_of
+from plugin_files import send_module, upload, upload_example
+from processors import counting, everything, headers, specification
+from registry import AS_BYTES, equal, fails, framed, get, guid_header, record, register, stored, text_of, topic_with, versions, write_bytes
+from rest_proxy import encoded, unique
+
+RIDE_SCHEMAS = {
+    "AVRO": record("Ride", zone="string", seats="int", at={"type": "long", "logicalType": "timestamp-millis"}),
+    "PROTOBUF": 'syntax = "proto3"; message Ride { string zone = 1; int32 seats = 2; int64 at = 3; }',
+    "JSON": {"type": "object", "properties": {"zone": {"type": "string"}, "seats": {"type": "integer"}, "at": {"type": "integer"}}},
+}
+MINUTE = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
+GLOBAL = {"type": "global"}
+# A whole minute.
+START_MS = 1_700_000_040_000
+RIDES = [{"zone": "abc"[n * n % 5 % 3], "seats": n % 4 + 1, "at": START_MS + n * 17_000} for n in range(12)]
+LARGE = [it for it in RIDES if it["seats"] == 4]
+SUM_OF_SEATS = {"aggregate": "sum", "value_field": "seats"}
+SCHEMA_HEADER, TRACE = "__value_schema_id", {"name": "trace", "value": "7"}
+# A case waits for the commit of each processor.
+Processor = functools.partial(processors.Processor, commit_interval_ms=50)
+
+
+def unsigned(number):
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + unsigned(number >> 7)
+
+
+def avro(*fields):
+    """A record of strings and integers."""
+    return b"".join(wire.varint(len(it)) + it.encode() if isinstance(it, str) else wire.varint(it) for it in fields)
+
+
+def payload(kind, ride):
+    """What follows the id. For Protobuf, it starts with the index of the message."""
+    zone, seats, at = ride.values()
+    return {
+        "AVRO": avro(zone, seats, at),
+        "PROTOBUF": b"\0\n\1" + zone.encode() + b"\x10" + unsigned(seats) + b"\x18" + unsigned(at),
+        "JSON": json.dumps(ride, separators=(",", ":")).encode(),
+    }[kind]
+
+
+class Rides:
+    """A topic with RIDES. Those in the middle name their schema by a header."""
+
+    def __init__(self, kind="AVRO"):
+        self.kind, (self.topic, self.id) = kind, topic_with(RIDE_SCHEMAS[kind], kind, **KEEPS)
+        indexes = bytes(kind == "PROTOBUF")
+        header, rows = guid_header(self.id, indexes), []
+        for number, ride in enumerate(RIDES):
+            by_id = framed(self.id, payload(kind, ride)), [TRACE]
+            value, more = by_id if number % 8 < 4 else (payload(kind, ride).removeprefix(indexes), [TRACE, header])
+            rows.append({"key": encoded(ride["zone"].encode()), "value": encoded(value), "headers": more})
+        write(self.topic, rows, AS_BYTES)
+
+    def where(self, holds):
+        """The stored contents of the rides that meet the condition."""
+        return [content for content, ride in zip(contents(self.topic), RIDES, strict=False) if holds(ride)]
+
+
+def contents(name):
+    return [(row["value"], row["headers"]) for row in read(name, AS_BYTES)["records"]]
+
+
+def letters(name):
+    """The value in base64 and the reason of each dead letter."""
+    rows = read(name, AS_BYTES)["records"]
+    return [(row["value"], next(it["value"] for it in row["headers"] if it["name"] == "dead-letter.reason")) for row in rows]
+
+
+def router(text, **fields):
+    module = send_module((server.ROOT / "demo/route-by-text.wasm").read_bytes())
+    return {"module": module, "config": {"text": text}, "input_format": "schema", **fields}
+
+
+def summing(window, **fields):
+    return counting(upload("window-aggregates"), window, input_format="schema", **fields) | {"config": SUM_OF_SEATS}
+
+
+def running_totals():
+    """The zone of each ride, and the seats of that zone so far."""
+    totals = collections.Counter()
+    for ride in RIDES:
+        totals[ride["zone"]] += ride["seats"]
+        yield ride["zone"], totals[ride["zone"]]
+
+
+def seats_by_minute():
+    totals = collections.Counter()
+    for ride in RIDES:
+        totals[ride["at"] // 60_000 * 60_000, ride["zone"]] += ride["seats"]
+    return dict(totals)
+
+
+@case
+def a_json_module_sums_a_decoded_field_in_windows_of_a_decoded_time():
+    for kind in RIDE_SCHEMAS:
+        with Processor(Rides(kind).topic, **summing(MINUTE, time="field:at")) as sums:
+            equal({(start, key): total for start, _, key, total in sums.results()}, seats_by_minute(), kind)
+
+
+@case
+def a_filter_a_rekey_and_a_table_forward_the_stored_bytes_and_their_header():
+    for kind in RIDE_SCHEMAS:
+        rides = Rides(kind)
+        with (
+            Processor(rides.topic, **router('"seats":4')) as large,
+            Processor(rides.topic, rekey={"field": "seats"}, input_format="schema") as rekey,
+            Processor(rides.topic, table={}, input_format="schema") as table,
+        ):
+            equal(contents(large.wait().output), rides.where(LARGE.__contains__), kind)
+            equal([contents(it.wait().output) for it in (rekey, table)], [contents(rides.topic)] * 2, kind)
+            equal([it["key"] for it in read(rekey.output, "?value_format=base64")["records"]], [str(it["seats"]) for it in RIDES])
+            equal({it["key"]: it["value"]["seats"] for it in table.state()["entries"]}, {it["zone"]: it["seats"] for it in RIDES})
+
+
+@case
+def a_join_pairs_decoded_values_and_drops_the_schema_header():
+    zones, zone_id = topic_with(record("Zone", city="string"), **KEEPS)
+    write(zones, [{"key": encoded(b"a"), "value": encoded(framed(zone_id, avro("Ulm"))), "timestamp": 0}], AS_BYTES)
+    with Processor(Rides("PROTOBUF").topic, join={"type": "stream-table", "kind": "inner", "with": zones}, input_format="schema") as join:
+        found = [(row["value"], row["headers"]) for row in everything(join.wait().output)]
+        equal(found, [([it, {"city": "Ulm"}], [TRACE]) for it in RIDES if it["zone"] == "a"])
+
+
+@case
+def results_keep_the_schema_of_their_deployment_until_it_names_the_subject_again():
+    rides, subject, again = Rides(), unique(), unique()
+    first = register(subject, '"int"')["id"]
+    with Processor(rides.topic, **summing(GLOBAL, output_subject=subject)) as sums:
+        equal((sums.described["output_subject"], sums.described["output_schema_id"]), (subject, first))
+        expected = [encoded(framed(first, avro(total))) for _, total in running_totals()]
+        equal(stored(sums.wait().output), expected)
+
+        second = register(subject, '"long"')["id"]
+        TOPICS.append(again)
+        call("POST", f"{sums.path}/replay", {"from": "earliest", "output": again}, ok=200)
+        sums.wait()
+        equal(stored(again), expected)
+        kept = {name: it for name, it in sums.specification.items() if name not in ("input_format", "output_subject")} | {"output": again}
+        for change, schema_id in (({}, first), ({"output_subject": subject}, second), ({"output_subject": None}, None)):
+            described = call("PUT", sums.path, kept | change, ok=200).json
+            equal((described["input_format"], described.get("output_schema_id")), ("schema", schema_id), change)
+        assert "input_format" in call("PUT", sums.path, kept | {"input_format": "bytes"}, ok=409).text
+
+
+@case
+def an_output_subject_converts_forwarded_values_of_the_first_output_only():
+    rides, subject, others = Rides("JSON"), unique(), topic()
+    for kind in ("AVRO", "PROTOBUF"):
+        schema_id = register(f"{subject}-{kind}", RIDE_SCHEMAS[kind], kind)["id"]
+        routing = router("", output_subject=f"{subject}-{kind}", extra_outputs=[others]) | {"config": {"text": '"seats":4', "others": "route"}}
+        with Processor(rides.topic, **routing) as large:
+            equal(contents(large.wait().output), [(encoded(framed(schema_id, payload(kind, it))), [TRACE]) for it in LARGE], kind)
+    equal(contents(others), rides.where(lambda it: it not in LARGE) * 2)
+    with Processor(rides.topic, **router("", output_subject=f"{rides.topic}-value")) as copy:
+        equal(contents(copy.wait().output), contents(rides.topic), "the subject has their schema")
+
+
+@case
+def undecodable_records_and_unencodable_results_become_dead_letters():
+    (name, schema_id), subject = topic_with(RIDE_SCHEMAS["AVRO"]), unique()
+    output_id = register(subject, record("Short", zone="string", seats="int", at="long"))["id"]
+    cut, unknown = framed(schema_id, payload("AVRO", RIDES[0])[:-1]), framed(2**31 - 1, b"")
+    misfit = json.dumps(RIDES[1] | {"seats": "two"}).encode()
+    write_bytes(name, payload("JSON", RIDES[0]), cut, unknown, misfit, payload("JSON", RIDES[2]))
+    fields = router("zone", output_subject=subject)
+    reasons = {encoded(cut): "does not fit", encoded(unknown): "not registered", encoded(misfit): "seats"}
+    with Processor(name, **fields) as copy:
+        equal(stored(copy.wait().output), [encoded(framed(output_id, payload("AVRO", RIDES[it]))) for it in (0, 2)])
+        found = letters(copy.dead_letters)
+        assert len(found) == 3 and all(reasons[value] in reason for value, reason in found), found
+        tried = call("POST", f"{copy.path}/test", copy.specification, ok=200).json
+        equal([it["value"] for it in tried["results"]], [RIDES[0], RIDES[2]])
+        equal(sorted(it["reason"] for it in tried["rejections"]), sorted(reason for _, reason in found))
+    for field, value in (("output_subject", "http-absent"), ("input_format", "avro")):
+        refusal = call("PUT", f"/api/v1/processors/{unique()}", specification(name, **fields | {field: value}))
+        equal(refusal.problem(422, "invalid_field")["field"], field)
+
+
+@case
+def a_module_that_rewrites_a_value_drops_the_schema_header():
+    rides = Rides("JSON")
+    for input_format in ("schema", "bytes"):
+        with Processor(rides.topic, module=upload_example("typed-upper-case"), input_format=input_format) as upper:
+            found = contents(upper.wait().output)
+            # The records from the fifth on name their schema by a header, so their bytes are JSON in both formats.
+            equal(found[4:8], [(encoded(payload("JSON", it).upper()), [TRACE]) for it in RIDES[4:8]], input_format)
+
+
+@case
+def a_module_looks_up_and_registers_schemas_but_not_in_a_test():
+    commands, subject = topic(), unique()
+    first = register(subject, '"int"')["id"]
+    texts = [f"id {first}", f'register {subject} AVRO "string"', f'register {subject} AVRO "long"']
+    write(commands, [{"value": it} for it in texts], "?value_format=text")
+    module = upload_example("schema-tour")
+    tried = call("POST", f"/api/v1/processors/{unique()}/test", specification(commands, module=module), ok=200).json
+    equal((len(tried["results"]) + len(tried["rejections"]), get(versions(subject))), (3, [1]))
+    with Processor(commands, module=module) as tour:
+        found = [it["value"] for it in read(tour.wait().output, "?value_format=text")["records"]]
+        second = get(f"{versions(subject)}/2")["id"]
+        equal(found, [f'{first} {subject} 1 AVRO "int"', f'{second} {subject} 2 AVRO "long"'])
+        [(_, reason)] = letters(tour.dead_letters)
+        assert "incompatible" in reason, reason
+
+
+def pipeline(source, *steps, **fields):
+    TOPICS.append(output := unique())
+    return {"from": source, "steps": steps, "to": output, **fields}
+
+
+@contextlib.contextmanager
+def applied(source, *steps, **fields):
+    """Yields the name and the output of a pipeline that has processed its input."""
+    name, wanted = unique(), pipeline(source, *steps, **fields)
+    call("PUT", f"/api/v1/pipelines/{name}", wanted, ok=201)
+    try:
+        settled(name)
+        yield name, wanted["to"]
+    finally:
+        call("DELETE", f"/api/v1/pipelines/{name}", ok=204)
+
+
+@case
+def a_pipeline_forwards_stored_bytes_and_writes_changed_values_as_json():
+    for kind in RIDE_SCHEMAS:
+        rides, routed = Rides(kind), topic()
+        steps = [{"route": [{"when": "value.seats == 4", "to": routed}]}, {"map": {"free": "4 - value.seats"}}]
+        with applied(rides.topic, *steps) as (_, output):
+            equal(contents(routed), rides.where(LARGE.__contains__), kind)
+            found = [(row["value"], row["headers"]) for row in read(output)["records"]]
+            equal(found, [({"free": 4 - it["seats"]}, [TRACE]) for it in RIDES if it not in LARGE], kind)
+
+
+@case
+def a_pipeline_forwards_stored_bytes_through_a_filter_a_module_and_dedupe():
+    rides, module = Rides(), router('"zone":"b"')
+    steps = [{"filter": "value.seats > 1"}, {"wasm": {it: module[it] for it in ("module", "config")}}]
+    steps += [{"dedupe": {"by": "value.seats", "within": "1h"}}, {"filter": "value.seats < 5"}]
+    firsts = {it["seats"]: it for it in reversed(RIDES) if it["seats"] > 1 and it["zone"] == "b"}
+    with applied(rides.topic, *steps) as (_, output):
+        equal(contents(output), rides.where(lambda it: it in firsts.values()))
+
+
+@case
+def a_pipeline_aggregates_and_looks_up_decoded_values_and_keeps_its_output_schema_in_a_replay():
+    rides, subject = Rides(), unique()
+    zones, zone_id = topic_with(record("Zone", city="string"), **{"cleanup.policy": "compact"})
+    write(zones, [{"key": encoded(it.encode()), "value": encoded(framed(zone_id, avro(it.upper())))} for it in "abc"], AS_BYTES)
+    total = {"city": "string", "minute": {"type": "long", "logicalType": "timestamp-millis"}, "seats": "int"}
+    schema_id = register(subject, record("Total", **total))["id"]
+    fields = {"city": "key", "minute": "window.start", "seats": "sum(value.seats)"}
+    steps = [
+        {"lookup": {"topic": zones, "key": "value.zone", "as": "row"}},
+        {"key": "value.row.city"},
+        {"aggregate": {"window": {"type": "tumbling", "size": "1m"}, "emit": "final", "fields": fields}},
+    ]
+    closed = {key: seats for key, seats in seats_by_minute().items() if key[0] + 60_000 <= RIDES[-1]["at"]}
+    expected = [encoded(framed(schema_id, avro(zone.upper(), start, seats))) for (start, zone), seats in closed.items()]
+    with applied(rides.topic, *steps, time="value.at", output_subject=subject) as (name, output):
+        equal(sorted(stored(output)), sorted(expected))
+        register(subject, record("Total", **total, fare=("int", 0)))
+        call("POST", f"/api/v1/pipelines/{name}/replay", {}, ok=200)
+        settled(name)
+        equal(sorted(stored(output)), sorted(expected * 2))
+
+
+@case
+def a_pipeline_joins_decoded_values_and_gives_json():
+    zones, zone_id = topic_with(record("Zone", city="string"), **KEEPS)
+    write(zones, [{"key": encoded(b"a"), "value": encoded(framed(zone_id, avro("Ulm"))), "timestamp": 0}], AS_BYTES)
+    with applied(Rides("PROTOBUF").topic, {"join": {"topic": zones, "as": "row"}}) as (_, output):
+        found = [(row["value"], SCHEMA_HEADER in headers(row)) for row in read(output)["records"]]
+        equal(found, [(it | {"row": {"city": "Ulm"}}, False) for it in RIDES if it["zone"] == "a"])
+
+
+@case
+def a_pipeline_rejects_what_it_cannot_decode_or_encode():
+    (name, schema_id), subject = topic_with(RIDE_SCHEMAS["AVRO"]), unique()
+    output_id = register(subject, record("Pairs", pairs="int"))["id"]
+    even, odd = (framed(schema_id, payload("AVRO", RIDES[it])) for it in (3, 2))
+    write_bytes(name, even[:-1], odd, even)
+    with applied(name, {"map": {"pairs": "value.seats / 2"}}, output_subject=subject) as (pipeline_name, output):
+        equal(stored(output), [encoded(framed(output_id, avro(2)))])
+        (cut, why_cut), (half, why_half) = letters(f"{pipeline_name}.source-dead-letter")
+        equal((cut, half), (encoded(even[:-1]), encoded(b'{"pairs":1.5}')))
+        assert "does not fit" in why_cut and "pairs" in why_half and subject in why_half, (why_cut, why_half)
+
+
+@case
+def a_plan_refuses_or_warns_of_a_field_that_the_latest_schema_lacks():
+    def plan(source, *steps):
+        return call("PUT", f"/api/v1/pipelines/{unique()}?dry_run=true", pipeline(source, *steps))
+
+    misspelt, two_messages = {"filter": "value.seets > 1"}, RIDE_SCHEMAS["PROTOBUF"] + " message Other { int32 seets = 1; }"
+    for kind, schema in [*RIDE_SCHEMAS.items(), ("PROTOBUF", two_messages)]:
+        name, _ = topic_with(schema, kind)
+        if kind == "JSON" or schema is two_messages:
+            [message] = plan(name, misspelt).json["warnings"]
+        else:
+            [message] = [it["message"] for it in plan(name, misspelt).problem(422, "invalid_pipeline")["errors"]]
+        assert "`seets`" in message and "`seats`" in message, message
+        equal(len(plan(name, {"filter": "has(value.seets) && value.seets > 1"}).json["warnings"]), 1)
+        for before in ({"set": {"seets": "value.seats"}}, {"map": {"seets": "value.seats"}}):
+            answer = plan(name, before, misspelt)
+            equal(answer.json.get("warnings"), [], answer.text)
+    name, _ = topic_with(record(to=["null", record("Stop", zone="string")]))
+    assert "`to.zoen`" in plan(name, {"key": "value.to.zoen"}).problem(422, "invalid_pipeline")["errors"][0]["message"]
+
+
+FILE = """\
+topics:
+  NAME: { partitions: 1 }
+schemas:
+  NAME-value: schemas/ride.avsc
+  NAME-out-value: schemas/free.proto
+pipelines:
+  NAME:
+    from: NAME
+    steps:
+      - map: { free: 5 - value.seats }
+    to: NAME-out
+    output_subject: NAME-out-value
+"""
+
+
+@case
+def apply_registers_the_schemas_of_a_file_after_it_has_planned_all_of_it():
+    name, free = unique(), 'syntax = "proto3"; message Free { int32 free = 1; }'
+    TOPICS.extend([name, f"{name}-out"])
+    with tempfile.TemporaryDirectory() as directory:
+        path = pathlib.Path(directory) / "free.yaml"
+        (path.parent / "schemas").mkdir()
+
+        def run(command, ride=RIDE_SCHEMAS["AVRO"], free=free, text=FILE, code=0):
+            path.write_text(text.replace("NAME", name))
+            (path.parent / "schemas/ride.avsc").write_text(text_of(ride))
+            (path.parent / "schemas/free.proto").write_text(free)
+            return "".join(millstream(command, path, code=code))
+
+        def expect_result(version):
+            write_bytes(name, framed(get(f"{versions(f'{name}-value')}/1")["id"], payload("AVRO", RIDES[0])))
+            settled(name)
+            equal(stored(f"{name}-out")[-1], encoded(framed(get(f"{versions(f'{name}-out-value')}/{version}")["id"], b"\0\x08\x04")))
+
+        assert f"{path}:10:" in run("apply", text=FILE.replace("seats", "seets"), code=1)
+        assert "http-absent" in run("apply", text=FILE.replace("subject: NAME-out-value", "subject: http-absent"), code=1)
+        assert "absent.avsc" in run("apply", text=FILE.replace("ride.avsc", "absent.avsc"), code=1)
+        assert f"subject {name}-value: register" in run("plan")
+        fails(40401, "GET", versions(f"{name}-value"))
+        equal(topics_of(name), {})
+
+        run("apply")
+        expect_result(1)
+        assert "nothing to change" in run("apply")
+        wider = free.replace("}", "string note = 2; }")
+        assert "give `fare` a default" in run("apply", ride=record("Ride", seats="int", fare="int"), free=wider, code=1)
+        equal(get(versions(f"{name}-out-value")), [1])
+        assert "`output_subject`" in run("plan", free=wider)
+        run("apply", free=wider)
+        expect_result(2)
+    call("DELETE", f"/api/v1/pipelines/{name}", ok=204)
+
+
+@case
+def a_preview_shows_decoded_records():
+    found = preview(json.dumps(pipeline(Rides("PROTOBUF").topic, {"filter": "value.seats == 4"})))
+    equal([shown(it) for it in (found["input"], found["steps"][0]["records"])], [[(it["zone"], it) for it in of] for of in (RIDES, LARGE)])
