@@ -171,7 +171,8 @@ def validation(directory):
         for records, data in batches.items():
             write(node, topic, data, requests // 10)
             rounds = [cost.instructions(node, lambda: write(node, topic, data, requests)) for _ in range(ROUNDS)]
-            found[records] = statistics.median(it["million instructions"] for it in rounds) * 1e6 / requests
+            # The node's periodic work only ever adds instructions.
+            found[records] = min(it["million instructions"] for it in rounds) * 1e6 / requests
         return found
 
     def report(what, found, bound=""):
