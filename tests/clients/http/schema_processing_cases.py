@@ -204,8 +204,10 @@ def a_module_that_rewrites_a_value_drops_the_schema_header():
 @case
 def a_module_looks_up_and_registers_schemas_but_not_in_a_test():
     commands, subject = topic(), unique()
-    first = register(subject, '"int"')["id"]
-    texts = [f"id {first}", f'register {subject} AVRO "string"', f'register {subject} AVRO "long"']
+    # No other subject has these schemas, so their ids name this one.
+    old, new = (f'{{"type":"enum","name":"{subject.replace("-", "_")}","symbols":[{it}]}}' for it in ('"A"', '"A","B"'))
+    first = register(subject, old)["id"]
+    texts = [f"id {first}", f'register {subject} AVRO "string"', f"register {subject} AVRO {new}"]
     write(commands, [{"value": it} for it in texts], "?value_format=text")
     module = upload_example("schema-tour")
     tried = call("POST", f"/api/v1/processors/{unique()}/test", specification(commands, module=module), ok=200).json
@@ -213,7 +215,7 @@ def a_module_looks_up_and_registers_schemas_but_not_in_a_test():
     with Processor(commands, module=module) as tour:
         found = [it["value"] for it in read(tour.wait().output, "?value_format=text")["records"]]
         second = get(f"{versions(subject)}/2")["id"]
-        equal(found, [f'{first} {subject} 1 AVRO "int"', f'{second} {subject} 2 AVRO "long"'])
+        equal(found, [f"{first} {subject} 1 AVRO {old}", f"{second} {subject} 2 AVRO {new}"])
         [(_, reason)] = letters(tour.dead_letters)
         assert "incompatible" in reason, reason
 
