@@ -523,7 +523,7 @@ export interface paths {
         /**
          * Plan a file of pipelines
          * @description Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
-         *     plan, upload the modules, change the topics, and apply each pipeline.
+         *     plan, upload the modules, register the schemas, change the topics, and apply each pipeline.
          */
         post: operations["plan_pipeline_file"];
         delete?: never;
@@ -2469,6 +2469,8 @@ export interface components {
              * @description The id of the broker that accepts requests for the controller.
              */
             controller: number | null;
+            /** @description Whether the format `schema` works: always on a broker, and on a worker that has `schema.registry.url`. */
+            decodes_schemas: boolean;
             id: string;
             /** @description The Millstream version of this node. */
             version: string;
@@ -3738,6 +3740,10 @@ export interface components {
             };
             /** @description Modules that are not uploaded yet. Whether they accept their `config` is checked only afterwards. */
             new_modules?: components["schemas"]["NewModule"][];
+            /** @description By subject: schemas that are not registered yet. */
+            new_schemas?: {
+                [key: string]: components["schemas"]["NewSchema"];
+            };
             /** @description The user as whom the pipelines would run. Only a super user may name another than the caller. */
             owner?: string | null;
             text: string;
@@ -3945,6 +3951,7 @@ export interface components {
              */
             idle_after_ms?: number;
             input: string;
+            input_format: components["schemas"]["ProcessorInputFormat"];
             join?: components["schemas"]["ProcessorJoin"];
             kind: components["schemas"]["ProcessorKind"];
             /** @description The latest rejection reason of one task, or null if there was none. A `rejecting` task takes precedence. */
@@ -3960,6 +3967,13 @@ export interface components {
             module: string;
             name: string;
             output: string;
+            /**
+             * Format: int32
+             * @description The id of that schema.
+             */
+            output_schema_id?: number;
+            /** @description The subject whose schema encodes the results. */
+            output_subject?: string;
             /** @description The principal whose rights its tasks have. Absent if it was deployed without a login or ACLs. */
             owner?: string;
             /** @description The pipeline that it belongs to. It then changes only with that pipeline. */
@@ -4005,6 +4019,11 @@ export interface components {
          * @enum {string}
          */
         ProcessorGuarantee: "at_least_once" | "exactly_once";
+        /**
+         * @description How a processor gets the values of its inputs.
+         * @enum {string}
+         */
+        ProcessorInputFormat: "bytes" | "schema";
         /** @description A join of the input, which is the left side, with a second topic. Both need the same number of partitions. */
         ProcessorJoin: {
             /**
@@ -4163,6 +4182,11 @@ export interface components {
             idle_after_ms?: number | null;
             /** @description The input topic. */
             input: string;
+            /**
+             * @description With `schema`, the module gets each value that names a registered schema as JSON. If omitted, a new processor gets `bytes`
+             *     and an existing one keeps its value.
+             */
+            input_format?: components["schemas"]["ProcessorInputFormat"];
             join?: components["schemas"]["ProcessorJoin"] | null;
             /** @description The topic for records that are too late to have any effect. Without it, they are counted and dropped. */
             late_topic?: string | null;
@@ -4177,6 +4201,11 @@ export interface components {
             module?: string | null;
             /** @description The output topic. If missing, it is created with as many partitions as the input topic. */
             output: string;
+            /**
+             * @description Encodes the JSON results for `output` by the schema that is now the latest of this subject; null for none. If omitted, an
+             *     existing processor keeps its subject and its schema.
+             */
+            output_subject?: string | null;
             /** @description The user as whom the processor runs, such as `User:ada`. Only a super user may name another than the caller. */
             owner?: string | null;
             rekey?: components["schemas"]["ProcessorRekey"] | null;

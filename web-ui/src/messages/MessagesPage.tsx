@@ -2,6 +2,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { Loading } from "../parts/Notice";
+import { useRegistry } from "../schemas/queries";
 import { topicQuery } from "../topics/queries";
 import { ImportDialog } from "./ImportDialog";
 import { LiveMessages } from "./LiveMessages";
@@ -17,8 +18,9 @@ export function MessagesPage() {
   const { data: detail } = useQuery(topicQuery(topic));
   // A phone hides the less common controls, but never one that is in effect when a link is opened.
   const [showsOptions, setShowsOptions] = useState((partition ?? within ?? search.format ?? isolation_level) !== undefined);
+  const { isKnown } = useRegistry();
 
-  if (detail === undefined) return <Loading what="the topic" />;
+  if (detail === undefined || !isKnown) return <Loading what="the topic" />;
   const partitionCount = detail.partitions.length;
   const logs = logsOf(detail, search);
   return (

@@ -6,6 +6,7 @@ import { jsonError } from "../json/text";
 import { Choice } from "../parts/Controls";
 import { Field } from "../parts/Field";
 import { Loading } from "../parts/Notice";
+import { useRegistry } from "../schemas/queries";
 import { SchemaFields } from "./SchemaFields";
 import { misfitOf, reasonAt } from "./schemaForm";
 import { fieldsQuery } from "./schemaQueries";
@@ -37,9 +38,10 @@ interface PayloadFieldProps {
 export function PayloadField({ part, payload, error, onChange }: PayloadFieldProps) {
   const { label, absent, rows } = PARTS[part];
   const { kind, text, schema } = payload;
-  const { data: fields, isLoading, isPlaceholderData } = useQuery({ ...fieldsQuery(schema), placeholderData: keepPreviousData });
+  const { isServed } = useRegistry();
+  const { data: fields, isLoading, isPlaceholderData } = useQuery({ ...fieldsQuery(isServed ? schema : undefined), placeholderData: keepPreviousData });
   const [wantsForm, setWantsForm] = useState(true);
-  // A deleted version has no form, and invalid JSON cannot be shown in one.
+  // A worker and a deleted version have no form, and invalid JSON cannot be shown in one.
   const hasForm = fields !== undefined || isLoading;
   const isForm = hasForm && wantsForm && kind === "json" && (text.trim() === "" || jsonError(text) === null);
   const misfit = misfitOf(error, part);

@@ -1,13 +1,13 @@
 // The form that produces one message, either a new one or a copy of a stored one.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { type FormEvent, useState } from "react";
+import { type FormEvent, useEffect, useRef, useState } from "react";
 import { produce } from "../api/produce";
 import { Check } from "../parts/Controls";
 import { Dialog } from "../parts/Dialog";
 import { Field } from "../parts/Field";
 import { ProblemNotice, QueryState } from "../parts/Notice";
-import { useHasRegistry } from "../schemas/queries";
+import { useRegistry } from "../schemas/queries";
 import { type Blanks, type Draft, draftOf, type Original, recordOf } from "./draft";
 import { PartitionSelect } from "./PartitionSelect";
 import { payloadError, PayloadField } from "./PayloadField";
@@ -17,7 +17,7 @@ import { blanksQuery } from "./schemaQueries";
 
 export function ProduceDialog({ partitionCount }: { partitionCount: number }) {
   const { topic, closeDialog } = useMessagesRoute();
-  const blanks = useQuery({ ...blanksQuery(topic), enabled: useHasRegistry(), retry: false });
+  const blanks = useQuery({ ...blanksQuery(topic), enabled: useRegistry().isServed, retry: false });
   // The dialog focuses its first field when it opens, so it waits for the form.
   if (blanks.isLoading) return null;
   return (
@@ -47,6 +47,7 @@ export function ProduceAgainDialog({ id, partitionCount }: { id: string; partiti
 function ProduceForm({ partitionCount, original, blanks }: { partitionCount: number; original?: Original; blanks?: Blanks }) {
   const { topic } = useMessagesRoute();
   const queries = useQueryClient();
+  const element = useRef<HTMLFormElement>(null);
   const [target, setTarget] = useState(topic);
   const [draft, setDraft] = useState(() => draftOf(original, blanks));
   // The partitions of this topic mean nothing in another.
@@ -56,6 +57,10 @@ function ProduceForm({ partitionCount, original, blanks }: { partitionCount: num
     mutationFn: async (to: string) => produce(to, recordOf({ ...draft, partition }, original)),
     onSuccess: (_, to) => void queries.invalidateQueries({ queryKey: ["topic", to] }),
   });
+  // The form of a schema can be long, and the refused field far above the button.
+  useEffect(() => {
+    if (writing.error !== null) element.current?.querySelector<HTMLElement>("[aria-invalid]")?.focus();
+  }, [writing.error]);
   const edit = (change: Partial<Draft>) => {
     if (writing.isError) writing.reset();
     setDraft({ ...draft, ...change });
@@ -66,7 +71,7 @@ function ProduceForm({ partitionCount, original, blanks }: { partitionCount: num
   };
   const isValid = payloadError(draft.key) === null && payloadError(draft.value) === null;
   return (
-    <form onSubmit={submit}>
+    <form ref={element} onSubmit={submit}>
       <div className="form">
         <PayloadField part="key" error={writing.error} payload={draft.key} onChange={(key) => edit({ key })} />
         <PayloadField part="value" error={writing.error} payload={draft.value} onChange={(value) => edit({ value })} />

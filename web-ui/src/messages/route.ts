@@ -1,8 +1,7 @@
 // Reads and changes the URL of the Messages tab.
 import { getRouteApi } from "@tanstack/react-router";
 import { useMemo } from "react";
-import type { PayloadFormat } from "../api/records";
-import { useHasRegistry } from "../schemas/queries";
+import { useRegistry } from "../schemas/queries";
 import type { MessagesSearch } from "./search";
 
 const route = getRouteApi("/topics/$topic/messages");
@@ -21,6 +20,6 @@ export function useMessagesRoute() {
       closeDialog: () => go({ dialog: undefined }, true),
     };
   }, [navigate]);
-  const usualFormat: PayloadFormat = useHasRegistry() ? "schema" : "auto";
+  const usualFormat = useRegistry().format;
   return { topic, search, format: search.format ?? usualFormat, usualFormat, ...actions };
 }

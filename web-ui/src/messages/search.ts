@@ -30,7 +30,7 @@ export interface MessagesSearch extends ZoneSearch {
   /** The page ends at the position. */
   back?: true;
   limit?: number;
-  /** If absent, `schema` on a broker and `auto` on a worker. */
+  /** If absent, `schema`, or `auto` on a worker without a registry. */
   format?: PayloadFormat;
   /** Includes the messages of open and aborted transactions. */
   isolation_level?: Isolation;

@@ -1,10 +1,10 @@
-// A text area with line numbers, marked errors and indentation for YAML.
+// A text area with line numbers, marked errors and indentation.
 //
 // The text area lies over a copy of its text that wraps in the same way. The copy has the numbers and the marks, and gives both
 // their height, so there is no scrolling to keep in step.
 import { type KeyboardEvent, type Ref, useId, useRef } from "react";
-import { type Edit, markedLines, newLine, type Piece, shiftLines } from "./editing";
-import type { TextError } from "./requests";
+import { type Edit, markedLines, newLine, type Piece, type Position, shiftLines } from "./editing";
+import "../styles/code.css";
 
 const MODIFIERS = new Set(["Shift", "Control", "Alt", "Meta"]);
 
@@ -12,7 +12,7 @@ interface CodeAreaProps {
   ref: Ref<HTMLTextAreaElement>;
   label: string;
   text: string;
-  errors: TextError[];
+  errors: Position[];
   onChange: (text: string) => void;
 }
 
@@ -76,7 +76,7 @@ export function applyEdit(area: HTMLTextAreaElement, { from, to, insert, selecti
 }
 
 /** Goes into a `.code`. */
-export function NumberedLines({ text, errors }: { text: string; errors: TextError[] }) {
+export function NumberedLines({ text, errors }: { text: string; errors: Position[] }) {
   return markedLines(text, errors).map(lineOf);
 }
 

@@ -10,6 +10,12 @@ export interface Edit {
   selection: [start: number, end: number];
 }
 
+/** Lines and columns count from 1, and a column counts characters. */
+export interface Position {
+  line: number;
+  column: number;
+}
+
 const lineStart = (text: string, at: number) => text.slice(0, at).lastIndexOf("\n") + 1;
 const lineEnd = (text: string, at: number) => `${text}\n`.indexOf("\n", at);
 
@@ -40,7 +46,7 @@ export function shiftLines(text: string, start: number, end: number, direction: 
   return { from, to, insert, selection: [newStart, Math.max(newStart, end + insert.length - (to - from))] };
 }
 
-/** Lines and columns count from 1, and a column counts characters. A place outside the text becomes the nearest one inside. */
+/** The offset of a `Position`. A place outside the text becomes the nearest one inside. */
 export function offsetOf(text: string, line: number, column: number): number {
   const lines = text.split("\n");
   if (line > lines.length) return text.length;
@@ -60,7 +66,7 @@ export interface Piece {
 }
 
 /** The pieces of each line. An error marks the word or the character at its place, or a space after the end of the line. */
-export function markedLines(text: string, errors: { line: number; column: number }[]): Piece[][] {
+export function markedLines(text: string, errors: Position[]): Piece[][] {
   const offsets = errors.map(({ line, column }) => offsetOf(text, line, column)).sort((a, b) => a - b);
   let start = 0;
   return text.split("\n").map((line) => {

@@ -4,6 +4,7 @@ import { Field } from "../parts/Field";
 import { NameList } from "../parts/Links";
 import { ProblemNotice } from "../parts/Notice";
 import { TimeInput } from "../parts/TimeInput";
+import { fetchSubjects, useRegistry } from "../schemas/queries";
 import { DurationField, type FormProps, JsonField, SelectField, TextField, TopicField, useInputFields } from "./DeployControls";
 import { applies, emitModes, type FieldName, joinKinds } from "./draft";
 import { kindOf } from "./kinds";
@@ -36,6 +37,7 @@ export function NewProcessorFields({ form }: FormProps) {
       <div className="form">
         <TopicField form={form} field="input" label="Input topic" />
         <StartFields form={form} />
+        <InputFormat form={form} />
         <OutputFields form={form} />
       </div>
       {form.draft.kind !== "transform" && (
@@ -69,6 +71,8 @@ export function EditableFields({ form }: FormProps) {
       <div className="form">
         <ModuleSelect form={form} isWhole />
         <KeyField form={form} />
+        {/* The other kinds have values in their state. */}
+        {(form.draft.kind === "transform" || form.draft.kind === "rekey") && <InputFormat form={form} />}
         <OutputFields form={form} />
         <UpdateInterval form={form} />
       </div>
@@ -125,10 +129,45 @@ export function StartFields({ form }: FormProps) {
   );
 }
 
+function InputFormat({ form }: FormProps) {
+  return (
+    <SelectField
+      form={form}
+      field="inputFormat"
+      label="Input format"
+      options={{ bytes: ["bytes", "Values are read as they are stored"], schema: ["schema", "Values with a registered schema are read as JSON"] }}
+    />
+  );
+}
+
+function OutputSchemaFields({ form }: FormProps) {
+  const { isKnown, isServed } = useRegistry();
+  const { data } = useQuery({ queryKey: ["subjects", "all"], queryFn: ({ signal }) => fetchSubjects({}, signal), enabled: isKnown && isServed });
+  return (
+    <>
+      <TextField
+        form={form}
+        field="outputSubject"
+        label="Output subject"
+        placeholder="none"
+        hint="Its schema encodes the JSON results"
+        suggestions={data?.subjects.map(({ name }) => name) ?? []}
+      />
+      <SelectField
+        form={form}
+        field="outputSchema"
+        label="Output schema"
+        options={{ pinned: [`keep id ${form.draft.pinned?.id}`], latest: ["the subject's latest"] }}
+      />
+    </>
+  );
+}
+
 function OutputFields({ form }: FormProps) {
   return (
     <>
       <TopicField form={form} field="output" label="Output topic" hint={CREATED} />
+      <OutputSchemaFields form={form} />
       <TextField form={form} field="extraOutputs" label="Extra outputs" placeholder="none" hint="The module's outputs 1, 2 and so on, separated by commas" />
       <TopicField form={form} field="lateTopic" label="Late topic" placeholder="none" hint="Without it, late records are counted and dropped" />
       <SelectField

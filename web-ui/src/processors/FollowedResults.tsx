@@ -3,9 +3,10 @@ import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useState, useSyncExternalStore } from "react";
 import { cursorAt } from "../api/cursor";
 import { follow, type StreamState } from "../api/events";
-import { fetchRecords, readRecord, recordsUrl } from "../api/records";
+import { fetchRecords, type PayloadFormat, readRecord, recordsUrl } from "../api/records";
 import { logsOf } from "../messages/paging";
-import { ProblemNotice, QueryState } from "../parts/Notice";
+import { Loading, ProblemNotice, QueryState } from "../parts/Notice";
+import { useRegistry } from "../schemas/queries";
 import { type TopicDetail, topicQuery, unavailablePartitions } from "../topics/queries";
 import { UnavailableNotice } from "../topics/UnavailableNotice";
 import type { Shape } from "./kinds";
@@ -31,6 +32,7 @@ interface FollowedResultsProps {
 }
 
 export function FollowedResults(properties: FollowedResultsProps) {
+  const { isKnown, format } = useRegistry();
   // The offsets are needed only once, but must not come from the cache: they decide when the page has caught up.
   const detail = useQuery({
     ...topicQuery(properties.topic),
@@ -38,10 +40,11 @@ export function FollowedResults(properties: FollowedResultsProps) {
     refetchInterval: ({ state }) => (state.data === undefined || unavailablePartitions(state.data).length > 0) && LEADER_POLL_MS,
   });
   if (detail.data === undefined || !detail.isFetchedAfterMount) return <QueryState query={detail} what="the results" />;
+  if (!isKnown) return <Loading what="the results" />;
   if (unavailablePartitions(detail.data).length > 0) {
     return <UnavailableNotice detail={detail.data}>Results appear when the whole output topic can be read.</UnavailableNotice>;
   }
-  return <Stream {...properties} detail={detail.data} />;
+  return <Stream key={format} {...properties} detail={detail.data} format={format} />;
 }
 
 function Stream({
@@ -50,8 +53,9 @@ function Stream({
   windowsMax,
   backlogMax = Number.POSITIVE_INFINITY,
   detail,
+  format,
   children,
-}: FollowedResultsProps & { detail: TopicDetail }) {
+}: FollowedResultsProps & { detail: TopicDetail; format: PayloadFormat }) {
   const [{ results, url, isPartial }] = useState(() => {
     const logs = logsOf(detail, {}).ranges;
     const depth = Math.ceil(backlogMax / logs.filter(({ start, end }) => start < end).length);
@@ -60,7 +64,7 @@ function Stream({
     const position = isCut ? { cursor: cursorAt(tails) } : { from: "earliest" };
     return {
       results: new Results(tails, windowsMax, undefined, shape),
-      url: recordsUrl({ topic, format: "auto", ...position }),
+      url: recordsUrl({ topic, format, ...position }),
       isPartial: isCut,
     };
   });
@@ -80,7 +84,7 @@ function Stream({
       },
       onEvent: ({ event, data, id }) => {
         cursor = id ?? cursor;
-        if (event === "record") results.take(readRecord(data, "auto"));
+        if (event === "record") results.take(readRecord(data, format));
         // The server sends the first ping immediately. Later pings mean that the stream is idle.
         else if (event === "ping") {
           pings += 1;
@@ -89,7 +93,7 @@ function Stream({
       },
     });
     return () => stop.abort();
-  }, [topic, url, results]);
+  }, [topic, url, format, results]);
   return (
     <>
       {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream of results ended" />}

@@ -11,6 +11,7 @@ import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
 import { Time } from "../parts/Time";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
+import { SubjectLink } from "../schemas/SubjectLink";
 import { parseMillis } from "../time";
 import { useProcessor } from "./current";
 import { emitText, guaranteeText, operationText, timeText } from "./describe";
@@ -79,7 +80,13 @@ function TopicFacts({ processor }: { processor: Processor }) {
         {link(processor.input)} from {startTime === null ? processor.from.replace(":", " ") : <Time millis={startTime} />}
       </Fact>
       <Fact name="Right side">{link(processor.join?.with)}</Fact>
+      <Fact name="Input format">{!processor.pipeline && processor.input_format}</Fact>
       <Fact name="Output">{link(processor.output)}</Fact>
+      {processor.output_subject !== undefined && (
+        <Fact name="Output subject">
+          <SubjectLink subject={processor.output_subject} />, schema id {processor.output_schema_id}
+        </Fact>
+      )}
       {processor.extra_outputs?.map((topic, index) => (
         <Fact key={topic} name={`Output ${index + 1}`}>
           {link(topic)}

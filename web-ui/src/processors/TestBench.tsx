@@ -43,8 +43,9 @@ export function TestBench({ draft, onErrors, errorsOf }: TestBenchProps) {
       onErrors(errors);
     },
   });
-  // A test needs neither a name nor an output.
-  const { spec, errors } = specOf({ ...draft, name: "test", output: draft.output || (draft.input === "output" ? "results" : "output") });
+  // A test needs neither a name nor an output. It takes nothing from the deployed processor, so it must name the subject.
+  const output = draft.output || (draft.input === "output" ? "results" : "output");
+  const { spec, errors } = specOf({ ...draft, name: "test", output, outputSchema: "latest" });
   const wanted = { spec: isLatest ? { ...spec, from: "latest" } : spec, partition: Number(partition), limit };
   const isPartition = /^\d{1,9}$/.test(partition);
   const run = () => {

@@ -15,6 +15,7 @@ const TEXTS = {
   /** The start offset, or the start time in UTC. */
   fromValue: "",
   output: "",
+  outputSubject: "",
   /** Topic names, separated by commas or spaces. */
   extraOutputs: "",
   lateTopic: "",
@@ -43,6 +44,8 @@ export type TextName = keyof typeof TEXTS;
 export interface Choices {
   kind: Kind;
   from: "earliest" | "latest" | "offset" | "time";
+  inputFormat: Schemas["ProcessorInputFormat"];
+  outputSchema: "pinned" | "latest";
   newKey: "field" | "own";
   windowType: WindowType;
   unit: Schemas["CalendarUnit"];
@@ -59,6 +62,8 @@ export type FieldName = TextName | keyof Choices | "module";
 export interface Draft extends Record<TextName, string>, Choices {
   module: Module | undefined;
   config: Config;
+  /** The schema that encodes the results of the deployed processor. */
+  pinned?: { subject: string; id: number };
 }
 
 export function newDraft(module: Module | undefined): Draft {
@@ -67,6 +72,8 @@ export function newDraft(module: Module | undefined): Draft {
     kind: (module && kindOf(module)) ?? "table",
     module,
     from: "earliest",
+    inputFormat: "bytes",
+    outputSchema: "pinned",
     newKey: "field",
     windowType: "tumbling",
     unit: "day",
@@ -82,7 +89,7 @@ export function newDraft(module: Module | undefined): Draft {
 
 /** Fills the form from a deployed processor. The API does not return secrets, so they must be entered again. */
 export function draftOf(module: Module | undefined, processor: Processor): Draft {
-  const { kind, name, input, output, config, window, join, table } = processor;
+  const { kind, name, input, output, config, window, join, table, output_subject: subject, output_schema_id: id } = processor;
   const [from, fromValue] = splitTag<Draft["from"]>(processor.from);
   const [time, timeField] = splitTag<Draft["time"]>(processor.time);
   const empty = newDraft(module);
@@ -93,7 +100,11 @@ export function draftOf(module: Module | undefined, processor: Processor): Draft
     input,
     from,
     fromValue: from === "time" ? fieldOfTime(parseMillis(fromValue) ?? 0, "utc") : fromValue,
+    inputFormat: processor.input_format,
     output,
+    outputSubject: subject ?? "",
+    outputSchema: empty.outputSchema,
+    pinned: subject === undefined || id === undefined ? undefined : { subject, id },
     extraOutputs: processor.extra_outputs?.join(", ") ?? "",
     lateTopic: processor.late_topic ?? "",
     windowType: window?.type ?? empty.windowType,
@@ -140,6 +151,7 @@ const hasJoin = (draft: Draft, ...types: Draft["joinType"][]) => draft.kind === 
 const CONDITIONS: Partial<Record<FieldName, (draft: Draft) => boolean>> = {
   module: ({ kind }) => kind !== "table" && kind !== "rekey",
   fromValue: ({ from }) => from === "offset" || from === "time",
+  outputSchema: ({ outputSubject, pinned }) => outputSubject === pinned?.subject,
   extraOutputs: ({ module }) => module !== undefined,
   lateTopic: ({ kind }) => kind !== "transform" && kind !== "rekey",
   windowType: ({ kind }) => kind === "aggregate",

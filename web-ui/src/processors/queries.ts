@@ -2,6 +2,7 @@
 import { queryOptions, useQuery } from "@tanstack/react-query";
 import { responseBody, api, serverUrl, assertExact, type Schemas } from "../api/client";
 import { problemOfResponse } from "../api/problem";
+import { fetchSearchStep } from "../api/search";
 import { send } from "../api/session";
 import { elements, members } from "../json/text";
 import { type Millis, parseMillis } from "../time";
@@ -99,13 +100,13 @@ export function redrive(name: string, count: number, skipsRightSide: boolean): P
 }
 
 /** The JSON fields of a topic's latest records. Reading them as text bypasses a serde, as a processor does. */
-export function topicFieldsQuery(topic: string) {
+export function topicFieldsQuery(topic: string, inputFormat: Schemas["ProcessorInputFormat"]) {
   return queryOptions({
-    queryKey: ["topic-fields", topic],
+    queryKey: ["topic-fields", topic, inputFormat],
     queryFn: async ({ signal }) => {
-      const params = { path: { topic }, query: { limit: SAMPLE_RECORDS, value_format: "text" } } as const;
-      const { records } = await responseBody(api.GET("/api/v1/topics/{topic}/search", { params, signal }));
-      return sampleFields(records.flatMap(({ value }) => (typeof value === "string" ? value : [])));
+      const format = inputFormat === "schema" ? "schema" : "text";
+      const { rows } = await fetchSearchStep({ topic, order: "newest", limit: SAMPLE_RECORDS, format }, signal);
+      return sampleFields(rows.map(({ value }) => value.text));
     },
   });
 }

@@ -50,15 +50,25 @@ it.each<[Processor["kind"], Partial<Spec>]>([
   ["rekey", { rekey: { field: " id" } }],
   ["rekey", { rekey: { field: "" } }],
 ])("saving an unchanged %s changes nothing: %j", (kind, part) => {
-  const spec = { input: "in", output: "out", from: "offset:5", time: "record", max_future_ms: 5, allow: ["late", "loop"], guarantee: "at_least_once", config: {}, ...part };
+  const spec = { input: "in", output: "out", from: "offset:5", time: "record", max_future_ms: 5, allow: ["late", "loop"], guarantee: "at_least_once", input_format: "schema", config: {}, ...part };
   const filled = draftOf(spec.module ? module : undefined, { ...spec, name: "p", kind } as Processor);
-  expect(specOf(filled)).toEqual({ spec, errors: new Map() });
+  expect(specOf(filled)).toEqual({ spec: { ...spec, output_subject: null }, errors: new Map() });
+});
+
+it.each<[Partial<Draft>, Spec["output_subject"]]>([
+  [{}, undefined],
+  [{ outputSchema: "latest" }, "out-value"],
+  [{ outputSubject: "other" }, "other"],
+  [{ outputSubject: "" }, null],
+])("editing a processor with an output subject by %j sends the subject %s", (part, sent) => {
+  const deployed = { ...specOf(draft).spec, name: "p", kind: "aggregate", output_subject: "out-value", output_schema_id: 7 } as Processor;
+  expect(specOf({ ...draftOf(module, deployed), ...part }).spec.output_subject).toBe(sent);
 });
 
 it("fields of another kind are not sent", () => {
   const filled = { ...draft, extraOutputs: "a", lateTopic: "late", grace: "nonsense", rekeyField: "id" };
   const { spec, errors } = specOf(changed(filled, { kind: "rekey" }, [module]));
-  const common = { input: "in", output: "out", from: "earliest", time: "record", max_future_ms: 60_000, allow: [], config: {} };
+  const common = { input: "in", output: "out", from: "earliest", time: "record", max_future_ms: 60_000, allow: [], config: {}, input_format: "bytes", output_subject: null };
   expect([spec, errors.size]).toEqual([{ ...common, guarantee: "exactly_once", rekey: { field: "id" } }, 0]);
 });
 

@@ -21,7 +21,10 @@ const FIELD_NAMES: Record<Exclude<FieldName, "grace" | "history">, string> = {
   input: "input",
   from: "from",
   fromValue: "from",
+  inputFormat: "input_format",
   output: "output",
+  outputSubject: "output_subject",
+  outputSchema: "output_schema_id",
   extraOutputs: "extra_outputs",
   lateTopic: "late_topic",
   windowType: "window.type",
@@ -62,11 +65,15 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
   if (module === undefined && (kind === "transform" || kind === "aggregate")) read.fail("module", "Upload a module of this kind first");
   const grace = applies(draft, "grace") ? (read.optionalDuration("grace") ?? 0) : undefined;
   const hasNoLimit = draft.maxFuture.trim().toLowerCase() === "none";
+  const keepsSchema = applies(draft, "outputSchema") && draft.outputSchema === "pinned";
   const spec: Spec = {
     module: module?.sha256,
     input: read.text("input", "Enter an input topic") ?? "",
     from: startOf(draft),
+    input_format: draft.inputFormat,
     output: read.text("output", "Enter an output topic") ?? "",
+    // Naming the subject again would select its latest schema.
+    output_subject: keepsSchema ? undefined : (read.text("outputSubject") ?? null),
     extra_outputs: read.text("extraOutputs")?.match(/[^\s,]+/g) ?? undefined,
     late_topic: read.text("lateTopic"),
     ...operationOf(draft, read, grace),

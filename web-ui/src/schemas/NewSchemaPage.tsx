@@ -1,7 +1,7 @@
 // The editor for a new subject or a new version. The server checks the schema after each pause in typing.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
-import { type FormEvent, useState } from "react";
+import { type FormEvent, useRef, useState } from "react";
 import { ofSubject } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { isMissing } from "../api/problem";
@@ -10,6 +10,9 @@ import { Field } from "../parts/Field";
 import { PageHead } from "../parts/Head";
 import { NAMES_WITHOUT_URL } from "../parts/Links";
 import { ProblemNotice, QueryState } from "../parts/Notice";
+import { CodeArea } from "../pipelines/CodeArea";
+import { offsetOf, type Position } from "../pipelines/editing";
+import { fieldFinder } from "./declarations";
 import { FORMATS, readableText } from "./describe";
 import { parseReferences, referencesText } from "./references";
 import { type NewSchema, register, type Version, versionQuery } from "./requests";
@@ -58,6 +61,14 @@ function Editor({ name, latest }: { name?: string; latest?: Version }) {
   const isComplete = !NAMES_WITHOUT_URL.has(subject) && draft.text.trim() !== "" && references !== null;
   const schema: NewSchema = { schema: draft.text, schemaType: draft.format, references };
   const verdict = useVerdict(isComplete ? { subject, schema } : null);
+  const area = useRef<HTMLTextAreaElement>(null);
+  const positionOf = fieldFinder(verdict.isCurrent ? draft.text : "", draft.format);
+  const marks = verdict.check?.reasons.flatMap(({ path }) => positionOf(path) ?? []) ?? [];
+  const show = ({ line, column }: Position) => {
+    const at = offsetOf(draft.text, line, column);
+    area.current?.setSelectionRange(at, at);
+    area.current?.focus();
+  };
   const registering = useMutation({
     mutationFn: async () => ({ subject, version: (await register(subject, schema)).version }),
     onSuccess: (written) => {
@@ -88,11 +99,7 @@ function Editor({ name, latest }: { name?: string; latest?: Version }) {
           <Choice<string> label="Format" value={draft.format} options={FORMATS} onChange={(format) => edit({ format })} />
         </div>
         <SchemaFile onRead={edit} />
-        <Field label="Schema">
-          {(control) => (
-            <textarea {...control} rows={18} autoCapitalize="off" spellCheck={false} value={draft.text} onChange={({ target }) => edit({ text: target.value })} />
-          )}
-        </Field>
+        <CodeArea ref={area} label="Schema" text={draft.text} errors={marks} onChange={(text) => edit({ text })} />
         <Field
           label="References"
           hint="Other subjects that the schema uses. One per line, for example shop.Address = address:2"
@@ -103,8 +110,8 @@ function Editor({ name, latest }: { name?: string; latest?: Version }) {
           )}
         </Field>
       </div>
-      <div className="stack">
-        <Verdict {...verdict} />
+      <div className="stack verdict">
+        <Verdict {...verdict} positionOf={positionOf} onShow={show} />
         {registering.isError && <ProblemNotice error={registering.error} title="Could not register the schema" />}
         <div className="controls">
           <Needs right="Write" on={ofSubject(verdict.subject)}>

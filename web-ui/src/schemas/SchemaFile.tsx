@@ -13,7 +13,8 @@ export function SchemaFile({ onRead }: { onRead: (read: { text: string; format?:
   const reading = useMutation({
     mutationFn: async (file: File) => {
       if (file.size > FILE_BYTES_MAX) throw new Error("A schema can have at most 1 MiB.");
-      const text = await file.text();
+      // A text area has only line feeds.
+      const text = (await file.text()).replaceAll(/\r\n?/g, "\n");
       const format = FORMAT_BY_EXTENSION.get(file.name.split(".").at(-1) ?? "") ?? (text.includes('"$schema"') ? "JSON" : undefined);
       onRead(format === undefined ? { text } : { text, format });
     },

@@ -6,6 +6,7 @@ import { Marked } from "../parts/Mark";
 import { Note } from "../parts/Notice";
 import { useSettled } from "../parts/settled";
 import { withCode } from "../parts/Todo";
+import type { Position } from "../pipelines/editing";
 import { checkSchema, type NewSchema } from "./requests";
 
 interface Candidate {
@@ -37,7 +38,13 @@ function isInvalid(error: unknown): boolean {
   return error instanceof ProblemError && error.problem.status === 422;
 }
 
-export function Verdict({ check, error, isCurrent }: ReturnType<typeof useVerdict>) {
+interface FieldLinks {
+  positionOf: (path: string) => Position | undefined;
+  onShow: (position: Position) => void;
+}
+
+export function Verdict({ check, error, isCurrent, positionOf, onShow }: ReturnType<typeof useVerdict> & FieldLinks) {
+  const links = { positionOf, onShow };
   return (
     <div className="stack" data-check={isCurrent ? "current" : "stale"}>
       {check === undefined && error === undefined && <Note>Enter a subject and a schema. The schema is checked while you type.</Note>}
@@ -50,15 +57,23 @@ export function Verdict({ check, error, isCurrent }: ReturnType<typeof useVerdic
       {check?.compatible === true && (
         <Note>{check.version === null ? `The schema is valid, and the level ${check.level} allows it.` : `Version ${check.version} already has this schema.`}</Note>
       )}
-      {check?.compatible === false && <Differences tone="bad" title={`The level ${check.level} does not allow this schema`} differences={check.reasons} />}
+      {check?.compatible === false && (
+        <Differences tone="bad" title={`The level ${check.level} does not allow this schema`} differences={check.reasons} {...links} />
+      )}
       {check !== undefined && check.warnings.length > 0 && (
-        <Differences tone="warn" title="These changes are allowed, but can damage data" differences={check.warnings} />
+        <Differences tone="warn" title="These changes are allowed, but can damage data" differences={check.warnings} {...links} />
       )}
     </div>
   );
 }
 
-function Differences({ tone, title, differences }: { tone: "bad" | "warn"; title: string; differences: Schemas["SchemaDifference"][] }) {
+interface DifferencesProps extends FieldLinks {
+  tone: "bad" | "warn";
+  title: string;
+  differences: Schemas["SchemaDifference"][];
+}
+
+function Differences({ tone, title, differences, positionOf, onShow }: DifferencesProps) {
   return (
     <Note tone={tone}>
       <Marked tone={tone}>
@@ -69,12 +84,21 @@ function Differences({ tone, title, differences }: { tone: "bad" | "warn"; title
           // Several versions can give the same reason.
           // oxlint-disable-next-line react/no-array-index-key
           <li key={index} data-path={path}>
-            <b>{path === "" ? "The whole schema" : <code>{path}</code>}</b>
+            <b>{path === "" ? "The whole schema" : <code>{path}</code>}</b> <LineButton position={positionOf(path)} onShow={onShow} />
             <p>{withCode(reason)}</p>
             {fix !== null && <p>Fix: {withCode(fix)}</p>}
           </li>
         ))}
       </ul>
     </Note>
+  );
+}
+
+function LineButton({ position, onShow }: { position: Position | undefined; onShow: FieldLinks["onShow"] }) {
+  if (position === undefined) return null;
+  return (
+    <button type="button" className="result-key" title="Go to this field" onClick={() => onShow(position)}>
+      line {position.line}
+    </button>
   );
 }

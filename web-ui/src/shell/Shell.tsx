@@ -11,7 +11,7 @@ import { Dialog } from "../parts/Dialog";
 import { Icon } from "../parts/Icon";
 import { changeSettings, type Theme, useSettings } from "../parts/settings";
 import { useZone } from "../parts/zone";
-import { useHasRegistry } from "../schemas/queries";
+import { useRegistry } from "../schemas/queries";
 import type { Zone } from "../time";
 import { KEYS, useKeyboard } from "./keyboard";
 import { LoginGate, useLogin } from "./LoginGate";
@@ -66,7 +66,7 @@ function Navigation() {
   const describes = useRight("Describe", CLUSTER);
   const { attention, faults = [] } = useQuery({ ...overviewQuery, enabled: describes }).data ?? {};
   const counts: Partial<Record<string, number>> = { ...attention, ...attentionOf(faults, useProcessorsFor(faults)) };
-  const isShown: Partial<Record<string, boolean>> = { overview: describes, brokers: describes, schemas: useHasRegistry() };
+  const isShown: Partial<Record<string, boolean>> = { overview: describes, brokers: describes, schemas: useRegistry().isServed };
   return (
     <nav className="nav" aria-label="Pages">
       {PAGES.filter(({ area }) => isShown[area] ?? true).map(({ area, name, to }) => {

@@ -7,7 +7,7 @@ test("keyboard_shortcuts_navigate", async (browser) => {
   const topic = await api.topic();
   const page = await browser.page("");
   await page.locator("tr[data-broker]").waitFor();
-  for (const [keys, name] of Object.entries({ gg: "Groups", gl: "Pipelines", gp: "Processors", gx: "Transactions", gb: "Brokers", go: "Overview", gt: "Topics" })) {
+  for (const [keys, name] of Object.entries({ gs: "Schemas", gg: "Groups", gl: "Pipelines", gp: "Processors", gx: "Transactions", gb: "Brokers", go: "Overview", gt: "Topics" })) {
     await page.keyboard.type(keys);
     await page.waitForFunction((title) => document.title === title, `${name} · Millstream`);
   }

@@ -1,1 +1,0 @@
-import{O as e,m as t}from"./libraries-D-TrkPtw.js";import{ct as n}from"./shared-DQKsvhd-.js";var r=e();function i({subject:e,version:i,className:a=`wrap`}){let o=i===void 0?e:`${e}, version ${i}`;return n.has(e)?o:(0,r.jsx)(t,{to:`/schemas/$subject`,params:{subject:e},search:{version:i},className:a,children:o})}export{i as t};
