@@ -58,6 +58,8 @@ def main() -> None:
         findings += [f"{workspace}: {finding}" for finding in duplicates]
     if findings:
         sys.exit("\n".join([*findings, f"change the dependencies or {POLICY.relative_to(libraries.ROOT)}"]))
+    # The packages need a license text for each library.
+    notices.render("", libraries.server_crates("millstream"))
     notices.web_ui()
     print(f"{len(used)} libraries: all licenses are allowed, no unexpected duplicates")
 

@@ -15,8 +15,15 @@ WEB_UI_NOTICES = ROOT / "packaging/web-ui-licenses.txt"
 UNPUBLISHED_LICENSES = ROOT / "packaging/licenses"
 LICENSE_FILE = re.compile(r"(un|mit-|apache-)?licen[sc]e|copying|copyright|notice", re.IGNORECASE)
 SOURCE_SUFFIXES = (".rs", ".c", ".h", ".js", ".mjs", ".ts")
-# Wasmtime publishes some of its crates without the license file of their common repository.
-WASMTIME_PREFIXES = ("cranelift-", "pulley-", "wasmtime-")
+# Crates that are published without a license file, by the start of their name, and a crate that has the same one.
+SAME_LICENSE = {
+    "asn1-rs-": "asn1-rs",
+    "cranelift-": "wasmtime",
+    "jsonschema-": "jsonschema",
+    "pulley-": "wasmtime",
+    "uuid-simd": "vsimd",
+    "wasmtime-": "wasmtime",
+}
 # The rest of Vite's license file covers code that runs only at build time.
 VITE_APPENDIX = "# Licenses of bundled dependencies"
 RULE = "=" * 80
@@ -37,9 +44,11 @@ def render(title: str, libraries: list[Library]) -> str:
     directories = {library.name: library.directory for library in libraries}
     covered: defaultdict[str, list[Library]] = defaultdict(list)
     for library in sorted(set(libraries)):
-        texts = license_texts(library.directory) or license_texts(UNPUBLISHED_LICENSES / library.name)
-        if not texts and library.name.startswith(WASMTIME_PREFIXES):
-            texts = license_texts(directories["wasmtime"])
+        same = next((name for start, name in SAME_LICENSE.items() if library.name.startswith(start)), library.name)
+        folders = [library.directory, UNPUBLISHED_LICENSES / same, directories.get(same, library.directory)]
+        texts = next(filter(None, map(license_texts, folders)), [])
+        if not texts and library.license == "MIT/Apache-2.0":
+            texts = [(ROOT / "LICENSE").read_text("utf-8").strip("\n")]
         if not texts and library.license == "0BSD":
             texts = ["The BSD Zero Clause License does not require a notice."]
         if not texts:
