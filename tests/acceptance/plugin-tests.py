@@ -45,6 +45,11 @@ def main():
         report.case(cases.stem, [ended.stdout + ended.stderr] if ended.returncode else [], ended.stdout.count("ok "))
     with tempfile.TemporaryDirectory() as directory:
         file = pathlib.Path(directory) / "test.yaml"
+        schema = pathlib.Path(directory) / "count.avsc"
+        schema.write_text('{"type": "long"}')
+        file.write_text("""tests: [{name: it, steps: [{send: [{value: id 1}], expect: [{value: '1 n 1 AVRO "long"'}]}]}]""")
+        ended = wasm("test", PLUGINS / "schema-tour.wasm", file, "--schema", f"n={schema}")
+        report.case("schema files", [ended.stdout + ended.stderr] if ended.returncode else [], 1)
         for name, text, parts in FAILING:
             file.write_text(text)
             ended = wasm("test", PLUGINS / f"{name}.wasm", file)

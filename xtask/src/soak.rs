@@ -11,6 +11,7 @@ use crate::{ci, root};
 
 /// Each name, its command and the arguments to use if none are given.
 const COMMANDS: &[(&str, &[&str], &[&str])] = &[
+    ("browser", &["tests/run", "browser"], &[]),
     (
         "chaos",
         &["tests/chaos/run"],

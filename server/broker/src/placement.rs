@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use metadata::Image;
-use model::{BrokerId, PartitionIndex};
+use model::{BrokerId, PartitionIndex, TopicName};
 use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 
 use crate::node::Broker;
@@ -67,6 +67,23 @@ impl Layout for Snapshot {
             max_message_bytes: settings.max_message_bytes,
             segment_bytes: settings.segment_bytes,
         }
+    }
+
+    fn topics_with_schema_validation(&self) -> Vec<TopicName> {
+        let validates = |name: &&TopicName| {
+            self.broker
+                .topic_settings(&self.image, name.as_str())
+                .schema_validation
+                .iter()
+                .any(Option::is_some)
+        };
+        self.image
+            .topics
+            .iter()
+            .map(|it| &it.name)
+            .filter(validates)
+            .cloned()
+            .collect()
     }
 
     fn check_releases(&self) -> Result<(), String> {

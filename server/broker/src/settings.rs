@@ -59,6 +59,7 @@ pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter
         timestamp_before_max_ms: topic.timestamp_before_max.map_or(i64::MAX, millis),
         timestamp_after_max_ms: topic.timestamp_after_max.map_or(i64::MAX, millis),
         compression: compression(topic.compression),
+        notes_prefixes: topic.schema_validation != [None; 2],
         validate_records: topic.validation == ProduceValidation::Records,
         decompression_limit: DecompressionLimit::bytes(topic.max_decompressed_message_bytes as usize),
         producer_id_expiration_ms: millis(broker.log.producer_id_expiration),

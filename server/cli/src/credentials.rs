@@ -4,12 +4,12 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use client::Connector;
-use config::security::{ClientSecurity, Login};
-use config::{ServerProperties, decode_text};
+use config::security::{ClientSecurity, Login, RegistryAccess};
+use config::{ConfigError, ServerProperties, decode_text};
 use hyper::Uri;
 use tls::Tls;
 
@@ -22,6 +22,8 @@ pub struct Credentials {
     /// Set if `security.protocol` has TLS.
     tls: Option<Arc<Tls>>,
     ignores_token: bool,
+    /// Only a worker uses it, so other commands take a file in which it is invalid.
+    registry: Option<Result<RegistryAccess, ConfigError>>,
 }
 
 impl Credentials {
@@ -53,6 +55,7 @@ impl Credentials {
                 security,
                 tls,
                 ignores_token: false,
+                registry: RegistryAccess::read(properties.values()).transpose(),
             },
             servers.collect(),
         ))
@@ -72,6 +75,24 @@ impl Credentials {
     #[must_use]
     pub fn to_brokers(&self) -> Connector {
         Connector::new(self.tls.clone(), self.security.login.clone())
+    }
+
+    /// # Errors
+    /// If the file's `schema.registry.*` keys cannot be used.
+    pub fn to_registry(&self) -> anyhow::Result<Option<registry::Remote>> {
+        let Some(RegistryAccess { urls, tls, user_info }) = self.registry.clone().transpose()? else {
+            return Ok(None);
+        };
+        let tls = urls
+            .iter()
+            .any(|it| it.starts_with("https:"))
+            .then(|| Tls::load(&tls))
+            .transpose();
+        Ok(Some(registry::Remote {
+            urls,
+            connector: Connector::new(tls.context("cannot use schema.registry.ssl.*")?.map(Arc::new), None),
+            authorization: user_info.map(|it| model::Secret::new(format!("Basic {}", STANDARD.encode(it.expose())))),
+        }))
     }
 
     /// The connector and the `Authorization` header for a URL. `MILLSTREAM_TOKEN` comes before a password.

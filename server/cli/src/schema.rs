@@ -2,7 +2,7 @@
 
 mod copy;
 mod difference;
-mod file;
+pub(crate) mod file;
 pub mod remote;
 
 use clap::{Args, Subcommand};
@@ -51,6 +51,7 @@ enum Verb {
         output: OutputArgs,
     },
     /// Print a schema.
+    #[command(disable_version_flag = true)]
     Show {
         #[arg(required_unless_present = "id")]
         subject: Option<String>,
@@ -91,6 +92,7 @@ enum Verb {
         output: OutputArgs,
     },
     /// Delete a subject or one version. Records with its schemas can still be decoded.
+    #[command(disable_version_flag = true)]
     Delete {
         subject: String,
         /// Delete only this version.

@@ -1,4 +1,4 @@
-//! An HTTP connection, for the command line, for other nodes and for identity providers.
+//! An HTTP connection, for the command line, for other nodes, for identity providers and for schema registries.
 
 use std::fmt::Write as _;
 use std::io;
@@ -16,7 +16,8 @@ use hyper_util::rt::TokioIo;
 use network::Connector;
 use tokio::net::ToSocketAddrs;
 
-const DOCUMENT_BYTES_MAX: usize = 1 << 20;
+/// A schema of 1 MiB grows when it is quoted.
+const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Encodes all but the unreserved characters of RFC 3986.
@@ -33,7 +34,8 @@ pub fn percent_encoded(segment: &str) -> String {
     encoded
 }
 
-/// Sends a request with an absolute URL to an identity provider, on a connection of its own. `secure` is for an `https` URL.
+/// Sends a request with an absolute URL to an identity provider or a schema registry, on a connection of its own.
+/// `secure` is for an `https` URL.
 ///
 /// # Errors
 /// If the response is not complete in time, or too large.
@@ -60,7 +62,7 @@ pub async fn fetch_document(secure: &Connector, request: Request<Bytes>) -> io::
         Ok(Response::from_parts(head, body.map_err(io::Error::other)?.to_bytes()))
     };
     let exchanged = tokio::time::timeout(FETCH_WAIT_MAX, exchange).await;
-    exchanged.unwrap_or_else(|_| Err(io::Error::other("the provider does not answer")))
+    exchanged.unwrap_or_else(|_| Err(io::Error::other("the server does not answer")))
 }
 
 /// Dropping it closes the connection, once a response that has begun is read.

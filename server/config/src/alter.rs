@@ -174,7 +174,7 @@ pub fn replace(
 pub fn check_topic(overrides: &Configs, broker: &BrokerConfigs) -> Result<(), AlterError> {
     if let Some(name) = overrides
         .keys()
-        .find(|name| lookup(Scope::Topic, name).is_none_or(KeyDefinition::is_own))
+        .find(|name| lookup(Scope::Topic, name).is_none_or(KeyDefinition::is_local))
     {
         return Err(names::unknown(Scope::Topic, name).into());
     }
@@ -266,7 +266,7 @@ fn check_names(target: Target, changes: &[Change<'_>]) -> Result<(), AlterError>
         .filter(|name| match scope {
             Scope::Broker => names::broker_key(name).is_none() && names::hint(scope, name).is_some(),
             Scope::ClientMetrics => false,
-            Scope::Topic | Scope::Group => lookup(scope, name).is_none_or(KeyDefinition::is_own),
+            Scope::Topic | Scope::Group => lookup(scope, name).is_none_or(KeyDefinition::is_local),
         })
         .collect();
     unknown.sort_unstable();

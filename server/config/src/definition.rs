@@ -213,10 +213,10 @@ impl KeyDefinition {
         self
     }
 
-    /// Whether the key is specific to Millstream. Such keys are never stored in the cluster metadata.
+    /// Whether the key is Millstream's and belongs to a node. Such keys are never stored in the cluster metadata.
     #[must_use]
-    pub fn is_own(&self) -> bool {
-        self.name.starts_with("millstream.")
+    pub fn is_local(&self) -> bool {
+        self.name.starts_with("millstream.") && !self.name.ends_with(".schema.validation")
     }
 
     /// Whether the value must be hidden.

@@ -6,6 +6,7 @@ mod client;
 mod first_users;
 mod jaas;
 mod lookup;
+mod registry;
 mod sasl;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,7 @@ use model::Secret;
 
 pub use client::ClientSecurity;
 pub use first_users::FirstUser;
+pub use registry::RegistryAccess;
 pub use sasl::{Login, Mechanism, OAuthSettings, SaslSettings, ServedMechanism, is_safe_url};
 pub use tls::{ClientAuth, Source, Store, TlsSettings};
 

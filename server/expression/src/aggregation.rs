@@ -25,7 +25,7 @@ use crate::compile::{Place, Scope, compile};
 use crate::encode::{Style, json_of, write_string};
 use crate::error::{Cause, CompileError, Error};
 use crate::evaluate::evaluate;
-use crate::node::Node;
+use crate::node::{Node, ValuePath};
 use crate::number::{Arithmetic, Number};
 use crate::record::{Payload, Record};
 use crate::value::Value;
@@ -70,6 +70,11 @@ impl Aggregation {
     #[must_use]
     pub fn calls(&self) -> Vec<String> {
         self.calls.iter().map(|call| call.text.clone()).collect()
+    }
+
+    pub fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
+        let arguments = self.calls.iter().filter_map(|call| call.argument.as_ref());
+        arguments.for_each(|it| it.add_value_paths(paths));
     }
 
     /// Whether it breaks ties of event time by the offset.

@@ -12,7 +12,7 @@ use crate::compile::{Place, Scope, compile};
 use crate::encode::{Edit, Style, Writer, check_size, json_of, plain_text};
 use crate::error::{CompileError, Error};
 use crate::evaluate::evaluate;
-use crate::node::Node;
+use crate::node::{Node, ValuePath};
 use crate::record::{Payload, Record};
 use crate::time;
 use crate::value::Value;
@@ -35,6 +35,10 @@ impl Expression {
     #[must_use]
     pub fn reads_value(&self) -> bool {
         self.root.reads_value()
+    }
+
+    pub fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
+        self.root.add_value_paths(paths);
     }
 
     pub fn evaluate<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Computed<'a>, Error> {

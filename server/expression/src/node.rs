@@ -8,6 +8,9 @@ use crate::number::Arithmetic;
 use crate::record::Variable;
 use crate::value::Value;
 
+/// The fields of `value.a.b`, each with whether it is an error if it is missing.
+pub type ValuePath = Vec<(String, bool)>;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub operation: Operation,
@@ -99,6 +102,26 @@ impl Node {
             _ => self.operands.iter().try_for_each(|it| it.add_value_fields(fields))?,
         }
         Some(())
+    }
+
+    /// Adds each chain of fields that starts at `value`.
+    pub(crate) fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
+        match self.value_path() {
+            Some(path) => paths.push(path),
+            None => self.operands.iter().for_each(|it| it.add_value_paths(paths)),
+        }
+    }
+
+    fn value_path(&self) -> Option<ValuePath> {
+        match &self.operation {
+            Operation::Variable(Variable::Value) => Some(Vec::new()),
+            Operation::Field(name, access) => {
+                let mut path = self.operands.first()?.value_path()?;
+                path.push((name.clone(), *access == Access::Required));
+                Some(path)
+            }
+            _ => None,
+        }
     }
 
     pub(crate) fn new(operation: Operation, operands: Vec<Node>, text: String) -> Self {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model::TopicName;
 use model::record_batch::Record;
-use registry::Registry;
-use schemas::store::{Code, Deleted, Source, Store, Version};
+use registry::{Registry, Wanted};
+use schemas::store::{Code, Deleted, Source, Store, Version, Which};
 use schemas::{Framed, Part, Schema, SchemaKey, Style};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -69,8 +69,13 @@ impl Decoders {
                 .all(|key| user.find_settled(store, *key, &subject).is_some())
         };
         if !keys.is_empty() && !registry.known().is_some_and(|it| is_settled(&it)) {
-            match registry.catch_up().await {
-                // A worker can still show the bytes.
+            let named = keys
+                .iter()
+                .take(SCHEMAS_MAX)
+                .map(|key| Wanted::Schema(*key, subject.clone()));
+            let wanted = Vec::from_iter(named.chain([Wanted::Version(subject.clone(), Which::Latest)]));
+            match registry.load(&wanted).await.map(drop) {
+                // A worker without a registry can still show the bytes.
                 Err(error) if error.code == Code::NotPermitted => {
                     let by_key = keys.into_iter().map(|key| (key, Err(error.to_string())));
                     return Ok(Decoders {

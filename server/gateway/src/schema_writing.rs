@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use client::CallContext;
 use model::TopicName;
+use registry::Wanted;
 use schemas::store::{Candidate, Code, Deleted, Store, Version, Which};
 use schemas::{Format, Part, Schema, SchemaKey, Style};
 use security::Operation::{Describe, Write};
@@ -144,7 +145,13 @@ impl<'a> Encoder<'a> {
         let version = match (known.filter(|it| has_names(it, &choice.named)), &choice.text) {
             (Some(version), _) => version,
             (None, Some(text)) if choice.named.id.is_none() => self.register(usual, text, choice).await?,
-            (None, _) => self.find(&*registry.current().await?, &usual, choice)?.clone(),
+            (None, _) => {
+                let wanted = match choice.named.id {
+                    Some(id) => Wanted::Schema(SchemaKey::Id(id), usual.clone()),
+                    None => Wanted::Version(usual.clone(), choice.named.version.map_or(Which::Latest, Which::Number)),
+                };
+                self.find(&*registry.load(&[wanted]).await?, &usual, choice)?.clone()
+            }
         };
         let wanted = choice.format.filter(|it| *it != version.content.format);
         if let Some(wanted) = wanted {
@@ -203,7 +210,9 @@ impl<'a> Encoder<'a> {
             Some(prefix) => {
                 let text = text.clone();
                 let name = registry
-                    .examine(move |_| Ok(Schema::parse(schema_type, &text, &[])?.record_name(None)))
+                    .examine_subject(usual, move |_, _| {
+                        Ok(Schema::parse(schema_type, &text, &[])?.record_name(None))
+                    })
                     .await?;
                 format!(
                     "{prefix}{}",
@@ -212,16 +221,14 @@ impl<'a> Encoder<'a> {
             }
             None => usual,
         };
-        let subject = registry.current().await?.alias(&subject).unwrap_or(subject);
+        let subject = registry.load(&[]).await?.alias(&subject).unwrap_or(subject);
         self.user.check(Write, &subject)?;
         let candidate = Candidate {
             schema: Some(text.to_string()),
             schema_type,
             ..Candidate::default()
         };
-        Ok(registry
-            .change(move |store| store.register(&subject, &candidate))
-            .await?)
+        Ok(registry.register(subject, candidate).await?)
     }
 }
 

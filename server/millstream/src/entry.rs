@@ -49,8 +49,8 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
         .context("starting the runtime")?;
     let result = runtime.block_on(async {
         let command = match verb {
-            Verb::Topic(TopicVerb::Produce(args)) => return produce::run(&cluster, args).await,
-            Verb::Topic(TopicVerb::Consume(args)) => return consume::run(&cluster, args).await,
+            Verb::Topic(TopicVerb::Produce(args)) => return produce::run(cluster, args).await,
+            Verb::Topic(TopicVerb::Consume(args)) => return consume::run(cluster, args).await,
             Verb::Cluster(ClusterVerb::Recover(args)) => return commands::recover::run(args).await,
             Verb::Completions { shell } => return cli::completions::run(shell, Cli::command()),
             Verb::Man => return output::print_line(&cli::man::page(Cli::command())),

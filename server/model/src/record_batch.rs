@@ -25,6 +25,7 @@ mod chunks;
 mod compression;
 mod header;
 mod lz4_frame;
+mod prefix;
 mod reader;
 mod short_record;
 mod varint;
@@ -36,8 +37,9 @@ pub use header::{
     Attributes, BASE_OFFSET_AT, Batch, BatchHeader, BatchMut, Batches, CHECKSUMMED_FROM, HEADER_BYTES,
     LENGTH_PREFIX_BYTES, MAGIC, TimestampType,
 };
+pub use prefix::Prefixes;
 pub use reader::{ControlType, HeaderView, Headers, Record, RecordHeader, RecordReader, RecordView, Records, records};
-pub use walk::{RECORDS_LISTED_MAX, Walk, keyless_records, records_with_timestamp, walk};
+pub use walk::{RECORDS_LISTED_MAX, Walk, keyless_records, records_with_timestamp, walk, walk_noting_prefixes};
 
 /// An invalid record batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -17,6 +17,7 @@ use model::TopicName;
 use plugin::deployment::{CLOCK_SKEW_MS, From as Start, StateSettings};
 use plugin::operation::{Operation, WindowSpec};
 use plugin::pipeline::REPARTITION_SUFFIX;
+use plugin::schemas::{InputFormat, OutputSchema};
 use plugin::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Template, Writer};
 use plugin::{Deployment, Digest, ModuleInfo, ProcessorName};
 
@@ -74,6 +75,7 @@ pub fn compile(pipeline: &Pipeline, module: &dyn Fn(&str) -> Option<ModuleInfo>)
     for (index, step) in (0_u16..).zip(&pipeline.steps) {
         compiler.add(index, step);
     }
+    compiler.open.deployment.output_schema = pipeline.output_subject.clone().map(OutputSchema::latest_of);
     let mut stages = compiler.stages;
     stages.push(compiler.open.finish());
     let outputs = pipeline.outputs().map(|topic| topic.value.clone());
@@ -272,6 +274,8 @@ impl Draft {
                 output: pipeline.to().clone(),
                 extra_outputs: Vec::new(),
                 late_topic: None,
+                input_format: InputFormat::default(),
+                output_schema: None,
                 operation: Operation::default(),
                 state: StateSettings::default(),
                 guarantee: pipeline.guarantee,

@@ -6,6 +6,7 @@
 pub(crate) mod chain;
 mod document;
 mod expressions;
+pub mod fields;
 mod operation;
 pub(crate) mod quoting;
 mod reader;
@@ -38,7 +39,7 @@ pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");
 pub const FILE_BYTES_MAX: usize = 256 << 10;
 /// The most pipelines in a file.
 pub const PIPELINES_MAX: usize = 100;
-/// The most topics that a file declares.
+/// The most topics that a file declares, and the most schemas.
 pub const TOPICS_MAX: usize = 1000;
 /// The most steps in a pipeline.
 pub const STEPS_MAX: usize = 100;
@@ -54,6 +55,8 @@ pub const ERRORS_MAX: usize = 50;
 #[derive(Clone, Debug)]
 pub struct File {
     pub topics: Vec<TopicSpec>,
+    /// Each subject, and the path of its schema relative to the file.
+    pub schemas: Vec<(String, String)>,
     pub pipelines: Vec<Pipeline>,
 }
 
@@ -75,6 +78,7 @@ pub struct Pipeline {
     pub text: String,
     pub(crate) from: Located<TopicName>,
     pub(crate) to: Located<TopicName>,
+    pub(crate) output_subject: Option<String>,
     pub(crate) start: Start,
     pub(crate) time: Option<String>,
     pub(crate) guarantee: Guarantee,

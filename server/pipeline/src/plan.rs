@@ -260,12 +260,18 @@ impl Findings {
     }
 }
 
-fn settings(outline: &Outline<'_>) -> [(&'static str, String); 6] {
+fn settings(outline: &Outline<'_>) -> [(&'static str, String); 7] {
     let (first, last) = (outline.first, outline.last);
     let late_topic = last.late_topic.as_ref().map_or("none", |topic| topic.as_str());
     let allowed = Vec::from_iter(last.allow.iter().map(|it| it.name()));
     [
         ("`to`", last.output.to_string()),
+        (
+            "`output_subject`",
+            last.output_schema
+                .as_ref()
+                .map_or_else(|| "none".to_owned(), |it| format!("schema {} of {}", it.id, it.subject)),
+        ),
         ("`guarantee`", summary::of_guarantee(last.guarantee)),
         ("`late_topic`", late_topic.to_owned()),
         ("`idle_after`", interval(last.operation.idle_after_ms)),

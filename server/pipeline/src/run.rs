@@ -18,7 +18,8 @@ use std::sync::Arc;
 
 use expression::{Header, Payload, Record, Scope};
 use model::{Timestamp, TopicName};
-use plugin::stage::{LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
+use plugin::schemas::Decoder;
+use plugin::stage::{Action, LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
 use plugin::{Deployment, Digest, Row, Transform};
 use streams::Plugin;
 use streams::emit::{WINDOW_END, WINDOW_START};
@@ -49,33 +50,40 @@ pub trait Resources {
     fn clock(&self) -> Option<fn() -> Timestamp> {
         None
     }
+
+    /// For the values of a topic that name a schema. Without one, the steps get their bytes.
+    fn decoder(&self, _topic: &TopicName) -> Option<Arc<dyn Decoder>> {
+        None
+    }
 }
 
 /// The steps without state of one task.
 ///
 /// # Errors
 /// If an expression does not compile, or a module or a table is not available.
-pub fn steps(stage: &Stage, resources: &mut dyn Resources) -> Result<StageSteps, String> {
+pub fn steps(stage: &Stage, input: &TopicName, resources: &mut dyn Resources) -> Result<StageSteps, String> {
     let time = match &stage.source {
         Source::Topic { time } => time.as_deref(),
         Source::Repartition { .. } => None,
     };
-    let mut chain = |time: Option<&str>, steps: &[Step]| -> Result<Option<Box<dyn Steps>>, String> {
-        if time.is_none() && steps.is_empty() {
+    let mut chain = |time: Option<&str>, steps: &[Step], decodes: bool, is_last: bool| -> Result<_, String> {
+        // `dedupe` does not look at values, and passes them on as they are.
+        let keeps_bytes = is_last
+            || steps
+                .last()
+                .is_some_and(|it| matches!(it.action, Action::PrepareDedupe(_)));
+        let decoder = resources.decoder(input).filter(|_| decodes);
+        if time.is_none() && steps.is_empty() && (keeps_bytes || decoder.is_none()) {
             return Ok(None);
         }
         // In a repartition topic, only the key may decide.
-        let keeps_partitions = stage.writes_as.is_none();
-        Ok(Some(Box::new(Chain::new(
-            time,
-            steps,
-            keeps_partitions,
-            &mut *resources,
-        )?)))
+        let chain = Chain::new(time, steps, stage.writes_as.is_none(), &mut *resources)?;
+        Ok(Some(Box::new(chain.decoding(decoder, keeps_bytes)) as Box<dyn Steps>))
     };
+    let (is_last, has_state) = (stage.writes_as.is_none(), stage.state.is_some());
     Ok(StageSteps {
-        before: chain(time, &stage.before)?,
-        after: chain(None, &stage.after)?,
+        before: chain(time, &stage.before, !stage.is_repartitioned(), is_last && !has_state)?,
+        after: chain(None, &stage.after, stage.dedupes(), is_last)?,
     })
 }
 

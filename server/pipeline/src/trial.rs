@@ -10,6 +10,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 use model::causes::describe;
 use model::{PartitionIndex, Timestamp, TopicName};
+use plugin::schemas::Catalog;
 use plugin::stage::{LookupTable, StageSteps};
 use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Logs, Module, ProcessorName, Task, Transform};
 use streams::trial::TrialError;
@@ -24,6 +25,7 @@ pub use streams::pipeline_trial::{TopicRecord, TrialSettings};
 pub struct Environment {
     modules: Vec<Arc<dyn Module>>,
     logs: Arc<Logs>,
+    schemas: Option<Arc<dyn Catalog>>,
     tables: Arc<RwLock<BTreeMap<TopicName, Keys>>>,
 }
 
@@ -33,9 +35,14 @@ type Versions = BTreeMap<PartitionIndex, (Timestamp, Option<Bytes>)>;
 
 impl Environment {
     #[must_use]
-    pub fn new(modules: Vec<Arc<dyn Module>>, logs: Arc<Logs>) -> Self {
+    pub fn new(modules: Vec<Arc<dyn Module>>, logs: Arc<Logs>, schemas: Option<Arc<dyn Catalog>>) -> Self {
         let tables = Arc::default();
-        Environment { modules, logs, tables }
+        Environment {
+            modules,
+            logs,
+            schemas,
+            tables,
+        }
     }
 
     /// Appends a record to the topic of a lookup. Running tasks see it at once.
@@ -70,7 +77,7 @@ impl Environment {
     ) -> Result<(Plugin, StageSteps), String> {
         let mut resources = self.resources(name, deployment, partition);
         let steps = match &deployment.stage {
-            Some(stage) => run::steps(stage, &mut resources)?,
+            Some(stage) => run::steps(stage, &deployment.input, &mut resources)?,
             None => StageSteps::default(),
         };
         let plugin = match (run::state_plugin(deployment)?, deployment.module) {
@@ -102,6 +109,7 @@ impl Environment {
             limits: InstanceLimits::PROCESSOR,
             logs: Arc::clone(&self.logs),
             measurements: Arc::default(),
+            schemas: self.schemas.clone(),
         };
         TaskResources {
             environment: self,

@@ -4,11 +4,13 @@
 //! the columns can be passed to a guest directly. Offsets strictly increase.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use model::{Arrivals, Offset, PartitionIndex, Timestamp};
 
 use crate::columns::{self, ARENA_BYTES_MAX, ColumnsError, NULL, ROWS_MAX};
+use crate::schemas::Originals;
 
 /// Unvalidated batch columns, as defined in the WIT interface.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -35,6 +37,8 @@ pub struct BatchColumns {
 pub struct Batch {
     columns: BatchColumns,
     arrivals: Arrivals,
+    /// Set if the values were decoded.
+    pub(crate) originals: Option<Arc<Originals>>,
 }
 
 impl Batch {
@@ -84,8 +88,11 @@ impl Batch {
     }
 
     fn new(columns: BatchColumns) -> Self {
-        let arrivals = Arrivals::default();
-        Batch { columns, arrivals }
+        Batch {
+            columns,
+            arrivals: Arrivals::default(),
+            originals: None,
+        }
     }
 
     /// Says when the rows arrived at their broker. Modules do not see that, and copies of the rows lack it.
@@ -131,17 +138,11 @@ impl Batch {
     #[must_use]
     pub fn row(&self, index: usize) -> Row<'_> {
         assert!(index < self.len(), "row {index} of a batch of {}", self.len());
-        Row {
-            columns: &self.columns,
-            index,
-        }
+        Row { batch: self, index }
     }
 
     pub fn rows(&self) -> impl ExactSizeIterator<Item = Row<'_>> {
-        (0..self.len()).map(|index| Row {
-            columns: &self.columns,
-            index,
-        })
+        (0..self.len()).map(|index| Row { batch: self, index })
     }
 
     /// The same rows with other timestamps. They share the arena.
@@ -154,7 +155,10 @@ impl Batch {
         columns.timestamps.clear();
         columns.timestamps.extend(timestamps.map(Timestamp::millis));
         assert_eq!(columns.timestamps.len(), self.len(), "each row has a timestamp");
-        Batch::new(columns)
+        Batch {
+            originals: self.originals.clone(),
+            ..Batch::new(columns)
+        }
     }
 
     /// Copies the rows in `range` to a new batch whose arena holds only their bytes.
@@ -177,14 +181,17 @@ impl Batch {
                 .push(row.offset(), row.timestamp(), row.key(), row.value(), row.headers())
                 .expect("a part of a batch is no larger than the batch");
         }
-        builder.finish()
+        Batch {
+            originals: self.originals.clone(),
+            ..builder.finish()
+        }
     }
 }
 
 /// One row of a batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Row<'a> {
-    columns: &'a BatchColumns,
+    pub(crate) batch: &'a Batch,
     index: usize,
 }
 
@@ -197,50 +204,50 @@ impl<'a> Row<'a> {
     /// The index of the task's input that the row comes from.
     #[must_use]
     pub fn input(&self) -> u32 {
-        self.columns.input
+        self.batch.columns.input
     }
 
     #[inline]
     #[must_use]
     pub fn offset(&self) -> Offset {
-        Offset::new(self.columns.base_offset).plus(i64::from(self.columns.offset_deltas[self.index]))
+        Offset::new(self.batch.columns.base_offset).plus(i64::from(self.batch.columns.offset_deltas[self.index]))
     }
 
     /// The record's own timestamp; a hostile producer's may be negative.
     #[inline]
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
-        Timestamp::from_millis(self.columns.timestamps[self.index])
+        Timestamp::from_millis(self.batch.columns.timestamps[self.index])
     }
 
     #[inline]
     #[must_use]
     pub fn key(&self) -> Option<&'a [u8]> {
-        columns::bytes_at(&self.columns.spans, 2 * self.index, &self.columns.arena)
+        columns::bytes_at(&self.batch.columns.spans, 2 * self.index, &self.batch.columns.arena)
     }
 
     #[inline]
     #[must_use]
     pub fn value(&self) -> Option<&'a [u8]> {
-        columns::bytes_at(&self.columns.spans, 2 * self.index + 1, &self.columns.arena)
+        columns::bytes_at(&self.batch.columns.spans, 2 * self.index + 1, &self.batch.columns.arena)
     }
 
     /// The key as a zero-copy slice of the arena.
     #[must_use]
     pub fn shared_key(&self) -> Option<Bytes> {
-        columns::share_at(&self.columns.spans, 2 * self.index, &self.columns.arena)
+        columns::share_at(&self.batch.columns.spans, 2 * self.index, &self.batch.columns.arena)
     }
 
     /// The value as a zero-copy slice of the arena.
     #[must_use]
     pub fn shared_value(&self) -> Option<Bytes> {
-        columns::share_at(&self.columns.spans, 2 * self.index + 1, &self.columns.arena)
+        columns::share_at(&self.batch.columns.spans, 2 * self.index + 1, &self.batch.columns.arena)
     }
 
     /// Names and values, in order. Names are not validated as UTF-8.
     #[inline]
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone + use<'a> {
-        let columns = self.columns;
+        let columns = &self.batch.columns;
         let range = match columns.header_index.get(self.index..self.index + 2) {
             Some(sums) => sums[0] as usize..sums[1] as usize,
             None => 0..0,

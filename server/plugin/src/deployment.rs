@@ -32,6 +32,7 @@ use crate::faults::Allowance;
 use crate::host::Digest;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
+use crate::schemas::{InputFormat, OutputSchema};
 use crate::stage::{DEDUPE_STORE, Stage, StateAction};
 use crate::string_encoded::{optional_text, text, texts};
 
@@ -197,6 +198,12 @@ pub struct Deployment {
     /// Receives the records that are too late to have any effect.
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
     pub late_topic: Option<TopicName>,
+    /// The stage of a pipeline decodes values by itself.
+    #[serde(skip_serializing_if = "InputFormat::is_default", default)]
+    pub input_format: InputFormat,
+    /// It encodes the values for `output`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub output_schema: Option<OutputSchema>,
     #[serde(flatten)]
     pub operation: Operation,
     #[serde(skip_serializing_if = "StateSettings::is_default", default)]
@@ -529,6 +536,8 @@ mod tests {
             output: TopicName::new("delays").unwrap(),
             extra_outputs: Vec::new(),
             late_topic: None,
+            input_format: InputFormat::default(),
+            output_schema: None,
             operation: Operation {
                 window: Some(WindowSpec::Hopping {
                     size_ms: 3_600_000,

@@ -15,6 +15,7 @@ use crate::descriptor::{Descriptor, Task};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
 use crate::operation::Kind;
+use crate::schemas::Catalog;
 use crate::{Joiner, Partitioner, Serde, Transform, Validator, WindowAggregator};
 
 /// Largest module that is accepted, in bytes.
@@ -217,12 +218,14 @@ pub struct InstanceSettings {
     pub logs: Arc<Logs>,
     /// Shared by the instances of a deployment.
     pub measurements: Arc<Measurements>,
+    /// Without it, the module finds no schema.
+    pub schemas: Option<Arc<dyn Catalog>>,
 }
 
 impl InstanceSettings {
     /// The settings of a plugin that is bound to a topic, with a new log and new metrics.
     #[must_use]
-    pub fn for_topic(topic: &TopicName, config: Arc<BTreeMap<String, String>>) -> Self {
+    pub fn for_topic(topic: &TopicName, config: Arc<BTreeMap<String, String>>, schemas: Arc<dyn Catalog>) -> Self {
         InstanceSettings {
             task: Task {
                 application: String::new(),
@@ -239,6 +242,7 @@ impl InstanceSettings {
             limits: InstanceLimits::REQUEST,
             logs: Arc::default(),
             measurements: Arc::default(),
+            schemas: Some(schemas),
         }
     }
 }

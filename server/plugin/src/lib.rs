@@ -31,6 +31,7 @@ pub mod placement;
 pub mod repeats;
 pub mod report;
 pub mod running;
+pub mod schemas;
 pub mod serde;
 pub mod stage;
 pub mod state;

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::pin::Pin;
 
-use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId, TopicName};
 
 use crate::deployment::ProcessorName;
 
@@ -55,6 +55,11 @@ pub trait Layout: Send + Sync {
     /// The tasks of a processor, one for each partition of its input. The leader of each is the node that runs it.
     fn tasks(&self, _name: &ProcessorName, input: &str) -> Vec<(PartitionIndex, PartitionLayout)> {
         self.partitions(input)
+    }
+
+    /// The topics whose settings ask for schema validation.
+    fn topics_with_schema_validation(&self) -> Vec<TopicName> {
+        Vec::new()
     }
 
     /// Whether other nodes may run tasks and make changes.

@@ -164,6 +164,13 @@ pub enum StateAction {
 }
 
 impl Stage {
+    #[must_use]
+    pub fn dedupes(&self) -> bool {
+        self.state
+            .as_ref()
+            .is_some_and(|it| matches!(it.action, StateAction::Dedupe { .. }))
+    }
+
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
         self.before.iter().chain(&self.after)
     }

@@ -9,10 +9,11 @@ use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, Proce
 use plugin::descriptor::Task;
 use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
-use plugin::operation::{FieldError, JoinSpec};
+use plugin::operation::{FieldError, JoinSpec, Kind};
 use plugin::running::{Deployed, DeploymentError};
 use plugin::stage::StateAction;
 use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
+use registry::NodeCatalog;
 use streams::TaskOptions;
 use streams::changelog::Progress;
 
@@ -134,6 +135,7 @@ pub(crate) fn instance_settings(
     partition: PartitionIndex,
     logs: Arc<Logs>,
     measurements: Arc<Measurements>,
+    schemas: Arc<NodeCatalog>,
 ) -> InstanceSettings {
     // The further outputs of a stage belong to its routes.
     let outputs = if deployment.stage.is_some() { 1 } else { usize::MAX };
@@ -153,6 +155,7 @@ pub(crate) fn instance_settings(
         limits: InstanceLimits::PROCESSOR,
         logs,
         measurements,
+        schemas: Some(schemas),
     }
 }
 
@@ -283,6 +286,9 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
     let is_extended =
         new.grace_ms() > old.grace_ms() && Progress::is_adoptable(&options(known)?, &options(deployment)?);
     let old_window = if is_extended { &new.window } else { &old.window };
+    // The module of a transform decides what it stores, and a rekey stores no values.
+    let stores_values = !matches!(old.kind(), Kind::Transform | Kind::Rekey);
+    let stored_format = |it: &Deployment| encode_value(&stores_values.then_some(it.input_format));
     let changed = [
         (
             "input",
@@ -299,6 +305,7 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
             encode_value(&known.stage.as_ref().map(|it| &it.pipeline)),
             encode_value(&deployment.stage.as_ref().map(|it| &it.pipeline)),
         ),
+        ("input_format", stored_format(known), stored_format(deployment)),
         ("window", encode_value(old_window), encode_value(&new.window)),
         ("emit", encode_value(&old.emit), encode_value(&new.emit)),
         ("join", encode_value(&old.join), encode_value(&new.join)),
@@ -358,6 +365,8 @@ mod tests {
             output: TopicName::new("out").unwrap(),
             extra_outputs: Vec::new(),
             late_topic: None,
+            input_format: plugin::schemas::InputFormat::default(),
+            output_schema: None,
             operation: Operation {
                 window: hopping(60_000, 30_000, 0),
                 emit: Some(EmitSpec::Update),

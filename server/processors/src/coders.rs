@@ -95,9 +95,15 @@ impl Role {
             config: Arc::new(config),
         };
         match self {
-            Role::KeySerde | Role::ValueSerde => Pool::<dyn Serde>::new(topic, binding).make(plugins).map(drop),
-            Role::Partitioner => Pool::<dyn Partitioner>::new(topic, binding).make(plugins).map(drop),
-            Role::Validator => Pool::<dyn Validator>::new(topic, binding).make(plugins).map(drop),
+            Role::KeySerde | Role::ValueSerde => Pool::<dyn Serde>::new(topic, binding, &plugins.registry)
+                .make(plugins)
+                .map(drop),
+            Role::Partitioner => Pool::<dyn Partitioner>::new(topic, binding, &plugins.registry)
+                .make(plugins)
+                .map(drop),
+            Role::Validator => Pool::<dyn Validator>::new(topic, binding, &plugins.registry)
+                .make(plugins)
+                .map(drop),
         }
     }
 }
@@ -224,7 +230,7 @@ impl Coders {
         bound: &Bound,
         work: impl FnOnce(&mut T) -> R + Send + 'static,
     ) -> Result<R, PluginUnavailable> {
-        let pool = pools.of(bound);
+        let pool = pools.of(bound, &self.plugins);
         let permit = pool.room().acquire_owned().await;
         let turn = self.calls.clone().acquire_owned().await;
         let plugins = self.plugins.clone();
@@ -248,7 +254,7 @@ impl Coders {
 
 impl<T: ?Sized + pool::Instance> Pools<T> {
     /// Returns the pool for this binding, replacing the pool of any other binding.
-    fn of(&self, bound: &Bound) -> Arc<Pool<T>> {
+    fn of(&self, bound: &Bound, plugins: &Plugins) -> Arc<Pool<T>> {
         let key = (bound.topic.clone(), bound.role);
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(pool) = pools.get(&key).filter(|pool| *pool.binding() == bound.binding) {
@@ -257,7 +263,7 @@ impl<T: ?Sized + pool::Instance> Pools<T> {
         if pools.len() >= POOLS_MAX {
             pools.retain(|_, pool| Arc::strong_count(pool) > 1);
         }
-        let pool = Arc::new(Pool::new(&key.0, bound.binding.clone()));
+        let pool = Arc::new(Pool::new(&key.0, bound.binding.clone(), &plugins.registry));
         pools.insert(key, pool.clone());
         pool
     }

@@ -21,6 +21,7 @@ use plugin::repeats::StoredHistory;
 use plugin::running::{Deployed, ModuleUser, TaskStatus};
 use plugin::validator::{Binding, WriteRules};
 use plugin::{Digest, Logs, Measurements};
+use registry::Registry;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -71,6 +72,7 @@ pub(crate) struct Deployments {
     settled: AtomicU64,
     placement: Arc<dyn Placement>,
     modules: Arc<Modules>,
+    registry: Arc<Registry>,
     board: Arc<TaskBoard>,
     reports: Arc<Reports>,
 }
@@ -78,7 +80,7 @@ pub(crate) struct Deployments {
 impl Deployments {
     pub(crate) fn new(
         placement: Arc<dyn Placement>,
-        modules: Arc<Modules>,
+        (modules, registry): (Arc<Modules>, Arc<Registry>),
         board: Arc<TaskBoard>,
         reports: Arc<Reports>,
     ) -> Self {
@@ -90,6 +92,7 @@ impl Deployments {
             settled: AtomicU64::new(0),
             placement,
             modules,
+            registry,
             board,
             reports,
         }
@@ -233,7 +236,12 @@ impl State {
         Some(DeployedPipeline::new(name.clone(), record, processors))
     }
 
-    fn apply(&mut self, record: &Record, modules: &Arc<Modules>) -> Result<(), plugin::deployment::RecordError> {
+    fn apply(
+        &mut self,
+        record: &Record,
+        modules: &Arc<Modules>,
+        registry: &Arc<Registry>,
+    ) -> Result<(), plugin::deployment::RecordError> {
         let key = DeploymentsKey::decode(record.key.as_deref().unwrap_or_default())?;
         match (key, &record.value) {
             (DeploymentsKey::Processor(name), None) => {
@@ -288,7 +296,7 @@ impl State {
             }
             (DeploymentsKey::Topic(topic), Some(value)) => {
                 let plugins: TopicPlugins = decode_value(value)?;
-                match ValidatorPool::new(&topic, &plugins, modules) {
+                match ValidatorPool::new(&topic, &plugins, modules, registry) {
                     Some(pool) => self.validators.insert(topic.clone(), Arc::new(pool)),
                     None => self.validators.remove(&topic),
                 };
@@ -317,7 +325,7 @@ impl Follower for Deployments {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let changed = !records.is_empty() || (at_end && !state.complete);
         for record in &records {
-            if let Err(error) = state.apply(record, &self.modules) {
+            if let Err(error) = state.apply(record, &self.modules, &self.registry) {
                 warn!(topic = DEPLOYMENTS_TOPIC, offset = %record.offset, %error, "skipping an invalid record");
             }
         }

@@ -40,9 +40,16 @@ pub trait Follower: Send + Sync + 'static {
 
     /// Records that all offsets below `next` have been applied.
     fn followed(&self, next: Offset);
+
+    /// Records why the last fetch has failed.
+    fn failed(&self, _cause: String) {}
 }
 
 impl Follower for registry::Registry {
+    fn failed(&self, cause: String) {
+        self.note_failure(cause);
+    }
+
     fn reset(&self) {
         registry::Registry::reset(self);
     }
@@ -144,6 +151,7 @@ pub(crate) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
             Err(error) => {
                 let error = model::causes::describe(&error);
                 warn!(topic = source.topic, error, "cannot read the topic; will retry");
+                follower.failed(error);
                 // New metadata may name a new leader.
                 tokio::select! {
                     () = tokio::time::sleep(back_off.next()) => {}

@@ -1,9 +1,10 @@
 //! Reports the faults of processors and validators to the cluster's health.
 
+use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
 use client::admin::{ClusterFault, FaultKind};
-use model::{BrokerId, PartitionIndex};
+use model::{BrokerId, PartitionIndex, TopicName};
 use plugin::faults::{Fault, Impact};
 use plugin::logs::Level;
 use plugin::running::ProcessorStatus;
@@ -72,25 +73,27 @@ impl Plugins {
         let is_kafka = |id: &BrokerId| nodes.iter().any(|it| it.id == *id && !it.runs_plugins);
         let reporter = nodes.iter().find(|it| it.is_live && it.runs_plugins);
         reporter.filter(|it| it.id == self.placement.node())?;
+        nodes.iter().find(|it| !it.runs_plugins)?;
+        let is_bound = |name: &TopicName| {
+            let topic = layout.topic(name.as_str());
+            topic.is_some_and(|it| matches!(self.deployments.validator(name, it.id), Binding::Bound(_)))
+        };
+        let bound = self.deployments.validated_topics().into_iter().filter(is_bound);
         let mut partitions = Vec::new();
-        for name in self.deployments.validated_topics() {
-            if let Some(topic) = layout.topic(name.as_str())
-                && let Binding::Bound(_) = self.deployments.validator(&name, topic.id)
-            {
-                let exposed = layout
-                    .partitions(name.as_str())
-                    .into_iter()
-                    .filter(|(_, it)| it.replicas.iter().any(is_kafka));
-                partitions.extend(exposed.map(|(partition, _)| name.partition(partition)));
-            }
+        for name in BTreeSet::from_iter(bound.chain(layout.topics_with_schema_validation())) {
+            let exposed = layout
+                .partitions(name.as_str())
+                .into_iter()
+                .filter(|(_, it)| it.replicas.iter().any(is_kafka));
+            partitions.extend(exposed.map(|(partition, _)| name.partition(partition)));
         }
         let first = partitions.first()?;
         Some(ClusterFault {
             kind: FaultKind::UnenforcedValidator,
             detail: format!(
-                "{first} has a validator and a replica on an Apache Kafka broker, which accepts any record while it leads."
+                "{first} has a validator or schema validation, and a replica on an Apache Kafka broker, which accepts any record while it leads."
             ),
-            remedy: "Move these partitions to Millstream brokers, or unbind the validator.".to_owned(),
+            remedy: "Move these partitions to Millstream brokers, or turn the validation off.".to_owned(),
             nodes: vec![self.placement.node()],
             partitions,
         })

@@ -31,6 +31,7 @@ mod recent_lookup;
 mod reporter;
 mod reports;
 mod runtime;
+mod schema_use;
 mod tasks;
 mod trials;
 mod validator_pool;

@@ -4,7 +4,7 @@ use client::{CallContext, Client};
 use model::TopicName;
 use plugin::deployment::Owner;
 use plugin::{Deployment, ProcessorName};
-use security::Operation::{self, Create, Read, Write};
+use security::Operation::{self, Create, Describe, Read, Write};
 use security::{Denial, Interface, Principal, Resource};
 
 use crate::error::Error;
@@ -50,29 +50,35 @@ impl<'a> Adoption<'a> {
         });
         let prefix = deployment.pipeline().map(|it| format!("{it}."));
         for topic in read_topics(name, deployment) {
-            self.need(Read, &topic, prefix.as_deref());
+            self.need(Read, topic.as_str(), prefix.as_deref());
         }
         for topic in written_topics(name, deployment) {
-            let may_write = self.need(Write, &topic, prefix.as_deref());
+            let may_write = self.need(Write, topic.as_str(), prefix.as_deref());
             let may_create = client
                 .authorizer()
                 .grants(self.caller, Create, Resource::Topic(topic.as_str()));
             // A caller without Write does not learn whether the topic exists.
             if !may_create && (!may_write || client.topic(&CallContext::node(), &topic).await.is_err()) {
-                self.need(Create, &topic, prefix.as_deref());
+                self.need(Create, topic.as_str(), prefix.as_deref());
             }
+        }
+        // Write on the output includes it.
+        let of_subject = deployment
+            .output_schema
+            .as_ref()
+            .map(|it| schemas::store::topic_of(&it.subject));
+        if let Some(topic) = of_subject.filter(|it| *it != deployment.output.as_str()) {
+            self.need(Describe, topic, None);
         }
     }
 
     /// Returns whether the caller has the right. A pipeline's internal topics are named by their `prefix`.
-    fn need(&mut self, operation: Operation, topic: &TopicName, prefix: Option<&str>) -> bool {
+    fn need(&mut self, operation: Operation, topic: &str, prefix: Option<&str>) -> bool {
         let authorizer = self.client.authorizer();
-        let Err(denial) = authorizer.check(self.caller, operation, Resource::Topic(topic.as_str())) else {
+        let Err(denial) = authorizer.check(self.caller, operation, Resource::Topic(topic)) else {
             return true;
         };
-        let name = prefix
-            .filter(|it| topic.as_str().starts_with(it))
-            .unwrap_or(topic.as_str());
+        let name = prefix.filter(|it| topic.starts_with(it)).unwrap_or(topic);
         let resource = Resource::Topic(name).to_string();
         match self.missing.iter_mut().find(|(known, _)| *known == resource) {
             Some((_, operations)) if operations.contains(&operation) => {}

@@ -13,9 +13,9 @@ use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
 use plugin::stage::{Action, Stage};
 use plugin::state::{QueryError, StatePage, StateQuery};
-use plugin::trial::TrialReport;
 use plugin::validator::WriteRules;
-use plugin::{Batch, Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
+use plugin::{Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
+use registry::{Inquirer, NodeCatalog};
 use streams::Plugin;
 use tokio::sync::{Mutex, watch};
 
@@ -101,7 +101,7 @@ impl Plugins {
         let others: Vec<_> = self.processors();
         check::check(name, deployment, module.as_deref().map(Module::info), &others)?;
         // Start an instance to validate the configuration. Its log output is discarded.
-        let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
+        let settings = self.trial_settings(name, deployment, crate::owner::of(deployment));
         let started = Plugin::start(&check::options(deployment)?.definition, module.as_deref(), settings);
         started.map(drop).map_err(check::start_refusal)
     }
@@ -115,7 +115,7 @@ impl Plugins {
         processors: &[Deployed],
     ) -> Result<(), DeploymentError> {
         check::check(name, deployment, module, processors)?;
-        let settings = instance_settings(name, deployment, PartitionIndex::new(0), Arc::default(), Arc::default());
+        let settings = self.trial_settings(name, deployment, crate::owner::of(deployment));
         for step in deployment.stage.iter().flat_map(Stage::steps) {
             if let Action::Wasm { module, config, .. } = &step.action
                 && self.modules.has(module)
@@ -137,19 +137,22 @@ impl Plugins {
         Ok(())
     }
 
-    /// Runs a deployment on a batch of each input, without writing anything. Blocks for some seconds at most.
-    ///
-    /// # Errors
-    /// If the processor cannot run.
-    pub fn trial(
+    /// For an instance that changes nothing.
+    pub(crate) fn trial_settings(
         &self,
         name: &ProcessorName,
         deployment: &Deployment,
-        rows: &[Batch],
-    ) -> Result<TrialReport, DeploymentError> {
-        let module = deployment.module.map(|digest| self.modules.load(&digest)).transpose()?;
-        check::check(name, deployment, module.as_deref().map(Module::info), &[])?;
-        crate::trials::run(name, deployment, module.as_deref(), rows, client::clock::now())
+        user: CallContext,
+    ) -> InstanceSettings {
+        let schemas = NodeCatalog::new(&self.registry, &deployment.input, Inquirer::Trying(user));
+        instance_settings(
+            name,
+            deployment,
+            PartitionIndex::new(0),
+            Arc::default(),
+            Arc::default(),
+            schemas,
+        )
     }
 
     /// Reads the state of a task that runs on this node.

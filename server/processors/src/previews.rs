@@ -14,13 +14,17 @@ use pipeline::trial::preview::{Preview, Sample, Sources};
 use pipeline::yaml;
 use plugin::error::lossy;
 use plugin::pipeline::StoredPipeline;
+use plugin::schemas::{Decoder, SCHEMA_HEADER};
 use plugin::{Digest, Header};
+use registry::Registry;
+use registry::{Inquirer, NodeCatalog};
 use security::Operation;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, timeout_at};
 
-use crate::error::{Error, blocking};
+use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
+use crate::schema_use::{TopicSchemas, value_and_header};
 
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
 const RUN_TIME_MAX: Duration = Duration::from_secs(10);
@@ -80,6 +84,7 @@ impl Plugins {
         }
         let mut reader = Reader {
             client: &self.client,
+            registry: &self.registry,
             caller,
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
@@ -100,12 +105,14 @@ impl Plugins {
 
         let (plugins, request) = (self.clone(), Arc::new(()));
         let waiting = Arc::downgrade(&request);
+        let schemas = NodeCatalog::new(&self.registry, pipeline.from(), Inquirer::Trying(caller.clone()));
         let run = move || -> Result<Preview, Error> {
             let _turn = turn;
             let mut sources = Sources {
                 input,
                 others,
                 modules: Vec::new(),
+                schemas: Some(schemas),
                 now: client::clock::now(),
             };
             for digest in compiled.stages.iter().flat_map(|(_, stage)| stage.modules()) {
@@ -186,6 +193,7 @@ struct Excerpt {
 
 struct Reader<'a> {
     client: &'a Client,
+    registry: &'a Arc<Registry>,
     caller: &'a CallContext,
     until: Instant,
     warnings: Vec<String>,
@@ -232,15 +240,40 @@ impl Reader<'_> {
         let problem = match ended {
             Ok(Ok(())) if excerpt.samples.is_empty() => "has no records",
             Ok(Ok(())) => return Ok(excerpt),
-            Ok(Err(error)) if error.code() == ErrorCode::UnknownTopicOrPartition => "does not exist",
-            Ok(Err(error)) => return Err(error.into()),
+            Ok(Err(Error::Client(error))) if error.code() == ErrorCode::UnknownTopicOrPartition => "does not exist",
+            Ok(Err(error)) => return Err(error),
             Err(_) => "could not be read in time, so the preview lacks some of its records",
         };
         self.warnings.push(format!("topic {topic} {problem}"));
         Ok(excerpt)
     }
 
-    async fn fill(&self, topic: &TopicName, extent: Extent, excerpt: &mut Excerpt) -> Result<(), client::Error> {
+    /// A preview shows values as the steps see them. Those beyond `bytes_max` stay as they are, and are not used.
+    async fn decode(
+        &self,
+        topic: &TopicName,
+        mut records: Vec<Record>,
+        bytes_max: usize,
+    ) -> Result<Vec<Record>, Error> {
+        let schemas = TopicSchemas::new(self.registry, self.client, self.caller, topic);
+        let learned = schemas.learn(records.iter().map(value_and_header)).await;
+        learned.map_err(|reason| Error::new(Refusal::NotReady, reason))?;
+        blocking(move || {
+            let (mut decode, mut bytes) = (schemas.begin(), 0);
+            for record in &mut records {
+                let ((value, header), mut json) = (value_and_header(record), Vec::new());
+                if bytes <= bytes_max && value.and_then(|it| decode(it, header, &mut json)) == Some(Ok(())) {
+                    bytes += json.len();
+                    record.value = Some(json.into());
+                    record.headers.retain(|it| it.key != SCHEMA_HEADER);
+                }
+            }
+            records
+        })
+        .await
+    }
+
+    async fn fill(&self, topic: &TopicName, extent: Extent, excerpt: &mut Excerpt) -> Result<(), Error> {
         let described = self.client.describe_topic(self.caller, topic).await?;
         let limits = FetchLimits {
             records_max: extent.records_max + 1,
@@ -254,7 +287,7 @@ impl Reader<'_> {
                 let fetched = self.client.fetch(self.caller, &partition, start, &limits).await?;
                 let is_last = fetched.next >= fetched.end || fetched.records.is_empty();
                 start = Start::Offset(fetched.next);
-                for record in fetched.records {
+                for record in self.decode(topic, fetched.records, extent.bytes_max).await? {
                     let has_room = excerpt.samples.len() < extent.records_max && excerpt.size_bytes < extent.bytes_max;
                     if !has_room || partitions == extent.partitions_max {
                         excerpt.is_partial = true;

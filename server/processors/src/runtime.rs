@@ -10,7 +10,7 @@ use plugin::Host;
 use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use plugin::placement::Placement;
 use plugin::report::TASKS_TOPIC;
-use registry::Registry;
+use registry::{Registry, Remote};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -39,6 +39,8 @@ pub struct RuntimeParts {
     pub host: Arc<dyn Host>,
     /// The node's data directory, which contains the modules and local stores.
     pub data_directory: PathBuf,
+    /// The schema registry of a worker's cluster.
+    pub remote_registry: Option<Remote>,
 }
 
 /// The plugin runtime of a running node.
@@ -58,14 +60,16 @@ impl Runtime {
             committer,
             host,
             data_directory,
+            remote_registry,
         } = parts;
+        let registry = Registry::new(client.clone(), remote_registry);
         let context = CallContext::node();
         let board = Arc::new(TaskBoard::new(placement.node()));
         let modules = Arc::new(Modules::new(data_directory.join(MODULES_FOLDER), host.clone()));
         let reports = Arc::new(Reports::default());
         let deployments = Arc::new(Deployments::new(
             placement.clone(),
-            modules.clone(),
+            (modules.clone(), registry.clone()),
             board.clone(),
             reports.clone(),
         ));
@@ -94,7 +98,6 @@ impl Runtime {
         };
         followers.spawn(reporter.run());
         let growing = changelog_replicas::grow(placement.clone(), client.clone(), context.clone(), deployments.clone());
-        let registry = Registry::new(client.clone());
         // Beside a worker, Kafka's operator decides about the replicas, and the schemas belong to that cluster's registry.
         if !placement.is_worker() {
             followers.spawn(growing);
@@ -110,7 +113,7 @@ impl Runtime {
             modules.clone(),
             deployments.clone(),
             board.clone(),
-            Arc::new(stores),
+            (Arc::new(stores), registry.clone()),
         ));
         let plugins = Arc::new(Plugins {
             producer: Producer::new(client.clone(), context.clone(), ProducerOptions::default()),

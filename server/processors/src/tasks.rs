@@ -16,6 +16,7 @@
 mod board;
 mod changelog;
 mod commit;
+mod conversion;
 mod dead_letters;
 mod ends;
 mod inputs;

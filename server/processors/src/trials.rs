@@ -3,16 +3,24 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use client::CallContext;
 use model::causes::describe;
-use model::{PartitionIndex, Timestamp};
+use model::{Offset, PartitionIndex};
 use plugin::running::DeploymentError;
+use plugin::schemas::InputFormat;
 use plugin::state::StateQuery;
 use plugin::trial::{TrialRecord, TrialReport};
-use plugin::{Batch, Deployment, Logs, Module, ModuleError, ProcessorName};
+use plugin::{Batch, Deployment, InstanceSettings, Module, ModuleError, ProcessorName};
+use schemas::store::topic_of;
+use security::{Operation, Resource};
 use streams::trial::Trial;
 use streams::{DeadLetter, DeadLetterSource, Plugin, ResultRow};
+use tokio::sync::OwnedMutexGuard;
 
-use crate::check::{self, instance_settings};
+use crate::check;
+use crate::error::{Error, blocking};
+use crate::plugins::Plugins;
+use crate::schema_use::{Encoder, TopicSchemas};
 
 const TIME_MAX: Duration = Duration::from_secs(10);
 /// The limits of each list in a report.
@@ -22,30 +30,94 @@ const ENTRIES_MAX: usize = 100;
 const LOG_LINES_MAX: usize = 100;
 const STORES_MAX: usize = 8;
 
-/// Blocks while the module runs. `rows` has a batch for each input.
-pub(crate) fn run(
-    name: &ProcessorName,
+impl Plugins {
+    /// Runs a deployment on a batch of each input, without writing anything. `turn` is held until the work has ended.
+    ///
+    /// # Errors
+    /// If the processor cannot run.
+    pub async fn trial(
+        self: &Arc<Self>,
+        caller: &CallContext,
+        name: ProcessorName,
+        mut deployment: Deployment,
+        mut rows: Vec<Batch>,
+        turn: OwnedMutexGuard<()>,
+    ) -> Result<TrialReport, Error> {
+        if let Some(output) = &deployment.output_schema {
+            let allowed =
+                self.client
+                    .authorizer()
+                    .check(caller, Operation::Describe, Resource::Topic(topic_of(&output.subject)));
+            allowed.map_err(client::Error::from)?;
+        }
+        self.pin_schema(&mut deployment).await?;
+        let schemas_of = |topic| TopicSchemas::new(&self.registry, &self.client, caller, topic);
+        let (mut inputs, mut encoder) = (Vec::from_iter(deployment.inputs().map(schemas_of)), None);
+        if let Some(pinned) = &deployment.output_schema {
+            let made = Encoder::new(pinned, inputs[0].clone()).await;
+            encoder = Some(made.map_err(|reason| Error::field("output_subject", reason))?);
+        }
+        let (plugins, settings) = (self.clone(), self.trial_settings(&name, &deployment, caller.clone()));
+        let work = move || {
+            let _turn = turn;
+            for (batch, schemas) in rows
+                .iter_mut()
+                .zip(&mut inputs)
+                .filter(|_| deployment.input_format == InputFormat::Schema)
+            {
+                schemas.requires_schema = true;
+                *batch = batch.decoded(Offset::ZERO, schemas).unwrap_or_else(|| batch.clone());
+            }
+            let module = deployment
+                .module
+                .map(|digest| plugins.modules.load(&digest))
+                .transpose()?;
+            check::check(&name, &deployment, module.as_deref().map(Module::info), &[])?;
+            run(settings, &deployment, module.as_deref(), &rows, encoder.as_ref())
+        };
+        Ok(blocking(work).await??)
+    }
+}
+
+/// Blocks while the module runs. The report shows a result as the JSON that `encoder` has accepted.
+fn run(
+    mut settings: InstanceSettings,
     deployment: &Deployment,
     module: Option<&dyn Module>,
     rows: &[Batch],
-    now: Timestamp,
+    encoder: Option<&Encoder>,
 ) -> Result<TrialReport, DeploymentError> {
-    let (mut options, logs) = (check::options(deployment)?, Arc::<Logs>::default());
+    let (mut options, logs) = (check::options(deployment)?, settings.logs.clone());
     options.partition = rows.first().map_or(PartitionIndex::new(0), Batch::partition);
-    let settings = instance_settings(name, deployment, options.partition, logs.clone(), Arc::default());
+    settings.task.partition = options.partition;
     let plugin = Plugin::start(&options.definition, module, settings).map_err(check::start_refusal)?;
-    let mut trial = Trial::new(options, plugin, now).map_err(|error| ModuleError::Start(describe(&error)))?;
+    let mut trial =
+        Trial::new(options, plugin, client::clock::now()).map_err(|error| ModuleError::Start(describe(&error)))?;
     let started = Instant::now();
     trial.give_up_when(move || started.elapsed() > TIME_MAX);
     let ran = trial.push_merged(&Vec::from_iter(rows)).and_then(|()| trial.flush());
-    let output = trial.take();
+    let (mut output, mut misfits) = (trial.take(), Vec::new());
+    if let Some(mut encode) = encoder.map(Encoder::begin) {
+        output.results.retain(|it| {
+            let verdict = (it.output == 0).then(|| encode(&mut it.value.clone(), &mut it.headers.clone()));
+            let Some(Err(reason)) = verdict else { return true };
+            misfits.push(TrialRecord {
+                reason: Some(reason),
+                ..result(it.clone())
+            });
+            false
+        });
+    }
     let mut report = TrialReport {
         skipped: output.refusals.len(),
         error: ran.err().map(|error| error.to_string()),
         ..TrialReport::default()
     };
     report.results = first(output.results.into_iter().map(result), &mut report.is_truncated);
-    report.rejections = first(output.dead_letters.into_iter().map(letter), &mut report.is_truncated);
+    report.rejections = first(
+        output.dead_letters.into_iter().map(letter).chain(misfits),
+        &mut report.is_truncated,
+    );
     report.late = first(output.late.into_iter().map(letter), &mut report.is_truncated);
     let stores = deployment
         .operation

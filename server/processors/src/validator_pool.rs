@@ -7,6 +7,7 @@ use model::{TopicId, TopicName};
 use plugin::running::DeploymentError;
 use plugin::validator::{Admission, BoundValidator};
 use plugin::{Digest, InstanceSettings, TopicPlugins, Validator};
+use registry::{Inquirer, NodeCatalog, Registry};
 use tokio::sync::Semaphore;
 use tracing::warn;
 
@@ -28,12 +29,21 @@ pub(crate) struct ValidatorPool {
 
 impl ValidatorPool {
     /// Returns `None` if the plugins include no validator. Starts no instance.
-    pub(crate) fn new(topic: &TopicName, plugins: &TopicPlugins, modules: &Arc<Modules>) -> Option<Self> {
+    pub(crate) fn new(
+        topic: &TopicName,
+        plugins: &TopicPlugins,
+        modules: &Arc<Modules>,
+        registry: &Arc<Registry>,
+    ) -> Option<Self> {
         Some(ValidatorPool {
             topic_id: plugins.topic_id,
             modules: modules.clone(),
             digest: plugins.validator?,
-            settings: InstanceSettings::for_topic(topic, Arc::new(plugins.config.clone())),
+            settings: InstanceSettings::for_topic(
+                topic,
+                Arc::new(plugins.config.clone()),
+                NodeCatalog::new(registry, topic, Inquirer::Topic),
+            ),
             idle: Mutex::default(),
             room: Arc::new(Semaphore::new(INSTANCES_MAX)),
             is_failing: AtomicBool::new(false),

@@ -137,7 +137,12 @@ impl Worker {
 
     /// Call it once, after [`Worker::admitted`]. Until then, the worker's id may be that of another.
     #[must_use]
-    pub fn start_runtime(&self, host: Arc<dyn Host>, data_directory: PathBuf) -> Runtime {
+    pub fn start_runtime(
+        &self,
+        host: Arc<dyn Host>,
+        data_directory: PathBuf,
+        remote_registry: Option<registry::Remote>,
+    ) -> Runtime {
         let runtime = Runtime::start(RuntimeParts {
             client: self.client.clone(),
             placement: self.placement.clone(),
@@ -145,6 +150,7 @@ impl Worker {
             committer: Arc::new(self.client.clone()),
             host,
             data_directory,
+            remote_registry,
         });
         self.plugins.get_or_init(|| runtime.plugins());
         runtime

@@ -1,8 +1,12 @@
-//! The schema registry of a node: its copy of `_schemas`, and the writes to that topic.
+//! The schema registry of a node: its copy of `_schemas`, and the writes to that topic. A worker asks the registry of its cluster.
 //!
 //! The decisions are in [`schemas::store`]. This crate waits until the copy is current, and appends what was decided.
 
+mod catalog;
 mod registry;
+mod remote;
 mod writing;
 
-pub use registry::Registry;
+pub use catalog::{Inquirer, MemoryCatalog, NodeCatalog};
+pub use registry::{Registry, Wanted};
+pub use remote::Remote;

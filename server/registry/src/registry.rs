@@ -9,10 +9,14 @@ use client::{CallContext, Client, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
-use schemas::store::{Code, Error, Store, TOPIC};
+use schemas::SchemaKey;
+use schemas::store::{Code, Error, Store, TOPIC, Which};
+use security::Authorizer;
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 
+use crate::remote::Remote;
 use crate::writing::Permission;
 
 /// Longer than the election of a leader.
@@ -21,8 +25,22 @@ const TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const LOST_REMEDY: &str = "Register the schemas again with their ids, as `millstream schema copy` does from another registry. If they \
     are not needed, restart the broker.";
 
+/// What a caller is about to look for in the store. A broker has everything, but a worker has to ask for each.
+#[derive(Clone, Debug)]
+pub enum Wanted {
+    /// A schema, as the records of a subject name it.
+    Schema(SchemaKey, String),
+    /// A live version.
+    Version(String, Which),
+    /// The live versions and the level, which decide about a new version.
+    Subject(String),
+}
+
 pub struct Registry {
     pub(crate) client: Client,
+    pub(crate) remote: Option<Remote>,
+    /// For the inquiries of modules, which run on other threads.
+    pub(crate) runtime: Handle,
     store: RwLock<Store>,
     followed: watch::Sender<Followed>,
     /// Work that reads the store for long holds it, and so does a change of the store. A quick reader then never queues behind a change
@@ -34,19 +52,23 @@ pub struct Registry {
     lost: AtomicUsize,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct Followed {
     /// The store has all records below it.
     next: Offset,
     /// Before the end of the topic was first reached, an id may still have a schema that was removed later.
     has_reached_end: bool,
+    /// Why the last fetch has failed.
+    failure: Option<String>,
 }
 
 impl Registry {
     #[must_use]
-    pub fn new(client: Client) -> Arc<Self> {
+    pub fn new(client: Client, remote: Option<Remote>) -> Arc<Self> {
         Arc::new(Registry {
             client,
+            remote,
+            runtime: Handle::current(),
             store: RwLock::default(),
             followed: watch::Sender::default(),
             turn: Arc::default(),
@@ -73,7 +95,11 @@ impl Registry {
 
     /// All records below `next` have been applied.
     pub fn note_followed(&self, next: Offset) {
-        self.followed.send_modify(|it| it.next = next);
+        self.followed.send_modify(|it| (it.next, it.failure) = (next, None));
+    }
+
+    pub fn note_failure(&self, cause: String) {
+        self.followed.send_modify(|it| it.failure = Some(cause));
     }
 
     /// The topic is read again from its beginning.
@@ -89,10 +115,24 @@ impl Registry {
         change(&mut self.store.write().unwrap_or_else(PoisonError::into_inner));
     }
 
+    pub(crate) async fn edit<T>(&self, change: impl FnOnce(&mut Store) -> T) -> T {
+        let _turn = self.turn.lock().await;
+        change(&mut self.store.write().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// False on a worker that has none configured.
+    pub fn exists(&self) -> bool {
+        self.remote.is_some() || self.client.local_id().is_some()
+    }
+
+    pub(crate) fn authorizer(&self) -> &Authorizer {
+        self.client.authorizer()
+    }
+
     /// The store as it is. What it has is right, but it may lack the latest changes. `None` during the first reading of the topic.
     pub fn known(&self) -> Option<RwLockReadGuard<'_, Store>> {
-        let has_reached_end = self.followed.borrow().has_reached_end;
-        has_reached_end.then(|| self.store())
+        let is_right = self.remote.is_some() || self.followed.borrow().has_reached_end;
+        is_right.then(|| self.store())
     }
 
     /// The store with every change that any node has acknowledged. Keep it only briefly.
@@ -103,6 +143,35 @@ impl Registry {
         self.catch_up().await.map(|()| self.store())
     }
 
+    /// Like [`Registry::current`] for what is wanted. It also works on a worker.
+    ///
+    /// # Errors
+    /// If the registry cannot be read. What does not exist is no error.
+    pub async fn load(&self, wanted: &[Wanted]) -> Result<RwLockReadGuard<'_, Store>, Error> {
+        let Some(remote) = &self.remote else {
+            return self.current().await;
+        };
+        for wanted in wanted {
+            Box::pin(self.fetch(remote, wanted)).await?;
+        }
+        Ok(self.store())
+    }
+
+    /// Like [`Registry::examine`], for work on one subject. It also works on a worker.
+    ///
+    /// # Errors
+    /// That of the work, or if the registry cannot be read.
+    pub async fn examine_subject<T: Send + 'static>(
+        self: &Arc<Self>,
+        subject: String,
+        work: impl FnOnce(&Store, &str) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        drop(self.load(&[Wanted::Subject(subject.clone())]).await?);
+        self.examine_as_it_is(move |store| work(store, &subject))
+            .await
+            .map(|(found, _)| found)
+    }
+
     /// Runs work that parses or compares schemas on the current store. One piece runs at a time, which also bounds its memory.
     ///
     /// # Errors
@@ -111,15 +180,15 @@ impl Registry {
         self: &Arc<Self>,
         work: impl FnOnce(&Store) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        self.examine_at(work).await.map(|(found, _)| found)
+        self.catch_up().await?;
+        self.examine_as_it_is(work).await.map(|(found, _)| found)
     }
 
     /// Also returns an offset below which the store had all records.
-    pub(crate) async fn examine_at<T: Send + 'static>(
+    pub(crate) async fn examine_as_it_is<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Store) -> Result<T, Error> + Send + 'static,
     ) -> Result<(T, Offset), Error> {
-        self.catch_up().await?;
         let (turn, registry) = (self.turn.clone().lock_owned().await, self.clone());
         let worked = tokio::task::spawn_blocking(move || {
             let (_turn, store) = (turn, registry.store());
@@ -135,13 +204,24 @@ impl Registry {
     /// If the topic cannot be read.
     pub async fn catch_up(&self) -> Result<(), Error> {
         if self.client.local_id().is_none() {
-            return Err(Code::NotPermitted.because("this node is a worker, which has no schema registry"));
+            return Err(Code::NotPermitted.because(match &self.remote {
+                Some(remote) => format!("this node is a worker; send the request to the schema registry at {}", remote.urls.join(",")),
+                None => "this node is a worker, which has no schema registry; set schema.registry.url in the file of --command-config".to_owned(),
+            }));
         }
-        let waiting = async { Ok(self.await_followed(self.end().await?).await) };
+        let waiting = async {
+            self.await_followed(self.end().await?).await;
+            Ok(())
+        };
         let cause = match timeout(CATCH_UP_WAIT_MAX, Box::pin(waiting)).await {
             Ok(Ok::<_, client::Error>(())) => return Ok(()),
             Ok(Err(error)) => describe(&error),
-            Err(_) => "its leader does not answer, or this broker is still reading it".to_owned(),
+            Err(_) => self
+                .followed
+                .borrow()
+                .failure
+                .clone()
+                .unwrap_or_else(|| "its leader does not answer, or this broker is still reading it".to_owned()),
         };
         Err(Code::Timeout.because(format!("the schema registry cannot read topic {TOPIC}: {cause}")))
     }

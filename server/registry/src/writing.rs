@@ -8,11 +8,12 @@ use client::{CallContext, Topic};
 use model::causes::describe;
 use model::record_batch::{BatchBuilder, BatchOptions};
 use model::{BrokerId, ErrorCode, Offset, TopicId};
-use schemas::store::{Change, Code, Error, Record, Store, TOPIC};
+use schemas::SchemaKey;
+use schemas::store::{Candidate, Change, Code, Error, Record, Store, TOPIC, Version};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
 
-use crate::registry::{Registry, partition};
+use crate::registry::{Registry, Wanted, partition};
 
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(25);
 const PERMISSION_LIFETIME: Duration = Duration::from_secs(1);
@@ -29,6 +30,27 @@ pub(crate) struct Permission {
 }
 
 impl Registry {
+    /// A worker passes it on to the registry of its cluster.
+    ///
+    /// # Errors
+    /// See [`Registry::change`].
+    pub async fn register(self: &Arc<Self>, subject: String, candidate: Candidate) -> Result<Version, Error> {
+        let Some(remote) = &self.remote else {
+            return self.change(move |store| store.register(&subject, &candidate)).await;
+        };
+        let id = Box::pin(remote.register(&subject, &candidate)).await?;
+        let store = self.load(&[Wanted::Subject(subject.clone())]).await?;
+        let found = store
+            .holders(SchemaKey::Id(id), &subject)
+            .find(|it| *it.subject == subject && !it.is_deleted);
+        let lost = || {
+            Code::Timeout.because(format!(
+                "the schema registry does not list schema {id} under subject {subject} yet"
+            ))
+        };
+        found.cloned().ok_or_else(lost)
+    }
+
     /// Returns once the change is committed, and this node has applied it.
     ///
     /// # Errors
@@ -42,7 +64,8 @@ impl Registry {
             let mut permission = self.permission.lock().await;
             loop {
                 let decide = decide.clone();
-                let (Change { records, answer }, offset) = self.examine_at(move |store| decide(store)).await?;
+                self.catch_up().await?;
+                let (Change { records, answer }, offset) = self.examine_as_it_is(move |store| decide(store)).await?;
                 if records.is_empty() || self.append(&mut permission, offset, &records).await? == Append::Committed {
                     return Ok(answer);
                 }

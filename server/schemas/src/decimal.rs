@@ -56,7 +56,7 @@ impl Decimal {
                     .fold(sign, |sum, it| sum << 8 | i128::from(*it))
                     .to_string()
             }
-            ..=BYTES_MAX => BigInt::from_signed_bytes_be(bytes).to_string(),
+            17..=BYTES_MAX => BigInt::from_signed_bytes_be(bytes).to_string(),
             _ => return Err(refuse(format_args!("the decimal has more than {DIGITS_MAX} digits"))),
         };
         Ok(Decimal {

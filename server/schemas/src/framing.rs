@@ -53,7 +53,7 @@ impl Part {
     /// The subject of this part of a topic's records.
     #[must_use]
     pub fn subject(self, topic: &str) -> String {
-        format!("{topic}-{}", self.name())
+        [topic, "-", self.name()].concat()
     }
 }
 

@@ -16,11 +16,12 @@ use crate::decimal::Decimal;
 use crate::outline::Outline;
 use crate::schema::Import;
 use crate::tree::Tree;
-use crate::value::{Converted, Located, refuse};
+use crate::value::{Budget, Converted, Located, refuse};
 use model::Model;
 
 /// What a schema without `$id` resolves its references against.
 const BASE: &str = "json-schema:///";
+const NEVER_FETCHED: &str = "a `$ref` is never fetched; register that schema, and add a reference with this name";
 const REASON_BYTES_MAX: usize = 300;
 
 pub(crate) struct JsonSchema {
@@ -104,7 +105,7 @@ impl JsonSchema {
         let validator = self
             .validator()
             .map_err(|error| refuse(format_args!("the schema cannot be used: {error}")))?;
-        let nesting = nesting(bytes);
+        let nesting = nesting(bytes)?;
         if nesting > self.nesting_max {
             return Err(refuse(format_args!(
                 "the value is nested more than {} levels deep",
@@ -169,7 +170,10 @@ impl Documents {
     fn registry(&self) -> Result<Registry<'_>, String> {
         let builder = Registry::new().draft(self.draft).retriever(self.imports.clone());
         let added = builder.add(BASE, self.draft.create_resource_ref(&self.root));
-        added.and_then(|it| it.prepare()).map_err(|error| error.to_string())
+        added.and_then(|it| it.prepare()).map_err(|error| match error {
+            referencing::Error::Unretrievable { uri, .. } => format!("it refers to {uri}, and {NEVER_FETCHED}"),
+            other => other.to_string(),
+        })
     }
 }
 
@@ -183,8 +187,7 @@ impl Retrieve for Imports {
             before.is_some_and(|it| it.is_empty() || it.ends_with('/'))
         };
         let found = self.0.iter().filter(|it| names_it(&it.0)).max_by_key(|it| it.0.len());
-        let missing = "a `$ref` is never fetched; register that schema, and add a reference with this name";
-        Ok(found.ok_or(missing)?.1.clone())
+        Ok(found.ok_or(NEVER_FETCHED)?.1.clone())
     }
 }
 
@@ -206,7 +209,10 @@ fn not_json(error: serde_json::Error) -> Box<crate::ValueError> {
     refuse(format_args!("the bytes are not JSON: {error}"))
 }
 
-fn nesting(json: &[u8]) -> usize {
+/// Also refuses too many items.
+fn nesting(json: &[u8]) -> Converted<usize> {
+    let mut budget = Budget::default();
+    budget.spend(0, 0)?;
     let (mut bytes, mut depth, mut deepest, mut is_text) = (json.iter(), 0_usize, 0, false);
     while let Some(byte) = bytes.next() {
         match (byte, is_text) {
@@ -214,9 +220,10 @@ fn nesting(json: &[u8]) -> usize {
             (b'\\', true) => _ = bytes.next(),
             (b'[' | b'{', false) => depth += 1,
             (b']' | b'}', false) => depth = depth.saturating_sub(1),
+            (b',', false) => budget.spend(0, 0)?,
             _ => {}
         }
         deepest = deepest.max(depth);
     }
-    deepest
+    Ok(deepest)
 }

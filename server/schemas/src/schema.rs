@@ -180,7 +180,7 @@ impl Schema {
             Parsed::Protobuf(it) => it.check(data),
             Parsed::Json(it) => it.check(data.rest),
         };
-        checked.map_err(|it| *it)
+        checked.and_then(|()| within_limit(data.rest.len())).map_err(|it| *it)
     }
 
     /// Returns the value with the prefix that names `id`. Protobuf uses the file's first message, unless `message` names another.

@@ -1,11 +1,12 @@
 //! The subjects of the registry, as the records of `_schemas` leave them.
 //!
-//! Only [`Store::apply`] changes the state. A request is decided against it and returns a [`Change`], whose records must be appended
+//! On a broker, only [`Store::apply`] changes the state. A request is decided against it and returns a [`Change`], whose records must be appended
 //! right after those that the store has applied. An id is then never given to two schemas, without any lock between nodes.
 
 mod content;
 mod deletion;
 mod error;
+mod mirror;
 mod names;
 mod parsed;
 mod queries;
@@ -60,6 +61,9 @@ struct Context {
     highest_id: i32,
     is_listed: bool,
 }
+
+/// The revision of a version that a registration has answered with, and that the store has not applied yet.
+const UNSTORED: u64 = 0;
 
 #[derive(Clone, Debug)]
 pub struct Version {

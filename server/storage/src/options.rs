@@ -65,6 +65,8 @@ pub struct LogOptions {
     pub durability: Durability,
     /// `millstream.produce.validation=records`: compressed batches are also decompressed and validated.
     pub validate_records: bool,
+    /// Whether validation also notes what the keys and values begin with, for the check of their schemas.
+    pub notes_prefixes: bool,
     /// The maximum decompressed size of a batch.
     pub decompression_limit: DecompressionLimit,
     /// `producer.id.expiration.ms`
@@ -101,6 +103,7 @@ impl Default for LogOptions {
             compression: CompressionPolicy::Producer,
             durability: Durability::Fsync,
             validate_records: false,
+            notes_prefixes: false,
             decompression_limit: DecompressionLimit::DEFAULT,
             producer_id_expiration_ms: DAY_MS,
             flush_messages: i64::MAX,

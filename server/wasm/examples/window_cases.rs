@@ -75,5 +75,6 @@ fn settings(example: &Example) -> InstanceSettings {
         limits: InstanceLimits::PROCESSOR,
         logs: Arc::new(Logs::new()),
         measurements: Arc::new(Measurements::new()),
+        schemas: None,
     }
 }

@@ -18,6 +18,7 @@ use std::time::Duration;
 use model::{PartitionIndex, Timestamp};
 use plugin::descriptor::Task;
 use plugin::host::{InstanceLimits, InstanceSettings};
+use plugin::schemas::{Inquiry, Reply};
 use plugin::state::SharedState;
 use plugin::{Logs, Measurements, Output};
 use wasmtime::component::{HasSelf, Linker};
@@ -44,6 +45,8 @@ pub(crate) struct Call {
     pub(crate) first_offset: i64,
     /// The latest message of level error.
     pub(crate) last_error: Option<String>,
+    /// What the registry has said. A module may ask the same for each row.
+    pub(crate) replies: BTreeMap<Inquiry, Reply>,
 }
 
 impl Call {
@@ -54,6 +57,7 @@ impl Call {
             state: None,
             first_offset: 0,
             last_error: None,
+            replies: BTreeMap::new(),
         }
     }
 }
@@ -89,6 +93,7 @@ impl HostState {
             },
             logs: Arc::new(Logs::new()),
             measurements: Arc::new(Measurements::new()),
+            schemas: None,
         };
         HostState::new(settings, start_time)
     }

@@ -1,4 +1,5 @@
-//! Hands libFuzzer's inputs to the parsers that run before a login. None may panic, and no input may log in. See `tests/fuzz/run`.
+//! Hands libFuzzer's inputs to the parsers that run before a login, and to those of schemas and their values. None may panic, and no
+//! input may log in. See `tests/fuzz/run`.
 
 #[allow(dead_code, reason = "the fuzzer calls only the parsers")]
 #[path = "../../../server/tls/src/subject.rs"]
@@ -6,6 +7,7 @@ mod subject;
 #[allow(dead_code, reason = "the fuzzer calls only the parsers")]
 #[path = "../../../server/tls/src/trust.rs"]
 mod trust;
+mod values;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -13,6 +15,7 @@ use std::sync::{Arc, LazyLock};
 use model::{Secret, Timestamp};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
+use schemas::Format;
 use security::jwt::{Expectations, KeySet};
 use security::scram::{Algorithm, Server};
 use security::{Users, sasl};
@@ -28,6 +31,9 @@ static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("FUZZ_
     Ok("requests") => request,
     Ok("logins") => login,
     Ok("certificates") => certificates,
+    Ok("avro") => |input| values::decode(Format::Avro, input),
+    Ok("protobuf") => |input| values::decode(Format::Protobuf, input),
+    Ok("json") => |input| values::decode(Format::Json, input),
     other => panic!("FUZZ_TARGET is {other:?}"),
 });
 

@@ -68,9 +68,19 @@ pub(super) const CI: &[Stage] = &[
     Stage::new("tests", 1800, &["cargo", "test", "--workspace"])
         .linted()
         .after(&["lints", "plugins"]),
-    Stage::black_box("browser", 1800, &["tests/run", "browser"]),
+    // The cases whose names have one of these words. `cargo xtask soak browser` runs all, in ten minutes.
+    Stage::black_box(
+        "browser",
+        900,
+        &[
+            "tests/run",
+            "browser",
+            "--case",
+            "login schema digit first_ security_policy edit_loses",
+        ],
+    ),
     Stage::black_box("suites", 1800, &["tests/run", "--skip", "browser"]),
-    Stage::black_box("chaos", 900, &["tests/chaos/run", "--seconds", "180"]),
+    Stage::black_box("chaos", 900, &["tests/chaos/run", "--seconds", "90"]),
     Stage::black_box("cluster", 1200, &["tests/cluster/run"]),
     // `cargo xtask soak acceptance` also tests the packages.
     Stage::black_box(

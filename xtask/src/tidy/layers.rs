@@ -65,7 +65,7 @@ const LAYERS: &[Layer] = &[
     shell("tls", &["model", "config"]),
     shell("network", &["model", "protocol", "security", "config", "tls"]),
     shell("client", &["model", "protocol", "security", "tls", "network"]),
-    shell("registry", &["model", "schemas", "client"]),
+    shell("registry", &["model", "plugin", "schemas", "security", "client"]),
     shell(
         "broker",
         &[
@@ -122,7 +122,7 @@ const LAYERS: &[Layer] = &[
         "cli",
         &[
             "model", "plugin", "streams", "pipeline", "schemas", "wasm", "security", "config", "tls", "client",
-            "monitor",
+            "registry", "monitor",
         ],
     ),
     top("millstream"),

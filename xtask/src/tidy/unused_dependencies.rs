@@ -37,7 +37,8 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
 /// Whether a path begins with the library's name.
 fn is_named(library: &str, sources: &str) -> bool {
     let continues_path = |before: char| before.is_alphanumeric() || "_:".contains(before);
-    let name = library.replace('-', "_");
+    // This package names its library differently.
+    let name = library.replace("md-5", "md5").replace('-', "_");
     sources.contains(&format!("extern crate {name} as "))
         || sources
             .match_indices(&format!("{name}::"))

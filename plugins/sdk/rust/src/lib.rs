@@ -26,6 +26,7 @@ mod output;
 mod partitioner;
 mod plugin;
 mod rows;
+pub mod schemas;
 mod serde;
 mod store;
 pub mod timers;

@@ -139,7 +139,12 @@ async fn accept(
                 let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
                 let validators = &workers.topic_validators;
                 if let Some(wanted) = partition.schema_validation() {
-                    validated = Box::pin(validators.check_schemas(wanted, &partition, &batch, validated, now)).await?;
+                    let checked = validated
+                        .map_or_else(|| storage::ValidatedBatch::new(&batch, &partition.options(), now), Ok)?;
+                    if !validators.has_valid_ids(wanted, &partition, &checked) {
+                        Box::pin(validators.check_schemas(wanted, &partition, &batch)).await?;
+                    }
+                    validated = Some(checked);
                 }
                 if validators.may_apply(broker, &partition) {
                     // Boxing keeps this large future out of the requests for other topics.

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use config::{SchemaValidation, SubjectNameStrategy};
+use model::ErrorCode;
 use model::record_batch::{Batch, BatchError, Compression, DecompressionLimit, RecordReader, RecordView};
-use model::{ErrorCode, Timestamp};
+
 use registry::Registry;
 use schemas::store::in_context;
 use schemas::{Framed, Part, Schema, SchemaKey};
@@ -56,7 +57,25 @@ struct Verdict {
 }
 
 impl Validators {
-    /// `checked` and the result are the batch after the log's own validation, if that has been done.
+    /// Whether the log's own validation has seen enough to accept the batch, as for most that a serializer has written.
+    pub(crate) fn has_valid_ids(&self, wanted: Wanted, partition: &Partition, batch: &ValidatedBatch) -> bool {
+        let (Some(prefixes), Some(store)) = (batch.prefixes(), self.registry.get().and_then(|it| it.known())) else {
+            return false;
+        };
+        let is_valid = |at: usize, part: Part| {
+            let Some(wanted) = wanted[at].filter(|_| !prefixes[at].are_all_null()) else {
+                return true;
+            };
+            let key = prefixes[at].shared().and_then(|it| Some(Framed::of(&it, None)?.key));
+            let subject = part.subject(partition.topic().as_str());
+            !needs_parsing(wanted)
+                && store.alias(&subject).is_none()
+                && key.is_some_and(|key| store.holders(key, &subject).any(|it| *it.subject == subject))
+        };
+        is_valid(0, Part::Key) && is_valid(1, Part::Value)
+    }
+
+    /// Reads the records of a batch that has passed the log's own validation.
     ///
     /// # Errors
     /// INVALID_RECORD with the refused records, or a retriable error if the registry cannot be read.
@@ -65,9 +84,7 @@ impl Validators {
         wanted: Wanted,
         partition: &Arc<Partition>,
         batch: &Bytes,
-        checked: Option<ValidatedBatch>,
-        now: Timestamp,
-    ) -> Result<Option<ValidatedBatch>, Refusal> {
+    ) -> Result<(), Refusal> {
         let registry = self
             .registry
             .get()
@@ -88,12 +105,11 @@ impl Validators {
         }
         let refused = verdict?.refused;
         let Some((index, reason)) = refused.first() else {
-            return Ok(checked);
+            return Ok(());
         };
-        // A corrupt batch must get the log's error, and a batch that the log has must get its offsets.
-        let checked = checked.map_or_else(|| ValidatedBatch::new(batch, &partition.options(), now), Ok)?;
+        // A batch that the log has must get its offsets.
         if partition.has_batch(batch) {
-            return Ok(Some(checked));
+            return Ok(());
         }
         let refusal = Refusal::new(
             ErrorCode::InvalidRecord,
@@ -214,22 +230,31 @@ impl PartCheck<'_> {
             SubjectNameStrategy::Record => name()?,
             SubjectNameStrategy::TopicRecord => format!("{topic}-{}", name()?),
         };
+        // A reason must not quote a schema that belongs to another topic, which the producer may have no right to.
+        let mut is_own = self.wanted.strategy != SubjectNameStrategy::Record;
         let is_registered = self.of.registry.known().is_some_and(|store| {
-            let subject = store.alias(&subject).unwrap_or_else(|| subject.clone());
+            let subject = store
+                .alias(&subject)
+                .inspect(|_| is_own = false)
+                .unwrap_or_else(|| subject.clone());
             store
                 .holders(key, &subject)
                 .any(|it| *it.subject == in_context(schemas::store::context_of(&it.subject), &subject))
         });
         if !is_registered {
             *is_unknown = true;
-            return Err(format!(
-                "the {part} has {key}, which is not registered under subject {subject}"
-            ));
+            let subject = match self.wanted.strategy {
+                SubjectNameStrategy::Topic => format!("subject {subject}"),
+                SubjectNameStrategy::Record => "the subject with its record's name".to_owned(),
+                SubjectNameStrategy::TopicRecord => format!("the subject with `{topic}-` and its record's name"),
+            };
+            return Err(format!("the {part} has {key}, which is not registered under {subject}"));
         }
         match schema.filter(|_| self.wanted.checks_payload) {
-            Some(schema) => schema
-                .check(data)
-                .map_err(|error| format!("the {part} does not fit {key}: {error}"))?,
+            Some(schema) => schema.check(data).map_err(|error| match is_own {
+                true => format!("the {part} does not fit {key}: {error}"),
+                false => format!("the {part} does not fit {key}"),
+            })?,
             None if needs_parsing(self.wanted) => {}
             None => self.passed = Some(key),
         }

@@ -1,6 +1,6 @@
 //! `plan FILE` and `apply FILE`. A node plans the whole file before the first change.
 //!
-//! `apply` then uploads the modules, changes the topics, and applies one pipeline after another. It can be repeated from any point.
+//! `apply` then uploads the modules, registers the schemas, changes the topics, and applies one pipeline after another. It can be repeated from any point.
 
 use std::path::PathBuf;
 
@@ -36,7 +36,7 @@ pub struct PlanArgs {
     file: FileArgs,
 }
 
-/// Create or update the topics and pipelines of a file.
+/// Create or update the topics, schemas and pipelines of a file.
 ///
 /// Modules are uploaded from paths relative to the file. Nothing that the file omits is deleted or shrunk. The command returns once no
 /// task runs an earlier version. If it is interrupted, run it again.
@@ -52,7 +52,7 @@ pub struct ApplyArgs {
 
 #[derive(Args, Debug)]
 struct FileArgs {
-    /// YAML or JSON file with `topics` and `pipelines`.
+    /// YAML or JSON file with `topics`, `schemas` and `pipelines`.
     #[arg(value_name = "FILE")]
     path: PathBuf,
     /// Run the pipelines as this user instead of you. Only a super user may name one.
@@ -103,6 +103,17 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
         ask_for_plan(&api, &source, owner).await?;
     }
     plan["uploads"] = uploads;
+    for (subject, schema) in plan["schemas"].as_object().into_iter().flatten() {
+        let body = json!({"schema": schema["text"], "schemaType": schema["format"]});
+        let (_, done) = api
+            .send(
+                Method::POST,
+                &format!("/subjects/{}/versions", percent_encoded(subject)),
+                Payload::Json(body),
+            )
+            .await?;
+        tell(&format!("version {} of subject {subject} registered", done["version"]));
+    }
     for topic in items(&plan["topics"]) {
         change_topic(&api, topic).await?;
     }
@@ -128,7 +139,7 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
     }
 }
 
-/// The node's plan, with the paths of the modules that it lacks in `uploads`.
+/// The node's plan, with the paths of the modules that it lacks in `uploads`, and the schemas that it lacks in `schemas`.
 async fn ask_for_plan(api: &HttpClient, source: &Source, owner: Option<&str>) -> anyhow::Result<Value> {
     let mut request = json!({"text": source.text, "modules": {}});
     if let Some(owner) = owner {
@@ -143,6 +154,14 @@ async fn ask_for_plan(api: &HttpClient, source: &Source, owner: Option<&str>) ->
         }
     }
     request["new_modules"] = new_modules.into();
+    let mut schemas = serde_json::Map::new();
+    for file in source.schemas() {
+        let new = file.plan(api).await?;
+        schemas.extend(new.map(|it| (file.subject, json!({"text": it["schema"], "format": it["schemaType"]}))));
+    }
+    if !schemas.is_empty() {
+        request["new_schemas"] = schemas.clone().into();
+    }
     let asked = api
         .send(Method::POST, "/api/v1/pipeline-plan", Payload::Json(request))
         .await;
@@ -153,7 +172,7 @@ async fn ask_for_plan(api: &HttpClient, source: &Source, owner: Option<&str>) ->
         _ => error,
     })?;
     ensure!(plan.is_object(), "the response is no plan");
-    plan["uploads"] = uploads.into();
+    (plan["uploads"], plan["schemas"]) = (uploads.into(), schemas.into());
     Ok(plan)
 }
 

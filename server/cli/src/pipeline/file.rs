@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::examples;
 use crate::output::{counted, printable, tell};
+use crate::schema::file::SchemaFile;
 use crate::wasm::read_module;
 
 /// A file that has no errors that the text alone can show.
@@ -48,6 +49,14 @@ impl Source {
             file,
             modules,
         })
+    }
+
+    pub(super) fn schemas(&self) -> impl Iterator<Item = SchemaFile> {
+        let folder = self.path.parent().unwrap_or(Path::new(""));
+        self.file
+            .schemas
+            .iter()
+            .map(|(subject, written)| SchemaFile::at(subject, folder.join(written)))
     }
 
     /// Prints errors that a node has found in the file.

@@ -26,6 +26,8 @@ pub(super) fn warn(plan: &Value) {
 
 fn plan_lines(plan: &Value) -> Vec<String> {
     let mut lines = Vec::from_iter(texts(&plan["uploads"]).map(|path| format!("module {path}: upload")));
+    let subjects = plan["schemas"].as_object().into_iter().flat_map(|it| it.keys());
+    lines.extend(subjects.map(|subject| format!("subject {}: register a new version", printable(subject))));
     lines.extend(items(&plan["topics"]).iter().map(topic_line));
     let mut has_changes = !lines.is_empty();
     for pipeline in items(&plan["pipelines"]) {

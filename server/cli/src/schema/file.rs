@@ -7,12 +7,13 @@ use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use client::http::percent_encoded;
 use hyper::Method;
+use plugin::schemas::Inquiry;
 use schemas::limits::SCHEMA_BYTES_MAX;
 use serde_json::{Value, json};
 
 use super::subject_path;
 use crate::http::{HttpClient, Payload, items};
-use crate::options::OutputArgs;
+use crate::options::{OutputArgs, OutputFormat};
 use crate::output::{print_json, print_line, printable, tell};
 use crate::wasm::show::text;
 
@@ -20,8 +21,8 @@ use crate::wasm::show::text;
 const FILE_BYTES_MAX: usize = 2 * SCHEMA_BYTES_MAX + 2;
 
 #[derive(Args, Debug)]
-pub(super) struct SchemaFile {
-    subject: String,
+pub(crate) struct SchemaFile {
+    pub(crate) subject: String,
     /// The schema's file, or - for standard input.
     file: PathBuf,
     /// Default: by the file's extension, which is .avsc, .proto or .json.
@@ -56,6 +57,39 @@ fn reference(text: &str) -> Result<Value, String> {
 }
 
 impl SchemaFile {
+    /// For a file of pipelines, which names its schemas by their paths.
+    pub(crate) fn at(subject: &str, file: PathBuf) -> Self {
+        SchemaFile {
+            subject: subject.to_owned(),
+            file,
+            format: None,
+            references: Vec::new(),
+            normalize: false,
+            output: OutputArgs {
+                output: OutputFormat::Table,
+            },
+        }
+    }
+
+    /// The body that registers it, or `None` if the subject has it already. Fails if it is incompatible.
+    pub(crate) async fn plan(&self, api: &HttpClient) -> anyhow::Result<Option<Value>> {
+        let body = self.body()?;
+        let verdict = self.verdict(api, body.clone()).await?;
+        self.explain(&verdict)?;
+        Ok(verdict["version"].is_null().then_some(body))
+    }
+
+    /// The registration, for a test without a node.
+    pub(crate) fn inquiry(&self) -> anyhow::Result<Inquiry> {
+        let body = self.body()?;
+        let [format, text] = ["schemaType", "schema"].map(|it| text(&body, it).to_owned());
+        Ok(Inquiry::Register {
+            subject: self.subject.clone(),
+            format,
+            text,
+        })
+    }
+
     pub(super) async fn check(&self, api: &HttpClient) -> anyhow::Result<()> {
         let verdict = self.verdict(api, self.body()?).await?;
         if self.output.is_json() {

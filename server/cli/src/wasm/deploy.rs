@@ -82,6 +82,12 @@ pub(crate) struct DeployArgs {
     /// Another topic that the module can write to (repeatable). The first is output 1.
     #[arg(long = "extra-output", value_name = "TOPIC", value_parser = topic_name)]
     extra_outputs: Vec<TopicName>,
+    /// With `schema`, the module gets each value that names a registered schema as JSON (bytes for a new processor).
+    #[arg(long, value_name = "FORMAT", value_parser = ["bytes", "schema"])]
+    input_format: Option<String>,
+    /// Encode the JSON results by the latest schema of this subject. An empty name ends that.
+    #[arg(long, value_name = "SUBJECT")]
+    output_subject: Option<String>,
     /// Topic for records that are too late to have any effect. Without it, they are counted and dropped.
     #[arg(long, value_name = "TOPIC", value_parser = topic_name, help_heading = "Time")]
     late_topic: Option<TopicName>,
@@ -260,6 +266,7 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
         "output": output.as_str(),
         "extra_outputs": (!extra_outputs.is_empty()).then_some(extra_outputs),
         "late_topic": args.late_topic.as_ref().map(TopicName::as_str),
+        "input_format": args.input_format,
         "guarantee": args.guarantee,
         "commit_interval_ms": args.commit_interval,
         "commit_bytes": args.commit_bytes,
@@ -270,6 +277,9 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
     }));
     body.extend(args.operation.fields()?);
     let mut body = Value::Object(body);
+    if let Some(subject) = &args.output_subject {
+        body["output_subject"] = json!((!subject.is_empty()).then_some(subject));
+    }
     if let Some(MaxFuture(limit)) = args.max_future {
         body["max_future_ms"] = json!(limit);
     }

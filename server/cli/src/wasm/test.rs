@@ -18,12 +18,15 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use plugin::host::MODULE_BYTES_MAX;
 use plugin::logs::KEPT_ENTRIES_MAX;
+use plugin::schemas::Catalog;
 use plugin::{Host, Logs, Module};
+use registry::MemoryCatalog;
 
 use self::difference::Results;
 use self::file::{Step, Test};
 use self::runner::Runner;
 use crate::output::{counted, ignore_closed_pipe, print_line};
+use crate::schema::file::SchemaFile;
 
 const FILE_BYTES_MAX: usize = 16 << 20;
 
@@ -49,6 +52,9 @@ pub(crate) struct TestArgs {
     /// Test files.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
+    /// A schema that the plugin finds in the registry (repeatable). The first gets the id 1, the next 2, and so on.
+    #[arg(long = "schema", value_name = "SUBJECT=FILE", value_parser = schema_file)]
+    schemas: Vec<(String, PathBuf)>,
 }
 
 /// A plugin or a pipeline that has been started for one test.
@@ -59,10 +65,32 @@ trait Run {
 pub(super) fn run(args: &TestArgs) -> anyhow::Result<()> {
     // The files come first, because compiling a component can take many seconds.
     let tests = read_tests(&args.files, file::parse)?;
+    let schemas = args
+        .schemas
+        .iter()
+        .map(|(subject, file)| SchemaFile::at(subject, file.clone()).inquiry());
+    let schemas = schemas.collect::<anyhow::Result<Vec<_>>>()?;
+    // What one test registers is gone in the next.
+    let catalog = || {
+        let catalog = Arc::new(MemoryCatalog::default());
+        for (inquiry, (_, file)) in schemas.iter().zip(&args.schemas) {
+            let registered = catalog.ask(inquiry).flatten().map_err(anyhow::Error::msg);
+            registered.with_context(|| format!("cannot use {}", file.display()))?;
+        }
+        anyhow::Ok(catalog)
+    };
+    catalog()?;
     let module = load(&args.component).with_context(|| format!("loading {}", args.component.display()))?;
     report(&tests, |deployment, logs| {
-        Runner::start(module.as_ref(), deployment, logs)
+        Runner::start(module.as_ref(), deployment, logs, catalog()?)
     })
+}
+
+fn schema_file(text: &str) -> Result<(String, PathBuf), String> {
+    let (subject, file) = text
+        .split_once('=')
+        .ok_or("expected SUBJECT=FILE, such as orders-value=order.avsc")?;
+    Ok((subject.to_owned(), file.into()))
 }
 
 /// Runs the tests, and prints the outcome of each.

@@ -1,6 +1,6 @@
-//! Millstream-specific keys, all prefixed with `millstream.`.
+//! The keys that Apache Kafka lacks.
 //!
-//! They are local to a node and are never stored in the cluster metadata, so they cannot be set dynamically.
+//! Those of schema validation are set on a topic. The others are local to a node, so they cannot be set dynamically.
 
 use crate::check::Check;
 use crate::definition::{KeyDefinition, boolean, list, long, password, same, string};

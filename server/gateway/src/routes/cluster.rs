@@ -29,6 +29,8 @@ pub(crate) struct Cluster {
     worker_id: Option<i32>,
     /// The ids of the workers that share the tasks. Empty on a broker.
     workers: Vec<i32>,
+    /// Whether the format `schema` works: always on a broker, and on a worker that has `schema.registry.url`.
+    decodes_schemas: bool,
 }
 
 /// A broker and its address.
@@ -74,6 +76,7 @@ pub(crate) async fn describe(
         version: gateway.build.version.clone(),
         worker_id: gateway.plugins.worker_id().map(BrokerId::get),
         workers: gateway.plugins.workers().into_iter().map(BrokerId::get).collect(),
+        decodes_schemas: gateway.plugins.registry.exists(),
     }))
 }
 

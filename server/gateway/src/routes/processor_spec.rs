@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use model::TopicName;
 use plugin::deployment::{CLOCK_SKEW_MS, Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
+use plugin::schemas::OutputSchema;
 use processors::Omitted;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -39,6 +40,15 @@ pub(crate) struct ProcessorSpec<'a> {
     /// The topic for records that are too late to have any effect. Without it, they are counted and dropped.
     #[schema(value_type = Option<String>)]
     late_topic: Option<&'a RawValue>,
+    /// With `schema`, the module gets each value that names a registered schema as JSON. If omitted, a new processor gets `bytes`
+    /// and an existing one keeps its value.
+    #[schema(value_type = Option<ProcessorInputFormat>, nullable = false)]
+    input_format: Option<&'a RawValue>,
+    /// Encodes the JSON results for `output` by the schema that is now the latest of this subject; null for none. If omitted, an
+    /// existing processor keeps its subject and its schema.
+    #[serde(borrow, default, deserialize_with = "keep_null")]
+    #[schema(value_type = Option<String>)]
+    output_subject: Option<&'a RawValue>,
     #[schema(value_type = Option<ProcessorWindow>, nullable = false)]
     window: Option<&'a RawValue>,
     #[schema(value_type = Option<ProcessorJoin>)]
@@ -91,6 +101,15 @@ pub(crate) struct ProcessorSpec<'a> {
     /// The user as whom the processor runs, such as `User:ada`. Only a super user may name another than the caller.
     #[schema(value_type = Option<String>)]
     pub(super) owner: Option<&'a RawValue>,
+}
+
+/// How a processor gets the values of its inputs.
+#[derive(ToSchema)]
+#[schema(rename_all = "lowercase")]
+#[allow(dead_code, reason = "it only describes `InputFormat` in the OpenAPI document")]
+pub(crate) enum ProcessorInputFormat {
+    Bytes,
+    Schema,
 }
 
 /// Controls when windows emit results.
@@ -158,6 +177,10 @@ impl ProcessorSpec<'_> {
                 .map(|name| topic("extra_outputs", name))
                 .collect::<Result<_, _>>()?,
             late_topic: late_topic.map(|name| topic("late_topic", name)).transpose()?,
+            input_format: optional("input_format", self.input_format)?.unwrap_or_default(),
+            output_schema: optional::<Option<String>>("output_subject", self.output_subject)?
+                .flatten()
+                .map(OutputSchema::latest_of),
             max_future_ms: self.max_future_ms(operation.grace_ms())?,
             operation,
             state: self.state()?,
@@ -204,6 +227,8 @@ impl ProcessorSpec<'_> {
             allow: self.allow.is_none(),
             max_future_ms: self.max_future_ms.is_none(),
             guarantee: self.guarantee.is_none(),
+            input_format: self.input_format.is_none(),
+            output_subject: self.output_subject.is_none(),
         }
     }
 

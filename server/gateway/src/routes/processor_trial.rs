@@ -7,7 +7,7 @@ use model::{Arrivals, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartiti
 use plugin::deployment::From;
 use plugin::trial::TrialRecord;
 use plugin::{Batch, BatchBuilder, Deployment};
-use processors::{blocking, check_time};
+use processors::check_time;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -117,11 +117,10 @@ pub(crate) async fn test(
     let turn = gateway.trials.clone().lock_owned().await;
     let (rows, is_table_cut) = samples(&gateway, &context, &deployment, partition, limit).await?;
     let records = rows.iter().map(Batch::len).sum();
-    let (plugins, tried) = (gateway.plugins.clone(), (name.clone(), deployment.clone()));
-    // If the request is cancelled, the trial still finishes and keeps its turn until then.
-    let report = blocking(move || (plugins.trial(&tried.0, &tried.1, &rows), turn))
-        .await?
-        .0?;
+    let report = gateway
+        .plugins
+        .trial(&context, name.clone(), deployment.clone(), rows, turn)
+        .await?;
     let show = |topic: Option<&TopicName>, record: TrialRecord| TestRecord {
         topic: topic.map(ToString::to_string),
         content: StoreEntry::show(

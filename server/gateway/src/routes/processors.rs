@@ -56,6 +56,16 @@ pub(crate) struct Processor {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     late_topic: Option<String>,
+    #[schema(value_type = super::processor_spec::ProcessorInputFormat)]
+    input_format: plugin::schemas::InputFormat,
+    /// The subject whose schema encodes the results.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    output_subject: Option<String>,
+    /// The id of that schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    output_schema_id: Option<i32>,
     window: ProcessorWindow,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorJoin>, nullable = false)]
@@ -185,6 +195,9 @@ impl Processor {
             output: deployment.output.to_string(),
             extra_outputs: deployment.extra_outputs.iter().map(ToString::to_string).collect(),
             late_topic: deployment.late_topic.as_ref().map(ToString::to_string),
+            input_format: deployment.input_format,
+            output_subject: deployment.output_schema.as_ref().map(|it| it.subject.clone()),
+            output_schema_id: deployment.output_schema.as_ref().map(|it| it.id),
             window: ProcessorWindow::show(operation.window),
             join: operation.join,
             table: operation.table,

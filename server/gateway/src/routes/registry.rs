@@ -18,7 +18,7 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use registry::Registry;
-use schemas::store::{Candidate, Code, DEFAULT_CONTEXT, Deleted, in_context};
+use schemas::store::{Candidate, Code, DEFAULT_CONTEXT, Deleted, Store, in_context};
 use security::Operation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -75,12 +75,17 @@ impl FromRequestParts<Gateway> for Call {
             Query::try_from_uri(&parts.uri)?,
         );
         let user = SchemaUser::new(&gateway.client, caller_of(parts));
-        Ok(Call {
+        let call = Call {
             gateway: gateway.clone(),
             user,
             path,
             query,
-        })
+        };
+        let is_invalid = |name: &&str| call.parameter(name).is_some_and(|it| it.parse::<i32>().is_err());
+        match ["limit", "offset"].into_iter().find(is_invalid) {
+            Some(name) => Err(Problem::invalid(format!("`{name}` must be a whole number"))),
+            None => Ok(call),
+        }
     }
 }
 
@@ -142,8 +147,17 @@ impl Call {
 
     /// The subject that the path names, or the one for which that is an alias. The route's rule has only covered the former.
     async fn subject(&self, operation: Option<Operation>) -> Result<String, Problem> {
+        self.unaliased(&*self.registry().current().await?, operation)
+    }
+
+    /// For the routes that a worker serves too, so that a file of pipelines can bring its schemas.
+    async fn subject_of_candidate(&self, operation: Operation) -> Result<String, Problem> {
+        self.unaliased(&*self.registry().load(&[]).await?, Some(operation))
+    }
+
+    fn unaliased(&self, store: &Store, operation: Option<Operation>) -> Result<String, Problem> {
         let subject = self.scope();
-        match self.registry().current().await?.alias(&subject) {
+        match store.alias(&subject) {
             Some(target) => operation
                 .map_or(Ok(()), |it| self.user.check(it, &target))
                 .map(|()| target),

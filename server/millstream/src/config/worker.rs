@@ -93,6 +93,7 @@ fn check_key(name: &str) -> anyhow::Result<()> {
     }
     let advice = match hint(Scope::Broker, name) {
         _ if name == "bootstrap.servers" => "use --bootstrap".to_owned(),
+        _ if name.starts_with("schema.registry.") => "put it into the file of --command-config".to_owned(),
         _ if ["security.", "sasl.", "ssl."].iter().any(|it| name.starts_with(it)) => {
             format!("for Kafka, put it into the file of --command-config; for HTTPS, use {TLS_PREFIX}*")
         }
@@ -176,6 +177,7 @@ mod tests {
             ("num.partitions", "configures a broker"),
             ("bootstrap.servers", "use --bootstrap"),
             ("security.protocol", "--command-config"),
+            ("schema.registry.url", "--command-config"),
             ("colour", "is unknown"),
         ] {
             let refusal = check_key(key).unwrap_err().to_string();

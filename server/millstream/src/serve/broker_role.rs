@@ -116,6 +116,7 @@ impl BrokerRole {
         let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
         let history_file = Some(data_directory.join(HISTORY_FILE));
         let processors = Runtime::start(RuntimeParts {
+            remote_registry: None,
             client: client.clone(),
             placement: Arc::new(LeaderPlacement(broker.broker().clone())),
             committer: Arc::new(client.clone()),

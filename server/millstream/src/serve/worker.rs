@@ -58,6 +58,7 @@ async fn serve(
     protection: Arc<Protection>,
     directory: &Path,
 ) -> anyhow::Result<()> {
+    let registry = cluster.credentials.to_registry()?;
     let (mut signals, id_file) = (StopSignals::install()?, IdFile::open(directory)?);
     let listeners = Listeners {
         http: bind_http(&settings.http_listeners, || protection.gate(HTTP_LISTENER))?,
@@ -107,7 +108,7 @@ async fn serve(
     }
 
     let host = Arc::new(LazyHost::new(directory.join(COMPILED_FOLDER)));
-    let runtime = worker.start_runtime(host, directory.to_owned());
+    let runtime = worker.start_runtime(host, directory.to_owned(), registry);
     let plugins = runtime.plugins();
     http.open(GatewayParts {
         client: worker.client().clone(),

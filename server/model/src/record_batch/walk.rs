@@ -4,6 +4,7 @@
 //! the size of a record.
 
 use super::chunks::Chunks;
+use super::prefix::{PREFIX_BYTES, Prefixes, UNKNOWN, may_name_schema, prefix_of};
 use super::reader::{take_record, timestamp};
 use super::short_record::ShortRecord;
 use super::varint::{VARINT_BYTES_MAX, VARLONG_BYTES_MAX, take_varint, take_varlong};
@@ -24,6 +25,8 @@ pub struct Walk {
     pub keyless_count: i32,
     /// The uncompressed size of the records.
     pub records_bytes: usize,
+    /// Of the keys and of the values. Only [`walk_noting_prefixes`] finds them.
+    pub prefixes: Option<[Prefixes; 2]>,
 }
 
 impl Walk {
@@ -33,6 +36,7 @@ impl Walk {
         max_timestamp_delta: 0,
         keyless_count: 0,
         records_bytes: 0,
+        prefixes: None,
     };
 
     #[inline]
@@ -54,9 +58,19 @@ impl Walk {
 /// # Errors
 /// The first fault found.
 pub fn walk(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
+    walk_with::<false>(batch, limit)
+}
+
+/// # Errors
+/// As [`walk`].
+pub fn walk_noting_prefixes(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
+    walk_with::<true>(batch, limit)
+}
+
+fn walk_with<const NOTES_PREFIXES: bool>(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
     let header = &batch.header;
-    let mut walk = Walk::EMPTY;
-    walk.records_bytes = visit_records(batch, limit, |record, index| {
+    let (mut walk, mut keys, mut values) = (Walk::EMPTY, Prefixes::NONE, Prefixes::NONE);
+    walk.records_bytes = visit_records::<NOTES_PREFIXES>(batch, limit, |record, index| {
         if record.offset_delta != index {
             return Err(BatchError::Record {
                 index,
@@ -64,8 +78,13 @@ pub fn walk(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchE
             });
         }
         walk.note(index, timestamp(header, record.timestamp_delta), record.is_keyless);
+        if NOTES_PREFIXES {
+            keys.note(record.prefixes[0]);
+            values.note(record.prefixes[1]);
+        }
         Ok(())
     })?;
+    walk.prefixes = NOTES_PREFIXES.then_some([keys, values]);
     if header.last_offset_delta != header.record_count - 1 {
         return Err(BatchError::Record {
             index: header.record_count,
@@ -103,7 +122,7 @@ fn list_records(
     matches: impl Fn(&ShortRecord) -> bool,
 ) -> Result<Vec<i32>, BatchError> {
     let mut indexes = Vec::new();
-    visit_records(batch, limit, |record, index| {
+    visit_records::<false>(batch, limit, |record, index| {
         if indexes.len() < RECORDS_LISTED_MAX && matches(record) {
             indexes.push(index);
         }
@@ -114,7 +133,7 @@ fn list_records(
 
 /// Calls `visit` with each record and its index. Returns the uncompressed size of the records.
 #[inline]
-fn visit_records(
+fn visit_records<const NOTES_PREFIXES: bool>(
     batch: &Batch<'_>,
     limit: DecompressionLimit,
     mut visit: impl FnMut(&ShortRecord, i32) -> Result<(), BatchError>,
@@ -124,14 +143,14 @@ fn visit_records(
     let Some(mut chunks) = Chunks::open(batch.header.attributes.compression()?, batch.payload(), limit)? else {
         let mut rest = batch.payload();
         for index in 0..count {
-            visit(&take_summary(&mut rest, index)?, index)?;
+            visit(&take_summary::<NOTES_PREFIXES>(&mut rest, index)?, index)?;
         }
         return rest.is_empty().then_some(batch.payload().len()).ok_or(trailing);
     };
     for index in 0..count {
         let mut rest = chunks.unread()?;
         let available = rest.len();
-        let record = match take_summary(&mut rest, index) {
+        let record = match take_summary::<NOTES_PREFIXES>(&mut rest, index) {
             Ok(record) => {
                 let taken = available - rest.len();
                 chunks.consume(taken);
@@ -147,10 +166,10 @@ fn visit_records(
 }
 
 #[inline]
-fn take_summary(input: &mut &[u8], index: i32) -> Result<ShortRecord, BatchError> {
-    match ShortRecord::take(input) {
+fn take_summary<const NOTES_PREFIXES: bool>(input: &mut &[u8], index: i32) -> Result<ShortRecord, BatchError> {
+    match ShortRecord::take::<NOTES_PREFIXES>(input) {
         Some(record) => Ok(record),
-        None => take_record(input, index).map(Into::into),
+        None => take_record(input, index).map(|it| it.summary::<NOTES_PREFIXES>()),
     }
 }
 
@@ -174,11 +193,13 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
         record.skip(1, "no attributes")?;
         let timestamp_delta = record.number(take_varlong, "bad timestamp delta")?;
         let offset_delta = record.number(take_varint, "bad offset delta")?;
-        let is_keyless = record.skip_nullable("bad key length")?;
-        record.skip_nullable("bad value length")?;
+        let key = record.skip_nullable("bad key length")?;
+        let mut prefixes = [key, record.skip_nullable("bad value length")?];
         for _ in 0..record.count("bad header count")? {
             let key_bytes = record.count("bad header key")?;
-            record.skip(key_bytes, "bad header key")?;
+            if may_name_schema(record.skip_field(key_bytes, "bad header key")?) {
+                prefixes = [Some(UNKNOWN); 2];
+            }
             record.skip_nullable("bad header value")?;
         }
         if record.left_bytes > 0 {
@@ -187,17 +208,34 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
         Ok(ShortRecord {
             timestamp_delta,
             offset_delta,
-            is_keyless,
+            is_keyless: key.is_none(),
+            prefixes,
         })
     }
 
-    /// Skips a length-prefixed field and returns whether it is null.
-    fn skip_nullable(&mut self, what: &'static str) -> Result<bool, BatchError> {
-        let length = self.number(take_varint, what)?;
-        if length != -1 {
-            self.skip(usize::try_from(length).map_err(|_| self.malformed(what))?, what)?;
+    /// Skips a length-prefixed field, and returns its prefix unless it is null.
+    fn skip_nullable(&mut self, what: &'static str) -> Result<Option<u64>, BatchError> {
+        match self.number(take_varint, what)? {
+            -1 => Ok(None),
+            length => self
+                .skip_field(usize::try_from(length).map_err(|_| self.malformed(what))?, what)
+                .map(Some),
         }
-        Ok(length == -1)
+    }
+
+    /// Returns its prefix.
+    fn skip_field(&mut self, bytes: usize, what: &'static str) -> Result<u64, BatchError> {
+        let first = &mut [0; PREFIX_BYTES][..bytes.min(PREFIX_BYTES)];
+        for byte in &mut *first {
+            *byte = self.byte(what)?;
+        }
+        self.skip(bytes - first.len(), what).map(|()| prefix_of(first))
+    }
+
+    fn byte(&mut self, what: &'static str) -> Result<u8, BatchError> {
+        // At the end of the payload the skip fails.
+        let byte = self.chunks.unread()?.first().copied().unwrap_or_default();
+        self.skip(1, what).map(|()| byte)
     }
 
     fn count(&mut self, what: &'static str) -> Result<usize, BatchError> {
@@ -207,9 +245,7 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
     fn number<T>(&mut self, take: fn(&mut &[u8]) -> Option<T>, what: &'static str) -> Result<T, BatchError> {
         let mut bytes = [0; VARLONG_BYTES_MAX];
         for byte in &mut bytes {
-            // At the end of the payload the skip fails.
-            *byte = self.chunks.unread()?.first().copied().unwrap_or_default();
-            self.skip(1, what)?;
+            *byte = self.byte(what)?;
             if *byte < 0x80 {
                 break;
             }

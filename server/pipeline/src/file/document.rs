@@ -15,11 +15,12 @@ use super::{FIELDS_MAX, File, PIPELINES_MAX, Pipeline, TOPICS_MAX, TopicSpec, ru
 use crate::yaml::{Entry, Node, Position};
 
 /// Editors find the schema of a JSON file in `$schema`.
-pub(super) const FILE_FIELDS: &[&str] = &["topics", "pipelines", "$schema"];
+pub(super) const FILE_FIELDS: &[&str] = &["topics", "schemas", "pipelines", "$schema"];
 pub(super) const TOPIC_FIELDS: &[&str] = &["partitions", "replication_factor", "configs"];
 pub(super) const PIPELINE_FIELDS: &[&str] = &[
     "from",
     "to",
+    "output_subject",
     "steps",
     "start",
     "time",
@@ -61,17 +62,22 @@ impl Reader<'_> {
         }
         let mut file = File {
             topics: Vec::new(),
+            schemas: Vec::new(),
             pipelines: Vec::new(),
         };
         for entry in self.section(&roots, "topics", TOPICS_MAX) {
             file.topics.extend(self.topic_spec(entry));
+        }
+        for entry in self.section(&roots, "schemas", TOPICS_MAX) {
+            file.schemas
+                .extend(self.text(entry).map(|path| (entry.name.clone(), path.to_owned())));
         }
         for entry in self.section(&roots, "pipelines", PIPELINES_MAX) {
             self.check_name(entry.at, "a pipeline", &entry.name);
             let text = text::own_text(self.lines, entry);
             file.pipelines.extend(self.pipeline(&entry.name, &entry.value, text));
         }
-        if file.topics.is_empty() && file.pipelines.is_empty() && !self.has_errors() {
+        if file.topics.is_empty() && file.schemas.is_empty() && file.pipelines.is_empty() && !self.has_errors() {
             self.report(Position::START, "the file has neither `pipelines` nor `topics`");
         }
         for error in rules::between_pipelines(&file.pipelines) {
@@ -91,9 +97,12 @@ impl Reader<'_> {
             return self.pipeline(name, root, text.to_owned());
         }
         let fields = self.fields(root, "a file", FILE_FIELDS)?;
-        if let Some(topics) = fields.get("topics") {
-            let message = "`topics` cannot be part of a single pipeline; remove it, or use `millstream apply`";
-            self.report(topics.at, message);
+        for entry in ["topics", "schemas"].into_iter().filter_map(|name| fields.get(name)) {
+            let message = format!(
+                "`{}` cannot be part of a single pipeline; remove it, or use `millstream apply`",
+                entry.name
+            );
+            self.report(entry.at, message);
         }
         let entry = match self.section(&[fields], "pipelines", PIPELINES_MAX)[..] {
             [] => return self.fail(root.at, "expected one pipeline, but found none"),
@@ -109,7 +118,7 @@ impl Reader<'_> {
         self.pipeline(name, &entry.value, text.to_owned())
     }
 
-    /// The entries of `topics` or `pipelines` in all documents.
+    /// The entries of a section in all documents.
     fn section<'a>(&mut self, roots: &[Fields<'a>], name: &str, limit: usize) -> Vec<&'a Entry> {
         let what = format!("`{name}`");
         let (mut all, mut lines) = (Vec::new(), BTreeMap::new());
@@ -160,6 +169,7 @@ impl Reader<'_> {
         (self.scope, self.follows_wasm) = (TOPIC_SCOPE, false);
         let from = self.required(&fields, "from").and_then(|entry| self.topic(entry));
         let to = self.required(&fields, "to").and_then(|entry| self.topic(entry));
+        let output_subject = fields.get("output_subject").and_then(|entry| self.text(entry));
         let start = fields.get("start").and_then(|entry| self.start(entry));
         let time = fields.get("time").map(|it| self.expression(&it.value, Role::Computed));
         let guarantee = fields.get("guarantee").and_then(|it| self.choice(it, GUARANTEES));
@@ -177,6 +187,7 @@ impl Reader<'_> {
             text,
             from: from?,
             to: to?,
+            output_subject: output_subject.map(str::to_owned),
             start: start.unwrap_or(Start::Earliest),
             time,
             guarantee: guarantee.unwrap_or(Guarantee::ExactlyOnce),

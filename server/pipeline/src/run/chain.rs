@@ -4,16 +4,18 @@
 //! once, however many steps read it, and is copied only if a step changes it. A module gets all records that reach it in one call.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use expression::{Budget, Expression, Payload, Record};
-use model::Timestamp;
+use model::{Offset, Timestamp};
 use plugin::calendar::parse_millis;
 use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
+use plugin::schemas::Decoder;
 use plugin::stage::{self, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps, TIME_BLAME};
-use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection};
+use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
 use super::module::ModuleStep;
 use super::step::{Compiled, EXPLODED_RECORDS_MAX, Effect, Step};
@@ -30,6 +32,9 @@ pub(super) struct Chain {
     modules: Vec<(ModuleStep, Vec<Step>)>,
     /// Whether a module may choose the partition of a record.
     keeps_partitions: bool,
+    decoder: Option<Arc<dyn Decoder>>,
+    /// Whether a decoded value that no step has changed goes on as it was stored. A routed one always does.
+    keeps_bytes: bool,
 }
 
 impl Chain {
@@ -55,7 +60,17 @@ impl Chain {
             first,
             modules,
             keeps_partitions,
+            decoder: None,
+            keeps_bytes: true,
         })
+    }
+
+    pub(super) fn decoding(self, decoder: Option<Arc<dyn Decoder>>, keeps_bytes: bool) -> Self {
+        Chain {
+            decoder,
+            keeps_bytes,
+            ..self
+        }
     }
 
     /// Gives each row its event time, and runs the steps before the first module.
@@ -69,6 +84,11 @@ impl Chain {
             record.partition = batch.partition();
             let budget = Budget::for_bytes(record.size_bytes());
             run.begin(origin);
+            if let Some((_, reason)) = batch.next_flaw(row.index()).filter(|it| it.0 == row.index()) {
+                run.times.extend(self.time.as_ref().map(|_| None));
+                run.reject(None, reason.to_owned());
+                continue;
+            }
             if let Some(expression) = &self.time {
                 let time = match value.bytes() {
                     Some(_) => expression.time(&record, &budget, parse_millis),
@@ -91,12 +111,25 @@ impl Chain {
 
 impl Steps for Chain {
     fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
-        let mut run = Run::new(rows);
+        let decoded = self.decoder.as_deref().and_then(|it| rows.decoded(Offset::ZERO, it));
+        if decoded.as_ref().is_some_and(|it| it.len() < rows.len()) {
+            return Err(Trap::new(TrapKind::Memory, "the decoded records are too large for one call").into());
+        }
+        let mut run = Run::new(decoded.as_ref().unwrap_or(rows));
         self.start(&mut run)?;
         for (module, steps) in &mut self.modules {
             let results = run.call(module)?;
             for of_origin in results.chunk_by(|left, right| left.origin == right.origin) {
                 run.resume(of_origin, steps, self.keeps_partitions)?;
+            }
+        }
+        for row in &mut run.rows {
+            let origin = run.batch.row(origin_of(row) as usize);
+            if !row.headers.is_empty() {
+                origin.disown(row.value.as_deref(), &mut row.headers);
+            }
+            if decoded.is_some() && (self.keeps_bytes || row.output != 0) {
+                origin.restore(&mut row.value, &mut row.headers);
             }
         }
         run.finish(output)

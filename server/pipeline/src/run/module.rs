@@ -54,7 +54,8 @@ impl ModuleStep {
         let (mut rejections, mut start) = (Vec::new(), 0);
         while start < rows.len() {
             let end = if self.hides_origins { start + 1 } else { rows.len() };
-            let (made, rejected) = self.transform(&rows.slice(start..end))?;
+            let part = rows.slice(start..end);
+            let (made, rejected) = self.transform(&part)?;
             if end - start > 1 && made.iter().any(|row| row.origin.is_none()) {
                 self.hides_origins = true;
                 continue;
@@ -63,6 +64,10 @@ impl ModuleStep {
                 let input = start + row.origin.unwrap_or(0) as usize;
                 if row.origin.is_some() && self.transform.inherits_headers() {
                     row.headers.splice(..0, inputs[input].headers.iter().cloned());
+                }
+                // The chain knows a forwarded value by its place in its own batch.
+                if part.row(input - start).has_forwarded(row.value.as_deref()) {
+                    row.value.clone_from(&inputs[input].value);
                 }
                 row.timestamp = row.timestamp.or(Some(rows.row(input).timestamp()));
                 row.origin = Some(input as u32);

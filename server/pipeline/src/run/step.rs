@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
+use plugin::schemas::Decoder;
 use plugin::stage::{self, Action, LookupTable};
 use sha2::{Digest as _, Sha256};
 
@@ -36,7 +37,7 @@ enum Work {
     Key(Template),
     Explode(Expression, Option<String>),
     Route(Vec<(Expression, u32)>),
-    Lookup(Arc<dyn LookupTable>, Template, String),
+    Lookup(Arc<dyn LookupTable>, Option<Arc<dyn Decoder>>, Template, String),
     PrepareAggregate,
     PrepareDedupe(Template),
     PrepareJoin(Option<Template>),
@@ -58,6 +59,7 @@ pub(super) enum Effect<'a> {
 enum Refusal {
     Failed(Error),
     Unfit(&'static str),
+    UndecodableRow(String),
 }
 
 impl From<Error> for Refusal {
@@ -89,9 +91,12 @@ impl Compiled {
                     .map(|it| compile(&it.when).map(|when| (when, it.output)));
                 Work::Route(branches.collect::<Result<_, String>>()?)
             }
-            Action::Lookup { topic, key, field } => {
-                Work::Lookup(resources.table(topic)?, Template::new(key)?, field.clone())
-            }
+            Action::Lookup { topic, key, field } => Work::Lookup(
+                resources.table(topic)?,
+                resources.decoder(topic),
+                Template::new(key)?,
+                field.clone(),
+            ),
             Action::Wasm { name, module, config } => {
                 let transform = resources.transform(name, *module, config)?;
                 return Ok(Compiled::Module(ModuleStep::new(label, transform, resources.clock())));
@@ -114,6 +119,7 @@ impl Step {
             }
             Refusal::Failed(error) => self.label.blame(error),
             Refusal::Unfit(reason) => self.label.blame(reason),
+            Refusal::UndecodableRow(reason) => self.label.blame(format_args!("in the table, {reason}")),
         })
     }
 
@@ -135,9 +141,15 @@ impl Step {
             Work::Key(template) => Effect::Key(template.evaluate(record, budget)?.into_key(budget)?),
             Work::Explode(items, field) => Effect::Values(explode(items, field.as_deref(), record, budget)?),
             Work::Route(branches) => route(branches, record, budget)?,
-            Work::Lookup(table, key, field) => {
+            Work::Lookup(table, decoder, key, field) => {
                 let key = key.evaluate(record, budget)?.into_key(budget)?;
-                let found = key.and_then(|key| table.get(&key));
+                let (mut found, mut json) = (key.and_then(|key| table.get(&key)), Vec::new());
+                if let (Some(value @ [0 | 1, ..]), Some(decoder)) = (found.as_deref(), decoder)
+                    && let Some(decoded) = decoder.begin()(value, None, &mut json)
+                {
+                    decoded.map_err(Refusal::UndecodableRow)?;
+                    found = Some(json.into());
+                }
                 budget.widen(found.as_ref().map_or(0, |it| it.len()));
                 Effect::Value(Some(with_field(record.value, field, found.as_deref(), budget)?))
             }

@@ -519,7 +519,8 @@ fn a_module_does_not_choose_the_partition_of_a_repartition_topic() {
     let rows = batch(&[("k", "a", 0)]);
     for (writes_as, expected) in [(None, Some(PartitionIndex::new(1))), (Some(0), None)] {
         let stage = stage(vec![wasm("plain")], None, writes_as);
-        let StageSteps { before, after } = steps(&stage, &mut Doubles::default()).unwrap();
+        let StageSteps { before, after } =
+            steps(&stage, &TopicName::new("in").unwrap(), &mut Doubles::default()).unwrap();
         let mut output = Output::of_rows(1, &rows);
         before.unwrap().run(&rows, &mut output).unwrap();
         assert_eq!((output.rows()[0].partition, after.is_none()), (expected, true));
@@ -641,7 +642,7 @@ fn pipeline_trial(step: &str, mut plugin: impl FnMut() -> Plugin + 'static) -> P
         move |_: &ProcessorName, deployment: &Deployment, _: PartitionIndex| -> Result<(Plugin, StageSteps), String> {
             let stage = deployment.stage.as_ref().unwrap();
             let started = if stage.state.is_some() { plugin() } else { Plugin::None };
-            Ok((started, steps(stage, &mut Doubles::default())?))
+            Ok((started, steps(stage, &deployment.input, &mut Doubles::default())?))
         };
     PipelineTrial::new(&stages, TrialSettings::default(), Box::new(start)).unwrap()
 }

@@ -27,6 +27,7 @@ pub struct Sources {
     /// The topics of lookups and joins.
     pub others: BTreeMap<TopicName, Vec<Sample>>,
     pub modules: Vec<Arc<dyn Module>>,
+    pub schemas: Option<Arc<dyn plugin::schemas::Catalog>>,
     pub now: Timestamp,
 }
 
@@ -70,7 +71,7 @@ impl Preview {
             pipeline,
             stages,
             sources,
-            environment: Environment::new(sources.modules.clone(), Arc::default()),
+            environment: Environment::new(sources.modules.clone(), Arc::default(), sources.schemas.clone()),
             is_overdue,
             size_bytes: 0,
         };

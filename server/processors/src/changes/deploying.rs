@@ -31,6 +31,8 @@ pub struct Omitted {
     pub allow: bool,
     pub max_future_ms: bool,
     pub guarantee: bool,
+    pub input_format: bool,
+    pub output_subject: bool,
 }
 
 impl Omitted {
@@ -50,6 +52,12 @@ impl Omitted {
         if self.guarantee {
             wanted.guarantee = current.guarantee;
         }
+        if self.input_format {
+            wanted.input_format = current.input_format;
+        }
+        if self.output_subject {
+            wanted.output_schema.clone_from(&current.output_schema);
+        }
         if self.allow {
             wanted.allow.clone_from(&current.allow);
         }
@@ -67,6 +75,7 @@ impl Plugins {
     ) -> Result<(Stored, Deployment), Error> {
         owner::adopt(&self.client, context, name, &mut wanted).await?;
         check_topics(name, &wanted)?;
+        self.pin_schema(&mut wanted).await?;
         let mut writer = Writer::begin(self).await?;
         self.check_outside_pipelines(name, Some(&wanted))?;
         let current = self.processor(name);

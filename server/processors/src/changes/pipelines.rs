@@ -15,6 +15,7 @@
 mod candidate;
 mod file_plan;
 mod plan;
+mod schema_plan;
 mod topic_plan;
 
 use std::collections::BTreeMap;

@@ -7,6 +7,7 @@ use model::TopicName;
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::DeploymentError;
 use plugin::{Digest, InstanceSettings, Module, ModuleError, Partitioner, Serde, Validator};
+use registry::{Inquirer, NodeCatalog, Registry};
 use tokio::sync::Semaphore;
 
 use crate::plugins::Plugins;
@@ -53,9 +54,13 @@ pub(super) struct Pool<T: ?Sized> {
 }
 
 impl<T: ?Sized + Instance> Pool<T> {
-    pub(super) fn new(topic: &TopicName, binding: Binding) -> Self {
+    pub(super) fn new(topic: &TopicName, binding: Binding, registry: &Arc<Registry>) -> Self {
         Pool {
-            settings: InstanceSettings::for_topic(topic, binding.config.clone()),
+            settings: InstanceSettings::for_topic(
+                topic,
+                binding.config.clone(),
+                NodeCatalog::new(registry, topic, Inquirer::Topic),
+            ),
             binding,
             idle: Mutex::default(),
             room: Arc::new(Semaphore::new(INSTANCES_MAX)),

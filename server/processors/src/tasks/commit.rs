@@ -74,6 +74,12 @@ impl Job {
             self.log(Level::Warn, format!("dead letter: {}", letter.reason), fields);
         }
         let before = letters.len();
+        let (results, misfits) = self.encode(results).await?;
+        for (result, mut reason) in misfits {
+            plugin::error::shorten(&mut reason);
+            let record = ResultEncoder { emit, last: None }.record(&result);
+            letters.push(self.refuse(&result, record, &self.deployment.output, &reason));
+        }
         for (output, results) in self.by_output(results) {
             self.deliver_results(output, results, emit, &mut letters).await?;
         }

@@ -70,6 +70,7 @@ impl Job {
     /// Restores the task from its changelog. Writes the first record if the changelog is empty.
     pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
         self.check_join()?;
+        self.load_encoder().await?;
         self.changelog_topic().await?;
         self.prepare_on_worker().await?;
         let options = self.options()?;
@@ -199,13 +200,17 @@ impl Job {
             self.partition(),
             self.logs.clone(),
             self.measurements.clone(),
+            self.catalog.clone(),
         );
         let mut changes = self.parts.modules.changes();
         let until = Instant::now() + MODULE_WAIT_MAX;
         loop {
             let (modules, settings, definition) = (modules.clone(), settings.clone(), options.definition.clone());
             let (deployment, tables) = (self.deployment.clone(), self.stage.tables.clone());
-            let made = self.on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, settings));
+            let topics = deployment.inputs().chain(deployment.lookup_topics());
+            let schemas = topics.map(|it| (it.clone(), self.schemas_of(it))).collect();
+            let made =
+                self.on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, schemas, settings));
             match made.await? {
                 Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.

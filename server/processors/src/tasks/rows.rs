@@ -5,6 +5,7 @@
 
 use model::record_batch::Record;
 use model::{Arrivals, Offset, PartitionIndex};
+use plugin::schemas::Decoder;
 use plugin::{Batch, BatchBuilder};
 use streams::task::TOMBSTONE_RUN_MAX;
 use tracing::warn;
@@ -21,6 +22,23 @@ pub(super) struct Step {
     pub(super) batch: Batch,
     pub(super) start: Offset,
     pub(super) next: Offset,
+}
+
+impl Step {
+    /// See [`Batch::decoded`].
+    pub(super) fn decoded(&self, start: Offset, decoder: &dyn Decoder) -> Step {
+        let batch = self.batch.decoded(start, decoder).unwrap_or_else(|| self.batch.clone());
+        let (last, mut offsets) = (
+            batch.rows().last().map(|row| row.offset()),
+            self.batch.rows().map(|row| row.offset()),
+        );
+        let next = offsets.find(|it| Some(*it) > last).unwrap_or(self.next);
+        Step {
+            batch,
+            start: self.start,
+            next,
+        }
+    }
 }
 
 pub(super) struct Steps {

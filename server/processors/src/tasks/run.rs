@@ -36,6 +36,7 @@ use super::supervisor::TaskParts;
 use super::transactions::Transactions;
 use super::upstream::UpstreamWatch;
 use crate::back_off::BackOff;
+use crate::schema_use::Encoder;
 
 /// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
 const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -114,6 +115,8 @@ pub(super) struct Job {
     pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
+    pub(super) encoder: Option<Arc<Encoder>>,
+    pub(super) catalog: Arc<registry::NodeCatalog>,
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
 }
@@ -306,7 +309,8 @@ impl Job {
         let call = match read {
             Read::Rows(steps) => {
                 let steps = Arc::new(steps);
-                task = self.advance(task, Call::Rows(steps.clone()), size).await?;
+                let decoded = self.decode(steps.clone(), task.positions()).await?;
+                task = self.advance(task, Call::Rows(decoded), size).await?;
                 inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
                 None
             }
@@ -561,7 +565,7 @@ impl Job {
     /// Runs CPU-bound or blocking work on the blocking pool, at most one job per core.
     ///
     /// # Errors
-    /// If the work panics. Only this task stops.
+    /// If the work panics, which stops only this task, or if a module could not reach the schema registry.
     pub(super) async fn on_pool<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -571,10 +575,13 @@ impl Job {
             let _permit = permit;
             work()
         });
-        worked.await.map_err(|error| match error.try_into_panic() {
+        let done = worked.await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => Halt::Stop(format!("the task panicked: {}", panic_text(&*panic))),
             Err(_) => Halt::Asked(None),
-        })
+        })?;
+        self.catalog
+            .take_outage()
+            .map_or(Ok(done), |reason| Err(Halt::Again(reason)))
     }
 
     fn stop(&self, reason: String) {

@@ -13,6 +13,7 @@ use model::{Monotonic, Offset, Timestamp, TopicName};
 use pipeline::run::Resources;
 use plugin::logs::Level;
 use plugin::running::{DeploymentError, TaskStatus};
+use plugin::schemas::Decoder;
 use plugin::stage::{LookupTable, Order, Source, StageSteps, Writer};
 use plugin::{Deployment, Digest, InstanceSettings, Module, ModuleError, Transform};
 use streams::{Definition, Plugin, ResultRow, Task};
@@ -22,6 +23,7 @@ use super::ends::high_watermarks;
 use super::run::Job;
 use super::tables::Table;
 use crate::modules::Modules;
+use crate::schema_use::TopicSchemas;
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 /// The task has records to process. The next attempt deletes these too.
@@ -76,6 +78,7 @@ pub(super) fn start_plugins(
     definition: &Definition,
     modules: &Modules,
     tables: &[Arc<Table>],
+    schemas: BTreeMap<TopicName, TopicSchemas>,
     settings: InstanceSettings,
 ) -> Result<(Plugin, StageSteps), DeploymentError> {
     let module = deployment.module.map(|digest| modules.load(&digest)).transpose()?;
@@ -86,12 +89,13 @@ pub(super) fn start_plugins(
     let mut resources = TaskResources {
         modules: BTreeMap::new(),
         tables,
+        schemas,
         settings: &settings,
     };
     for digest in stage.modules() {
         resources.modules.insert(digest, modules.load(&digest)?);
     }
-    let steps = pipeline::run::steps(stage, &mut resources).map_err(ModuleError::Start)?;
+    let steps = pipeline::run::steps(stage, &deployment.input, &mut resources).map_err(ModuleError::Start)?;
     let plugin = match pipeline::run::state_plugin(deployment).map_err(ModuleError::Start)? {
         Some(plugin) => plugin,
         None if stage.state.is_none() => Plugin::None,
@@ -103,6 +107,7 @@ pub(super) fn start_plugins(
 struct TaskResources<'a> {
     modules: BTreeMap<Digest, Arc<dyn Module>>,
     tables: &'a [Arc<Table>],
+    schemas: BTreeMap<TopicName, TopicSchemas>,
     settings: &'a InstanceSettings,
 }
 
@@ -132,6 +137,10 @@ impl Resources for TaskResources<'_> {
 
     fn clock(&self) -> Option<fn() -> Timestamp> {
         Some(client::clock::now)
+    }
+
+    fn decoder(&self, topic: &TopicName) -> Option<Arc<dyn Decoder>> {
+        Some(Arc::new(self.schemas.get(topic)?.clone()))
     }
 }
 

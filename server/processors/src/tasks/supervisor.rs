@@ -12,6 +12,7 @@ use plugin::placement::{Layout, Placement};
 use plugin::report::TaskAssignment;
 use plugin::running::{Deployed, TaskPhase};
 use plugin::{Deployment, ProcessorName};
+use registry::{Inquirer, NodeCatalog};
 use streams::Limits;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
@@ -54,6 +55,7 @@ pub(crate) struct TaskParts {
     pub(super) deployments: Arc<Deployments>,
     pub(super) board: Arc<TaskBoard>,
     pub(super) stores: Arc<Stores>,
+    pub(super) registry: Arc<registry::Registry>,
     pub(super) tables: Tables,
     pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
@@ -68,7 +70,7 @@ impl TaskParts {
         modules: Arc<Modules>,
         deployments: Arc<Deployments>,
         board: Arc<TaskBoard>,
-        stores: Arc<Stores>,
+        (stores, registry): (Arc<Stores>, Arc<registry::Registry>),
     ) -> Self {
         let context = CallContext::node();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -83,6 +85,7 @@ impl TaskParts {
             deployments,
             board,
             stores,
+            registry,
             tables: Tables::default(),
             cores: Arc::new(Semaphore::new(cores)),
         }
@@ -311,6 +314,11 @@ impl Supervision {
         let job = Job {
             parts: self.parts.clone(),
             owner: crate::owner::of(&deployed.deployment),
+            catalog: NodeCatalog::new(
+                &self.parts.registry,
+                &deployed.deployment.input,
+                Inquirer::Owner(crate::owner::of(&deployed.deployment)),
+            ),
             inputs,
             ids: Ids {
                 changelog,
@@ -334,6 +342,7 @@ impl Supervision {
             result_bytes: wanted.identity.result_bytes,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
+            encoder: None,
             stage: StageRun::default(),
             upstream: UpstreamWatch::default(),
         };

@@ -22,6 +22,7 @@ use tokio::time::{sleep, timeout};
 use super::run::{Halt, Job};
 use super::supervisor::TaskParts;
 use crate::follower::await_layout;
+use crate::schema_use::{TopicSchemas, value_and_header};
 
 /// The memory for one table. A task that needs a larger one stops.
 const TABLE_BYTES_MAX: usize = 256 << 20;
@@ -135,6 +136,7 @@ impl Tables {
         let reader = Reader {
             client: parts.client.clone(),
             context: parts.context.clone(),
+            schemas: TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
             contents: contents.clone(),
         };
         let follower = tokio::spawn(reader.follow(parts.placement.clone(), topic.clone(), layout));
@@ -186,6 +188,7 @@ impl Drop for Table {
 struct Reader {
     client: Client,
     context: CallContext,
+    schemas: TopicSchemas,
     contents: Arc<Contents>,
 }
 
@@ -213,10 +216,13 @@ impl Reader {
         loop {
             let fetched = self.client.fetch_step(&self.context, &partition, start, &limits).await;
             let fetched = match fetched {
-                Ok(fetched) => fetched,
+                Ok(mut fetched) => self.learn_schemas(&mut fetched.records).await.map(|()| fetched),
                 Err(error @ client::Error::OutOfRange { .. }) => return End::Outdated(describe(&error)),
-                Err(error) => {
-                    let cause = describe(&error);
+                Err(error) => Err(describe(&error)),
+            };
+            let fetched = match fetched {
+                Ok(fetched) => fetched,
+                Err(cause) => {
                     self.contents
                         .progress
                         .send_modify(|progress| drop(progress.failures.insert(index, cause)));
@@ -236,6 +242,19 @@ impl Reader {
                 progress.failures.remove(&index);
             });
         }
+    }
+
+    /// A lookup decodes a value with the rights of its own task. The table keeps no headers, so each value gets a prefix instead.
+    async fn learn_schemas(&self, records: &mut [Record]) -> Result<(), String> {
+        self.schemas.learn(records.iter().map(value_and_header)).await?;
+        for record in records {
+            if let (Some(value), Some(header)) = value_and_header(record)
+                && let Some(prefixed) = self.schemas.with_prefix(value, header)
+            {
+                record.value = Some(prefixed);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the size of the table.

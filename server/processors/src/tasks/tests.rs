@@ -33,6 +33,8 @@ const ALL: ScanLimit = ScanLimit {
 
 fn deployment(name: &str, module: Digest) -> Deployment {
     Deployment {
+        input_format: Default::default(),
+        output_schema: None,
         version: 1,
         module: Some(module),
         input: topic_name(&format!("{name}-in")),

@@ -83,7 +83,8 @@ impl Pair<'_> {
         let mut matching = std::iter::once(name)
             .chain(&field.aliases)
             .filter_map(|it| written.places.get(it));
-        match (matching.next(), matching.next()) {
+        let first = matching.next();
+        match (first, matching.find(|it| Some(*it) != first)) {
             (Some(place), None) => self.types(field.type_at, written.fields[*place].type_at, check),
             (Some(_), Some(_)) => check.refuse(
                 format_args!("its name and aliases in {reader} match several fields of {writer}"),

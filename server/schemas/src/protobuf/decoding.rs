@@ -1,8 +1,13 @@
 //! Writes a Protobuf message as JSON. A field without presence is shown even at its default, and a map is sorted by key.
+//!
+//! It reads the encoding directly, because the library's values take hundreds of times the size of a value of many small messages.
 
-use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, ReflectMessage, Value};
+use std::borrow::Cow;
 
-use super::wire::check_message;
+use prost::encoding::{WireType, decode_key, decode_varint};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
+
+use super::wire::{check_message, take};
 use super::{ANY, DECIMAL, Protobuf, Special, packed_type, special};
 use crate::decimal::Decimal;
 use crate::framing::Framed;
@@ -15,127 +20,227 @@ struct Decoder<'a> {
     budget: Budget,
 }
 
+/// One occurrence of a field.
+struct Entry<'a> {
+    number: u32,
+    /// Among the entries of its message.
+    place: u32,
+    wire_type: WireType,
+    bytes: &'a [u8],
+}
+
+/// The entries of a message, by number and then by place.
+struct Entries<'a>(Vec<Entry<'a>>);
+
 impl Protobuf {
     pub(crate) fn decode(&self, data: &Framed<'_>, style: Style, out: &mut Vec<u8>) -> Converted {
         let (descriptor, bytes) = self.message_of(data)?;
         check_message(&descriptor, bytes, 1, &mut Budget::default())?;
-        let message = DynamicMessage::decode(descriptor, bytes).map_err(refuse)?;
-        Decoder {
+        let mut decoder = Decoder {
             style,
             start: out.len(),
             out,
             budget: Budget::default(),
+        };
+        decoder.message(&descriptor, &Entries::of([bytes])?, 0)
+    }
+}
+
+impl<'a> Entries<'a> {
+    /// A message that occurs several times is the sum of its parts.
+    fn of(parts: impl IntoIterator<Item = &'a [u8]>) -> Converted<Self> {
+        let (mut entries, mut place) = (Vec::new(), 0);
+        for mut rest in parts {
+            while !rest.is_empty() {
+                let (number, wire_type) = decode_key(&mut rest).map_err(refuse)?;
+                entries.push(Entry {
+                    number,
+                    place,
+                    wire_type,
+                    bytes: take(wire_type, &mut rest)?,
+                });
+                place += 1;
+            }
         }
-        .message(&message, 0)
+        entries.sort_by_key(|it| it.number);
+        Ok(Entries(entries))
+    }
+
+    fn all(&self, number: u32) -> &[Entry<'a>] {
+        let rest = &self.0[self.0.partition_point(|it| it.number < number)..];
+        &rest[..rest.partition_point(|it| it.number == number)]
+    }
+
+    /// Empty bytes decode to the default of every type.
+    fn last(&self, number: u32) -> &'a [u8] {
+        self.all(number).last().map_or(&[], |it| it.bytes)
+    }
+
+    /// Another member of its `oneof` clears what came before it.
+    fn of_field(&self, field: &FieldDescriptor) -> &[Entry<'a>] {
+        let own = self.all(field.number());
+        let Some(oneof) = field.containing_oneof().filter(|_| !own.is_empty()) else {
+            return own;
+        };
+        let others = oneof.fields().filter(|it| it != field);
+        let cleared_at = others.filter_map(|it| Some(self.all(it.number()).last()?.place)).max();
+        &own[own.partition_point(|it| Some(it.place) < cleared_at)..]
     }
 }
 
 impl Decoder<'_> {
-    fn message(&mut self, message: &DynamicMessage, depth: usize) -> Converted {
-        let descriptor = message.descriptor();
-        let field = |number| message.get_field_by_number(number);
-        match (special(&descriptor), descriptor.get_field(1)) {
-            (Some(Special::Wrapper), Some(only)) => return self.value(&only.kind(), &message.get_field(&only), depth),
-            (Some(_), _) => return serde_json::to_writer(&mut *self.out, message).map_err(refuse),
-            _ => {}
+    fn message(&mut self, message: &MessageDescriptor, entries: &Entries<'_>, depth: usize) -> Converted {
+        match special(message) {
+            Some(Special::Text) => return self.text(message, entries),
+            Some(_) => {
+                let mut shown = message
+                    .fields()
+                    .filter(|it| !it.supports_presence() || !entries.of_field(it).is_empty());
+                match shown.next().filter(|it| it.name() != "null_value") {
+                    Some(only) => self.field(&only, entries.of_field(&only), depth)?,
+                    None => self.out.extend(b"null"),
+                }
+                return Ok(());
+            }
+            None => {}
         }
-        if descriptor.full_name() == DECIMAL
-            && self.style == Style::Plain
-            && let (Some(Value::Bytes(bytes)), Some(Value::I32(scale))) = (field(1).as_deref(), field(3).as_deref())
-        {
-            self.out.extend(Decimal::from_bytes(bytes, *scale)?.to_string().bytes());
+        if message.full_name() == DECIMAL && self.style == Style::Plain {
+            let decimal = Decimal::from_bytes(entries.last(1), varint(entries.last(3)) as i32)?;
+            self.out.extend(decimal.to_string().bytes());
             return Ok(());
         }
         self.out.push(b'{');
-        if descriptor.full_name() == ANY
-            && let (Some(Value::String(url)), Some(Value::Bytes(bytes))) = (field(1).as_deref(), field(2).as_deref())
-            && let Some(packed) = packed_type(&descriptor, url)
-        {
+        let url = (message.full_name() == ANY).then(|| String::from_utf8_lossy(entries.last(1)));
+        if let Some((packed, url)) = url.and_then(|url| Some((packed_type(message, &url)?, url))) {
             self.label("@type");
-            write_json(self.out, url);
-            let is_nested = special(&packed).is_some() || packed.full_name() == ANY;
-            let packed = DynamicMessage::decode(packed, bytes.clone()).map_err(refuse)?;
-            if is_nested {
+            write_json(self.out, &url);
+            let inner = Entries::of([entries.last(2)])?;
+            if special(&packed).is_some() || packed.full_name() == ANY {
                 self.label("value");
-                self.message(&packed, depth + 1)?;
+                self.message(&packed, &inner, depth + 1)?;
             } else {
-                self.fields(&packed, depth + 1)?;
+                self.fields(&packed, &inner, depth + 1)?;
             }
         } else {
-            self.fields(message, depth + 1)?;
+            self.fields(message, entries, depth + 1)?;
         }
         self.out.push(b'}');
         Ok(())
     }
 
-    fn fields(&mut self, message: &DynamicMessage, depth: usize) -> Converted {
-        for field in message
-            .descriptor()
-            .fields()
-            .filter(|it| !it.supports_presence() || message.has_field(it))
-        {
-            self.label(if self.style == Style::Plain {
-                field.name()
-            } else {
-                field.json_name()
+    /// The library knows the texts of timestamps, durations and field masks.
+    fn text(&mut self, message: &MessageDescriptor, entries: &Entries<'_>) -> Converted {
+        let mut whole = DynamicMessage::new(message.clone());
+        for entry in &entries.0 {
+            let mut encoded = Vec::new();
+            prost::encoding::encode_key(entry.number, entry.wire_type, &mut encoded);
+            if entry.wire_type == WireType::LengthDelimited {
+                prost::encoding::encode_varint(entry.bytes.len() as u64, &mut encoded);
+            }
+            encoded.extend(entry.bytes);
+            prost::Message::merge(&mut whole, &encoded[..]).map_err(refuse)?;
+        }
+        serde_json::to_writer(&mut *self.out, &whole).map_err(refuse)
+    }
+
+    fn fields(&mut self, message: &MessageDescriptor, entries: &Entries<'_>, depth: usize) -> Converted {
+        for field in message.fields() {
+            let own = entries.of_field(&field);
+            if !own.is_empty() || !field.supports_presence() {
+                self.label(if self.style == Style::Plain {
+                    field.name()
+                } else {
+                    field.json_name()
+                });
+                self.field(&field, own, depth).in_field(field.name())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn field(&mut self, field: &FieldDescriptor, own: &[Entry<'_>], depth: usize) -> Converted {
+        if own.is_empty() && (field.is_list() || field.is_map()) {
+            self.budget.spend(depth, self.out.len() - self.start)?;
+        }
+        match field.kind() {
+            Kind::Message(pair) if field.is_map() => self.map(&pair, own, depth),
+            kind if field.is_list() => self.list(&kind, own, depth),
+            kind => self.value(&kind, own.iter().map(|it| it.bytes), depth),
+        }
+    }
+
+    fn list(&mut self, kind: &Kind, own: &[Entry<'_>], depth: usize) -> Converted {
+        let mut index = 0;
+        let mut add = |decoder: &mut Self, bytes: &[u8]| {
+            decoder.out.extend((index > 0).then_some(b','));
+            index += 1;
+            decoder.value(kind, [bytes], depth).at_index(index - 1)
+        };
+        self.out.push(b'[');
+        for entry in own {
+            let mut packed = entry.bytes;
+            if entry.wire_type == kind.wire_type() {
+                add(self, std::mem::take(&mut packed))?;
+            }
+            while !packed.is_empty() {
+                add(self, take(kind.wire_type(), &mut packed)?)?;
+            }
+        }
+        self.out.push(b']');
+        Ok(())
+    }
+
+    fn map(&mut self, pair: &MessageDescriptor, own: &[Entry<'_>], depth: usize) -> Converted {
+        let (key_kind, value_kind) = (pair.map_entry_key_field().kind(), pair.map_entry_value_field().kind());
+        let mut pairs = Vec::with_capacity(own.len());
+        // The last entry of a key counts.
+        for entry in own.iter().rev() {
+            let key = Entries::of([entry.bytes])?.last(1);
+            pairs.push(match key_kind {
+                Kind::String => ((0, key), entry.bytes),
+                _ => ((integer(&key_kind, key), &[][..]), entry.bytes),
             });
-            self.field(&field, &message.get_field(&field), depth)
-                .in_field(field.name())?;
         }
+        pairs.sort_by_key(|it| it.0);
+        pairs.dedup_by_key(|it| it.0);
+        self.out.push(b'{');
+        for ((number, text), bytes) in pairs {
+            let key: Cow<'_, str> = match key_kind {
+                Kind::String => String::from_utf8_lossy(text),
+                Kind::Bool => (number != 0).to_string().into(),
+                _ => number.to_string().into(),
+            };
+            self.label(&key);
+            let entries = Entries::of([bytes])?;
+            self.value(&value_kind, entries.all(2).iter().map(|it| it.bytes), depth)
+                .in_field(&key)?;
+        }
+        self.out.push(b'}');
         Ok(())
     }
 
-    fn field(&mut self, field: &FieldDescriptor, value: &Value, depth: usize) -> Converted {
-        match (value, field.kind()) {
-            (Value::List(items), kind) => {
-                self.out.push(b'[');
-                for (index, item) in items.iter().enumerate() {
-                    self.out.extend((index > 0).then_some(b','));
-                    self.value(&kind, item, depth).at_index(index)?;
-                }
-                self.out.push(b']');
-            }
-            (Value::Map(entries), Kind::Message(entry)) => {
-                let mut entries = Vec::from_iter(entries);
-                entries.sort_by_key(|it| it.0);
-                self.out.push(b'{');
-                for (key, value) in entries {
-                    let key = if let MapKey::String(text) = key {
-                        text.clone()
-                    } else {
-                        Value::from(key.clone()).to_string()
-                    };
-                    self.label(&key);
-                    self.value(&entry.map_entry_value_field().kind(), value, depth)
-                        .in_field(&key)?;
-                }
-                self.out.push(b'}');
-            }
-            (_, kind) => self.value(&kind, value, depth)?,
-        }
-        Ok(())
-    }
-
-    fn value(&mut self, kind: &Kind, value: &Value, depth: usize) -> Converted {
+    fn value<'a>(&mut self, kind: &Kind, parts: impl IntoIterator<Item = &'a [u8]>, depth: usize) -> Converted {
         self.budget.spend(depth, self.out.len() - self.start)?;
-        let out = &mut *self.out;
-        match value {
-            Value::Bool(value) => write_json(out, value),
-            Value::I32(value) => write_json(out, value),
-            Value::U32(value) => write_json(out, value),
-            Value::I64(_) | Value::U64(_) if self.style == Style::RestProxy => write_json(out, &value.to_string()),
-            Value::I64(value) => write_json(out, value),
-            Value::U64(value) => write_json(out, value),
-            Value::F32(value) => write_float(out, *value),
-            Value::F64(value) => write_float(out, *value),
-            Value::String(text) => write_json(out, text),
-            Value::Bytes(bytes) => write_base64(out, bytes),
-            Value::EnumNumber(number) => match kind.as_enum().and_then(|it| it.get_value(*number)) {
+        if let Kind::Message(message) = kind {
+            return self.message(message, &Entries::of(parts)?, depth);
+        }
+        let (out, bytes) = (&mut *self.out, parts.into_iter().last().unwrap_or_default());
+        match kind {
+            Kind::Bool => write_json(out, &(varint(bytes) != 0)),
+            Kind::Float => write_float(out, f32::from_bits(fixed(bytes) as u32)),
+            Kind::Double => write_float(out, f64::from_bits(fixed(bytes))),
+            Kind::String => write_json(out, &String::from_utf8_lossy(bytes)),
+            Kind::Bytes => write_base64(out, bytes),
+            Kind::Enum(symbols) => match symbols.get_value(varint(bytes) as i32) {
                 Some(symbol) => write_json(out, symbol.name()),
-                None => write_json(out, number),
+                None => write_json(out, &(varint(bytes) as i32)),
             },
-            Value::Message(message) => return self.message(message, depth),
-            Value::List(_) | Value::Map(_) => return Err(refuse("a list or a map is inside another")),
+            Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64
+                if self.style == Style::RestProxy =>
+            {
+                write_json(out, &integer(kind, bytes).to_string());
+            }
+            _ => write_json(out, &integer(kind, bytes)),
         }
         Ok(())
     }
@@ -145,4 +250,28 @@ impl Decoder<'_> {
         write_json(self.out, name);
         self.out.push(b':');
     }
+}
+
+fn integer(kind: &Kind, bytes: &[u8]) -> i128 {
+    let signed = |zigzag: u64| i128::from(zigzag >> 1) ^ -i128::from(zigzag & 1);
+    match kind {
+        Kind::Bool => (varint(bytes) != 0).into(),
+        Kind::Int32 => (varint(bytes) as i32).into(),
+        Kind::Int64 => varint(bytes).cast_signed().into(),
+        Kind::Uint32 => (varint(bytes) as u32).into(),
+        Kind::Sint32 => signed((varint(bytes) as u32).into()),
+        Kind::Sint64 => signed(varint(bytes)),
+        Kind::Fixed32 | Kind::Fixed64 => fixed(bytes).into(),
+        Kind::Sfixed32 => (fixed(bytes) as i32).into(),
+        Kind::Sfixed64 => fixed(bytes).cast_signed().into(),
+        _ => varint(bytes).into(),
+    }
+}
+
+fn varint(mut bytes: &[u8]) -> u64 {
+    decode_varint(&mut bytes).unwrap_or_default()
+}
+
+fn fixed(bytes: &[u8]) -> u64 {
+    bytes.iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }

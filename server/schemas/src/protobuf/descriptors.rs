@@ -44,6 +44,9 @@ pub(super) fn read(name: &str, text: &str, imports: &[FileDescriptorProto]) -> R
         None => text,
     };
     let mut file = protox_parse::parse(name, text).map_err(|error| {
+        if error.span().and_then(|it| text.get(it)) == Some("edition") {
+            return "Protobuf editions are not supported; use `syntax = \"proto3\";`".to_owned();
+        }
         let line = error
             .span()
             .and_then(|it| text.get(..it.start))

@@ -6,17 +6,21 @@ use prost_reflect::prost_types::value::Kind as Json;
 use prost_reflect::{Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, prost_types};
 use serde::de::value::{Error, StrDeserializer};
 
+use super::wire::check_message;
 use super::{ANY, DECIMAL, Protobuf, Special, packed_type, special, type_name};
 use crate::decimal::Decimal;
 use crate::framing::write_zigzag;
 use crate::tree::Tree;
-use crate::value::{Converted, Located, Style, expected, read_base64, read_float, read_integer, refuse};
+use crate::value::{Budget, Converted, Located, Style, expected, read_base64, read_float, read_integer, refuse};
 
 impl Protobuf {
     pub(crate) fn encode(&self, value: &Tree, message: Option<&str>, style: Style, out: &mut Vec<u8>) -> Converted {
         let message = self.message_named(message)?;
         self.write_indexes(&message, out);
-        out.extend(Encoder(style).message(&message, value)?);
+        let encoded = Encoder(style).message(&message, value)?;
+        // Messages can nest more deeply than their JSON, and nothing may be written that cannot be read.
+        check_message(&message, &encoded, 1, &mut Budget::default())?;
+        out.extend(encoded);
         Ok(())
     }
 }

@@ -71,10 +71,13 @@ fn check_field(
     }
 }
 
-/// Returns the content of a field that has a length.
-fn take<'a>(wire_type: WireType, rest: &mut &'a [u8]) -> Converted<&'a [u8]> {
+/// Returns the bytes of a number, or the content of a field that has a length.
+pub(super) fn take<'a>(wire_type: WireType, rest: &mut &'a [u8]) -> Converted<&'a [u8]> {
     let length = match wire_type {
-        WireType::Varint => decode_varint(rest).ok().map(|_| 0),
+        WireType::Varint => {
+            let mut after = *rest;
+            decode_varint(&mut after).ok().map(|_| rest.len() - after.len())
+        }
         WireType::ThirtyTwoBit => Some(4),
         WireType::SixtyFourBit => Some(8),
         WireType::LengthDelimited => decode_varint(rest).ok().and_then(|it| usize::try_from(it).ok()),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::content::Content;
 use super::error::{Code, Error};
-use super::{Place, Store, Version};
+use super::{Place, Store, UNSTORED, Version};
 use crate::limits::{REFERENCED_BYTES_MAX, REFERENCES_MAX};
 use crate::schema::{Import, Schema};
 
@@ -109,6 +109,9 @@ impl Source {
         let parsed =
             parsed.map_err(|error| Code::InvalidSchema.because(format!("schema {id} cannot be used: {error}")));
         let bytes = imports.0.iter().map(|it| it.1.text.len()).sum::<usize>() + content.text.len().max(ENTRY_BYTES_MIN);
+        if *revision == UNSTORED {
+            return parsed;
+        }
         let (entries, size) = &mut *self.cache.lock();
         if *size > CACHE_BYTES_MAX {
             (*entries, *size) = Default::default();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::content::{Content, Metadata, Reference, merge_rules, nullable};
@@ -22,7 +22,7 @@ const EXTRA_BYTES_MAX: usize = 512 << 10;
 const REASONS_SHOWN_MAX: usize = 20;
 
 /// A schema as a request gives it.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Candidate {
     /// Without it, the latest version gets new metadata or rules.
@@ -120,7 +120,7 @@ impl Store {
             is_deleted: false,
             timestamp_ms: 0,
             content: Arc::new(content),
-            revision: 0,
+            revision: super::UNSTORED,
         };
         Ok(Change {
             records: self.records_for(&version, mode),

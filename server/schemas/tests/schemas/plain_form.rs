@@ -197,3 +197,33 @@ fn an_avro_file_may_have_a_byte_order_mark_and_comments() {
         r#"{"type":"enum","name":"E","doc":"\"//","symbols":["A"]}"#
     );
 }
+
+#[test]
+fn a_protobuf_field_that_occurs_again_is_merged_or_replaced() {
+    let text = "syntax = 'proto3'; message M { oneof o { M m = 1; sint32 s = 2; } repeated sfixed32 r = 3; map<sint64, int32> p = 4; int32 i = 5; }";
+    let schema = parse("PROTOBUF", text);
+    let minus_one = b"\x28\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+    for (bytes, expected) in [
+        (
+            &b"\x0a\x02\x10\x03\x0a\x02\x28\x01"[..],
+            r#"{"m":{"s":-2,"r":[],"p":{},"i":1},"r":[],"p":{},"i":0}"#,
+        ),
+        (
+            b"\x0a\x02\x28\x01\x10\x03\x0a\x00",
+            r#"{"m":{"r":[],"p":{},"i":0},"r":[],"p":{},"i":0}"#,
+        ),
+        (b"\x0a\x00\x10\x00", r#"{"s":0,"r":[],"p":{},"i":0}"#),
+        (
+            b"\x1d\xfe\xff\xff\xff\x28\x01\x1a\x04\x02\0\0\0\x1a\x00\x28\x02",
+            r#"{"r":[-2,2],"p":{},"i":2}"#,
+        ),
+        (
+            b"\x22\x04\x08\x14\x10\x01\x22\x02\x08\x01\x22\x00\x22\x04\x08\x14\x10\x02",
+            r#"{"r":[],"p":{"-1":0,"0":0,"10":2},"i":0}"#,
+        ),
+        (minus_one, r#"{"r":[],"p":{},"i":-1}"#),
+    ] {
+        let framed = [b"\0\0\0\0\x01\0", bytes].concat();
+        assert_eq!(decode(&schema, &framed, Style::Plain).unwrap(), expected);
+    }
+}

@@ -366,3 +366,35 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn versions_that_are_not_stored_yet_do_not_share_a_parsed_schema() {
+    let topic = Topic::default();
+    for text in [r#""int""#, r#""string""#] {
+        let answer = topic
+            .store
+            .register("a", &candidate(json!({"schema": text})))
+            .unwrap()
+            .answer;
+        assert_eq!(topic.store.source(&answer).schema().unwrap().text(false), text);
+    }
+}
+
+#[test]
+fn a_mirror_follows_a_subject_that_is_deleted_and_begun_again() {
+    let (mut store, shown) = (
+        Store::default(),
+        |id: i32, text: &str| json!({"id": id, "schema": text}),
+    );
+    store.adopt("a", 1, &shown(1, r#""int""#), true).unwrap();
+    store.adopt("a", 2, &shown(2, r#""long""#), true).unwrap();
+    store.adopt("a", 2, &shown(2, r#""long""#), false).unwrap();
+    assert_eq!(store.version("a", Which::Latest, Deleted::Hidden).unwrap().id, 2);
+    store.adopt("a", 1, &shown(3, r#""string""#), true).unwrap();
+    store.keep_live("a", |it| it <= 1);
+    let latest = store.version("a", Which::Latest, Deleted::Hidden).unwrap();
+    assert_eq!(
+        (latest.id, store.source(latest).schema().unwrap().text(false)),
+        (3, r#""string""#.to_owned())
+    );
+}

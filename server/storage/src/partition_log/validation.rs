@@ -8,8 +8,8 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use model::record_batch::{
     Attributes, Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, Compression,
-    DecompressionLimit, HEADER_BYTES, RECORDS_LISTED_MAX, RecordReader, TimestampType, Walk, keyless_records,
-    records_with_timestamp, walk,
+    DecompressionLimit, HEADER_BYTES, Prefixes, RECORDS_LISTED_MAX, RecordReader, TimestampType, Walk, keyless_records,
+    records_with_timestamp, walk, walk_noting_prefixes,
 };
 use model::{ErrorCode, Timestamp};
 
@@ -134,6 +134,7 @@ impl<'a> IncomingBatch<'a> {
                 header: batch.header,
                 payload: Cow::Borrowed(&batch.payload),
                 inspected_bytes: batch.inspected_bytes,
+                prefixes: batch.prefixes,
             }),
         }
     }
@@ -146,6 +147,7 @@ pub struct ValidatedBatch {
     header: BatchHeader,
     payload: Bytes,
     inspected_bytes: usize,
+    prefixes: Option<[Prefixes; 2]>,
 }
 
 impl ValidatedBatch {
@@ -162,6 +164,7 @@ impl ValidatedBatch {
                 Cow::Owned(payload) => payload.into(),
             },
             inspected_bytes: prepared.inspected_bytes,
+            prefixes: prepared.prefixes,
         })
     }
 
@@ -177,6 +180,12 @@ impl ValidatedBatch {
         self.header.size_bytes()
     }
 
+    /// Of the keys and of the values, with [`LogOptions::notes_prefixes`].
+    #[must_use]
+    pub fn prefixes(&self) -> Option<[Prefixes; 2]> {
+        self.prefixes
+    }
+
     /// The uncompressed size of the records, or 0 if validation did not read them.
     #[must_use]
     pub fn inspected_bytes(&self) -> usize {
@@ -189,6 +198,7 @@ pub(super) struct Prepared<'a> {
     pub(super) header: BatchHeader,
     pub(super) payload: Cow<'a, [u8]>,
     inspected_bytes: usize,
+    prefixes: Option<[Prefixes; 2]>,
 }
 
 /// Parses the single batch in `records` and validates its header and checksum. All later steps rely on this.
@@ -249,6 +259,7 @@ fn prepare<'a>(
             header,
             payload: Cow::Borrowed(batch.payload()),
             inspected_bytes: 0,
+            prefixes: None,
         });
     }
     let target = match options.compression {
@@ -282,7 +293,10 @@ fn prepare<'a>(
         || target.is_some()
         || is_marked
         || unstamped;
-    let found = if is_opened { Some(walk(batch, limit)?) } else { None };
+    let found = match options.notes_prefixes {
+        true => Some(walk_noting_prefixes(batch, limit)?),
+        false => is_opened.then(|| walk(batch, limit)).transpose()?,
+    };
     if options.compact && !header.attributes.is_control() && found.is_some_and(|found| found.keyless_count > 0) {
         let records = keyless_records(batch, options.decompression_limit)?;
         return Err(AppendError::InvalidRecords {
@@ -311,6 +325,7 @@ fn prepare<'a>(
         header,
         payload,
         inspected_bytes: found.map_or(0, |found| found.records_bytes),
+        prefixes: found.and_then(|found| found.prefixes),
     })
 }
 

@@ -543,6 +543,7 @@ fn is_read_as_seconds(row: &Row<'_>, field: &str, time: Timestamp) -> bool {
 }
 
 fn letter(row: &Row<'_>, reason: String) -> DeadLetter {
+    let row = &row.stored();
     DeadLetter {
         input: row.input(),
         source: DeadLetterSource::Row(row.offset()),

@@ -136,6 +136,10 @@ impl Transforming {
                     .filter(|_| self.plugin.inherits_headers())
                     .flat_map(headers),
             );
+            if let Some(origin) = origin {
+                origin.disown(result.value.as_deref(), &mut result.headers);
+                origin.restore(&mut result.value, &mut result.headers);
+            }
             header_total += header_bytes(&result.headers) + size_of_val(&result.headers[..]);
             if header_total > OUTPUT_BYTES_MAX {
                 return Err(Setback::TooLarge(format!(

@@ -83,6 +83,8 @@ pub(super) fn work(
             advance_time(operator, time, step)?;
         }
         let end = end.min(start + operator.rows_per_call().min(operator.core().call_rows));
+        let flaw = batch.next_flaw(start).filter(|(index, _)| *index < end);
+        let end = flaw.map_or(end, |(index, _)| index.max(start + 1));
         let position = if end < batch.len() {
             batch.row(end).offset()
         } else {
@@ -92,7 +94,16 @@ pub(super) fn work(
             true => Cow::Borrowed(batch),
             false => Cow::Owned(batch.slice(start..end)),
         };
-        match operator.process(&rows, position, step) {
+        let processed = match flaw.filter(|(index, _)| *index == start) {
+            Some((_, reason)) => {
+                let mut outcome = operator.core().outcome();
+                outcome.give_up(&rows.row(0), reason.to_owned());
+                operator.core_mut().settle_rows(outcome, &rows, 1, position, step);
+                Ok(1)
+            }
+            None => operator.process(&rows, position, step),
+        };
+        match processed {
             Ok(count) => {
                 let core = operator.core_mut();
                 core.call_rows = if count < rows.len() {

@@ -70,6 +70,7 @@ pub(crate) fn settings(config: &[(&str, &str)]) -> InstanceSettings {
         },
         logs: Arc::new(Logs::new()),
         measurements: Arc::new(Measurements::new()),
+        schemas: None,
     }
 }
 

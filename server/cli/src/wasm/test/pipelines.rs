@@ -93,7 +93,11 @@ struct Runner {
 
 impl Runner {
     fn start(compiled: &Compiled, modules: &[Arc<dyn Module>], logs: &Arc<Logs>) -> anyhow::Result<Self> {
-        let environment = Environment::new(modules.to_vec(), Arc::clone(logs));
+        let environment = Environment::new(
+            modules.to_vec(),
+            Arc::clone(logs),
+            Some(Arc::new(registry::MemoryCatalog::default())),
+        );
         let settings = TrialSettings {
             now: Timestamp::from_millis(now_ms()),
             ..TrialSettings::default()

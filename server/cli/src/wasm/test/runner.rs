@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use model::{Offset, PartitionIndex, Timestamp};
+use plugin::schemas::Catalog;
 use plugin::{Batch, BatchBuilder, InstanceLimits, InstanceSettings, Logs, Module, Task, Validator, World};
 use streams::emit::window_headers;
 use streams::trial::Trial;
@@ -31,9 +32,14 @@ enum Subject {
 }
 
 impl Runner {
-    pub(super) fn start(module: &dyn Module, deployment: &Deployment, logs: &Arc<Logs>) -> anyhow::Result<Self> {
+    pub(super) fn start(
+        module: &dyn Module,
+        deployment: &Deployment,
+        logs: &Arc<Logs>,
+        schemas: Arc<dyn Catalog>,
+    ) -> anyhow::Result<Self> {
         let world = module.info().world;
-        let mut settings = settings(module, deployment, logs);
+        let mut settings = settings(module, deployment, logs, schemas);
         let subject = match world {
             World::Partitioner | World::Serde => bail!("a {world} cannot be tested with this command"),
             World::Validator => {
@@ -110,7 +116,12 @@ impl Run for Runner {
     }
 }
 
-fn settings(module: &dyn Module, deployment: &Deployment, logs: &Arc<Logs>) -> InstanceSettings {
+fn settings(
+    module: &dyn Module,
+    deployment: &Deployment,
+    logs: &Arc<Logs>,
+    schemas: Arc<dyn Catalog>,
+) -> InstanceSettings {
     let inputs = INPUTS.iter().take(deployment.definition.inputs());
     InstanceSettings {
         task: Task {
@@ -128,6 +139,7 @@ fn settings(module: &dyn Module, deployment: &Deployment, logs: &Arc<Logs>) -> I
         limits: InstanceLimits::PROCESSOR,
         logs: Arc::clone(logs),
         measurements: Arc::default(),
+        schemas: Some(schemas),
     }
 }
 

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use plugin::{Descriptor, Digest, ModuleInfo, Parameter, World};
 use processors::{PipelineFile, Plan, PlanAction};
+use schemas::store::Candidate;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -101,8 +102,21 @@ pub(crate) struct PlanFile {
     /// Modules that are not uploaded yet. Whether they accept their `config` is checked only afterwards.
     #[serde(default)]
     new_modules: Vec<NewModule>,
+    /// By subject: schemas that are not registered yet.
+    #[serde(default)]
+    new_schemas: BTreeMap<String, NewSchema>,
     /// The user as whom the pipelines would run. Only a super user may name another than the caller.
     owner: Option<String>,
+}
+
+/// A schema without references.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewSchema {
+    text: String,
+    /// `AVRO`, `PROTOBUF` or `JSON`.
+    #[schema(value_type = String)]
+    format: schemas::Format,
 }
 
 /// What a module declares.
@@ -179,7 +193,7 @@ pub(crate) struct DeclaredTopic {
 /// Plan a file of pipelines
 ///
 /// Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
-/// plan, upload the modules, change the topics, and apply each pipeline.
+/// plan, upload the modules, register the schemas, change the topics, and apply each pipeline.
 #[schema_attributes::operation(
     tag = "pipelines",
     operation_id = "plan_pipeline_file",
@@ -200,7 +214,16 @@ pub(crate) async fn plan_file(
         text: wanted.text,
         modules: BTreeMap::new(),
         new_modules: Vec::new(),
+        new_schemas: BTreeMap::new(),
     };
+    for (subject, NewSchema { text, format }) in wanted.new_schemas {
+        let candidate = Candidate {
+            schema: Some(text),
+            schema_type: format,
+            ..Candidate::default()
+        };
+        file.new_schemas.insert(subject, candidate);
+    }
     for (path, digest) in wanted.modules {
         file.modules.insert(path, parsed("modules", digest.parse::<Digest>())?);
     }

@@ -174,7 +174,7 @@ pub(crate) async fn list(
     responses((status = 200, description = "The verdict", body = SchemaCheck))
 )]
 pub(crate) async fn check(call: Call, body: Body) -> Result<Json<SchemaCheck>, Problem> {
-    let subject = call.subject(Some(Describe)).await?;
+    let subject = call.subject_of_candidate(Describe).await?;
     let candidate = call.candidate(&subject, &body).await?;
     let shown = |all: Vec<Difference>| {
         let all = all
@@ -183,19 +183,19 @@ pub(crate) async fn check(call: Call, body: Body) -> Result<Json<SchemaCheck>, P
         all.map(|(path, reason, fix)| SchemaDifference { path, reason, fix })
             .collect()
     };
-    let checked = call.registry().examine(move |store| {
+    let checked = call.registry().examine_subject(subject, move |store, subject| {
         let version = store
-            .look_up(&subject, &candidate, Deleted::Hidden)
+            .look_up(subject, &candidate, Deleted::Hidden)
             .ok()
             .map(|it| it.number);
         let found = if version.is_some() {
             Default::default()
         } else {
-            store.check(&subject, &candidate, None)?
+            store.check(subject, &candidate, None)?
         };
         Ok(SchemaCheck {
             compatible: found.incompatible.is_empty(),
-            level: store.config(&subject).level().name(),
+            level: store.config(subject).level().name(),
             version,
             reasons: shown(found.incompatible),
             warnings: shown(found.warnings),

@@ -283,7 +283,7 @@ pub(crate) async fn delete_context(call: Call) -> Result<StatusCode, Problem> {
     operation_id = "list_associations",
     responses((status = 200, description = "An empty list", body = Vec<Value>))
 )]
-pub(crate) async fn associations() -> Response {
+pub(crate) async fn associations(_checks_path: Call) -> Response {
     answer(json!([]))
 }
 

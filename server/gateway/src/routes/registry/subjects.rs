@@ -58,12 +58,9 @@ pub(crate) async fn versions(call: Call) -> Result<Response, Problem> {
     responses((status = 200, description = "The version", body = RegisteredSchema))
 )]
 pub(crate) async fn register(call: Call, body: Body) -> Result<Response, Problem> {
-    let subject = call.subject(Some(Write)).await?;
+    let subject = call.subject_of_candidate(Write).await?;
     let candidate = call.candidate(&subject, &body).await?;
-    let version = call
-        .registry()
-        .change(move |store| store.register(&subject, &candidate))
-        .await?;
+    let version = call.registry().register(subject, candidate).await?;
     Ok(answer(RegisteredSchema::registered(&version)))
 }
 

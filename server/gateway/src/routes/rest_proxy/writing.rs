@@ -89,7 +89,7 @@ pub(super) fn compact_key(key: Option<Bytes>, format: Format) -> Option<Bytes> {
 
 /// Refuses a topic that holds the node's own data.
 pub(super) fn changeable(topic: TopicName) -> Result<TopicName, Problem> {
-    if is_internal(&topic) {
+    if is_internal(&topic) || topic.as_str() == schemas::store::TOPIC {
         let detail = format!("topic {topic} is internal and cannot be changed through this API");
         return Err(Problem::conflict("internal_topic", detail));
     }

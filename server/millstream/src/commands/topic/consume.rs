@@ -1,5 +1,6 @@
 //! `topic consume`: prints records from a given position or as a member of a consumer group.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
 use std::pin::pin;
@@ -386,24 +387,25 @@ impl Printer {
         self.left == Some(0)
     }
 
-    async fn decode(&mut self, partition: &TopicPartition, records: &[Record]) -> anyhow::Result<Option<Vec<Record>>> {
+    /// With an error, `records` ends before the record that has caused it.
+    async fn decode(&mut self, partition: &TopicPartition, records: &mut Cow<'_, [Record]>) -> anyhow::Result<()> {
         let Some(decoder) = &mut self.decoder else {
-            return Ok(None);
+            return Ok(());
         };
-        let mut decoded = records.to_vec();
-        for record in &mut decoded {
+        for (index, record) in records.to_mut().iter_mut().enumerate() {
             let Err(error) = decoder.decode(&partition.topic, record).await else {
                 continue;
             };
             let error = error.context(format!("cannot decode offset {} of {partition}", record.offset));
             if self.must_decode {
-                return Err(error);
+                records.to_mut().truncate(index);
+                anyhow::bail!("{error:#}; start after that offset, or leave out --schema to print the bytes");
             }
             tell(&format!("warning: {error:#}; printing the bytes from here on"));
             self.decoder = None;
             break;
         }
-        Ok(Some(decoded))
+        Ok(())
     }
 
     /// Prints records up to the remaining count and returns how many were printed.
@@ -411,11 +413,11 @@ impl Printer {
         let wanted = self
             .left
             .map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
-        let records = &records[..records.len().min(wanted)];
+        let mut records = Cow::Borrowed(&records[..records.len().min(wanted)]);
         let index = partition.partition.get();
         let mut buffer: Vec<u8> = Vec::new();
-        let decoded = self.decode(partition, records).await?;
-        for record in decoded.as_deref().unwrap_or(records) {
+        let decoded = self.decode(partition, &mut records).await;
+        for record in records.iter() {
             match &self.form {
                 Form::Format(format) => format.write(&mut buffer, &partition.topic, index, record),
                 Form::Terminal => write_readable(&mut buffer, record.value.as_deref().unwrap_or_default()),
@@ -429,6 +431,6 @@ impl Printer {
         if let Some(left) = &mut self.left {
             *left -= u64::try_from(records.len()).unwrap_or(*left);
         }
-        Ok(records.len())
+        decoded.map(|()| records.len())
     }
 }

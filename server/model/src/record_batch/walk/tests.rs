@@ -141,3 +141,45 @@ fn lz4_checksums_are_verified_and_linked_blocks_are_refused() {
     let linked = lz4(FrameInfo::new().block_mode(BlockMode::Linked), &records, 100);
     assert!(walk_payload(Compression::Lz4, &linked).is_err());
 }
+
+#[test]
+fn a_prefix_is_shared_only_if_every_value_has_it_however_the_records_are_split() {
+    let (usual, other): (&[u8], &[u8]) = (b"\0\0\0\0\x07 and the rest", b"\0\0\0\0\x06 and the rest");
+    let shared = Some([0, 0, 0, 0, 7]);
+    for (value, header, expected) in [
+        (Some(usual), None, shared),
+        (Some(&usual[..5]), Some("trace"), shared),
+        (None, None, shared),
+        (Some(other), None, None),
+        (Some(other), Some("trace"), None),
+        (Some(&usual[..4]), None, None),
+        (Some(b""), None, None),
+        (Some(usual), Some("__value_schema_id"), None),
+    ] {
+        let (mut builder, time) = (BatchBuilder::new(BatchOptions::default()), Timestamp::from_millis(1));
+        for (delta, value, header) in [(0, Some(usual), None), (1, value, header), (2, Some(usual), None)] {
+            let headers = header.map(|it: &str| (it.as_bytes(), None));
+            builder
+                .append_at(delta, time, None, value, headers.into_iter())
+                .unwrap();
+        }
+        let plain = builder.build().unwrap().to_vec();
+        let split = (1..9).map(|block_bytes| {
+            let mut bytes = [
+                &plain[..HEADER_BYTES],
+                &lz4(FrameInfo::new(), &plain[HEADER_BYTES..], block_bytes),
+            ]
+            .concat();
+            let length = i32::try_from(bytes.len() - 12).unwrap();
+            bytes[8..12].copy_from_slice(&length.to_be_bytes());
+            bytes[22] = Compression::Lz4.code();
+            bytes
+        });
+        for bytes in split.chain([plain.clone()]) {
+            let found = walk_noting_prefixes(&Batch::split_first(&bytes).unwrap().0, DecompressionLimit::DEFAULT);
+            let [keys, values] = found.unwrap().prefixes.unwrap();
+            assert_eq!(values.shared(), expected, "{value:?} {header:?}");
+            assert_eq!(keys.are_all_null(), header != Some("__value_schema_id"));
+        }
+    }
+}

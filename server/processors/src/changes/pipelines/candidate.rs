@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::{Gather, TopicName};
 use pipeline::compile::{Compiled, compile};
+use pipeline::file::fields::FieldUse;
 use pipeline::file::{FileError, Pipeline};
 use plugin::pipeline::{PipelineName, StepOutline, StoredPipeline};
 use plugin::{Digest, ModuleInfo};
@@ -20,6 +21,7 @@ pub(super) struct Candidate {
     pub(super) record: StoredPipeline,
     pub(super) compiled: Compiled,
     pub(super) warnings: Vec<String>,
+    pub(super) input_fields: Vec<FieldUse>,
     /// See [`Pipeline::rekeyed_tables`].
     pub(super) rekeyed_tables: Vec<(String, TopicName)>,
 }
@@ -67,7 +69,7 @@ impl Candidate {
         }
         let (mut parsed, kept) = (parsed.clone(), stored.as_ref().map(|it| it.record.secrets.clone()));
         let secrets = parsed.separate_secrets(&kept.unwrap_or_default(), &info_of)?;
-        let compiled = compile(&parsed, &info_of)?;
+        let (compiled, input_fields) = (compile(&parsed, &info_of)?, parsed.input_fields());
         // A text that was written anew has its steps on other lines.
         if !secrets.is_empty() {
             parsed = Pipeline::parse(name.as_str(), parsed.text.as_bytes())?;
@@ -106,6 +108,7 @@ impl Candidate {
             record,
             compiled,
             warnings: parsed.warnings(),
+            input_fields,
             rekeyed_tables: parsed.rekeyed_tables(),
         })
     }

@@ -26,6 +26,8 @@ pub struct PipelineFile {
     pub modules: BTreeMap<String, Digest>,
     /// They count as uploaded.
     pub new_modules: Vec<ModuleInfo>,
+    /// By subject. They count as registered.
+    pub new_schemas: BTreeMap<String, schemas::store::Candidate>,
 }
 
 #[derive(Default)]
@@ -49,9 +51,12 @@ pub struct TopicChange {
 }
 
 impl Plugins {
-    pub async fn plan_file(self: &Arc<Self>, caller: &CallContext, file: PipelineFile) -> Result<FilePlan, Error> {
+    pub async fn plan_file(self: &Arc<Self>, caller: &CallContext, mut file: PipelineFile) -> Result<FilePlan, Error> {
         let mut planner = Planner::new(self, caller);
         planner.new_modules.clone_from(&file.new_modules);
+        for (subject, text) in std::mem::take(&mut file.new_schemas) {
+            planner.plan_schema(subject, text).await?;
+        }
         let (plugins, context) = (self.clone(), caller.clone());
         let (topics, candidates) = blocking(move || compile(&plugins, &context, &file)).await??;
         let mut plan = FilePlan::default();

@@ -68,6 +68,8 @@ pub(super) struct Planner<'a> {
     pub(super) planned_owners: BTreeMap<TopicName, PipelineName>,
     /// They count as uploaded.
     pub(super) new_modules: Vec<ModuleInfo>,
+    /// By subject: the id and the schema that count as its latest.
+    pub(super) planned_schemas: BTreeMap<String, (i32, Arc<schemas::Schema>)>,
 }
 
 impl<'a> Planner<'a> {
@@ -79,6 +81,7 @@ impl<'a> Planner<'a> {
             planned_topics: BTreeMap::new(),
             planned_owners: BTreeMap::new(),
             new_modules: Vec::new(),
+            planned_schemas: BTreeMap::new(),
         }
     }
 
@@ -90,6 +93,10 @@ impl<'a> Planner<'a> {
             adoption.add(name, stage).await;
         }
         adoption.finish()?;
+        self.pin_schema(&mut candidate, is_replay).await?;
+        if !is_replay && !candidate.input_fields.is_empty() {
+            self.check_fields(&mut candidate).await?;
+        }
         self.check_cluster(&candidate)?;
         let current = plugins.pipeline(&candidate.name);
         let shapes = self.check_topics(&candidate, current.as_ref()).await?;

@@ -51,13 +51,14 @@ impl Pattern for Rekey {
             Ok(None) if self.field.is_some() => call.outcome.refuse(&event.row, Refused::NullKey),
             Ok(key) => {
                 call.observe(event);
-                let mut headers = headers(&event.row);
+                let stored = event.row.stored();
+                let mut headers = headers(&stored);
                 if let Some(arrival) = call.core.arrival(&event.row).filter(|it| it.millis() < event.time) {
                     headers.retain(|it| it.name != REKEY_ARRIVAL);
                     let (name, value) = (REKEY_ARRIVAL.into(), Some(format!("{},{arrival}", event.time).into()));
                     headers.push(Header { name, value });
                 }
-                call.send(key, event.row.shared_value(), event.time).headers = headers;
+                call.send(key, stored.shared_value(), event.time).headers = headers;
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp};
+use plugin::schemas::SCHEMA_HEADER;
 use plugin::{Batch, BatchBuilder, Firing, FiringReason, Header, NULL, Output, OutputBounds, Trap, TrapKind, Window};
 
 use super::call::Call;
@@ -221,13 +222,15 @@ impl Call<'_> {
             let origin = origin.ok_or_else(unknown)?;
             let (at, pair) = &due[origin];
             if !rejected.contains_key(&origin) {
+                // A pair is a new value, which the schema of its row does not describe.
+                let inherited = pair.headers.iter().filter(|it| it.name != SCHEMA_HEADER);
                 let result = ResultRow {
                     output: row.output,
                     partition: row.partition,
                     timestamp: row.timestamp.unwrap_or(rows[*at].timestamp),
                     key: row.key,
                     value: row.value,
-                    headers: [&pair.headers[..], &row.headers].concat(),
+                    headers: inherited.cloned().chain(row.headers).collect(),
                     ..rows[*at].clone()
                 };
                 results.push((*at, result));

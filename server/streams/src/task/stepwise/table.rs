@@ -56,8 +56,7 @@ impl Pattern for definition::Table {
         let is_latest = self.history_ms.is_none() || old.as_ref().is_none_or(is_older);
         let is_future = |old: &Stored| call.core.arrival(&event.row).is_some_and(|it| it.millis() < old.time);
         call.outcome.unused.misordered += u64::from(!is_latest && old.as_ref().is_some_and(is_future));
-        let value = event.row.shared_value();
-        match (&value, self.history_ms) {
+        match (event.row.value(), self.history_ms) {
             _ if !is_latest => {}
             (None, None) => call.entries().remove(&entry),
             (None, Some(history_ms)) => {
@@ -67,7 +66,9 @@ impl Pattern for definition::Table {
             (Some(_), _) => call.entries().put(&entry, &event.version()),
         }
         if self.count_by.is_none() {
-            call.send(event.row.shared_key(), value, event.time).headers = headers(&event.row);
+            let stored = event.row.stored();
+            call.send(stored.shared_key(), stored.shared_value(), event.time)
+                .headers = headers(&stored);
             call.outcome.had_harmful_disorder |= !is_latest;
         } else if is_latest {
             let old_group = self.group(old.and_then(|old| old.value).as_deref()).unwrap_or_default();

@@ -1,0 +1,129 @@
+//! Checks a pipeline against schemas: the fields that it reads from its input, and the subject of its results.
+
+use std::sync::Arc;
+
+use pipeline::file::fields::{FieldUse, nearest};
+use registry::Wanted;
+use schemas::store::{Candidate as SchemaText, Code, Deleted, Which, topic_of};
+use schemas::{Format, Outline, Part, Schema};
+use security::{Operation, Resource};
+
+use super::candidate::Candidate;
+use super::plan::Planner;
+use crate::error::Error;
+use crate::schema_use::{parsed, refusal};
+
+impl Planner<'_> {
+    /// The schema counts as registered from now on.
+    pub(super) async fn plan_schema(&mut self, subject: String, text: SchemaText) -> Result<(), Error> {
+        let authorizer = self.plugins.client.authorizer();
+        let allowed = authorizer.check(self.caller, Operation::Write, Resource::Topic(topic_of(&subject)));
+        allowed.map_err(client::Error::from)?;
+        let earlier = self.planned_schemas.values().map(|it| it.0).max();
+        let planning = self
+            .plugins
+            .registry
+            .examine_subject(subject.clone(), move |store, subject| {
+                let version = store.register(subject, &text)?.answer;
+                let schema = Schema::parse(text.schema_type, &version.content.text, &[]);
+                Ok((
+                    version.id,
+                    schema.map_err(|error| Code::InvalidSchema.because(error.to_string()))?,
+                ))
+            });
+        let (id, schema) = planning.await.map_err(|error| refusal("schemas", &error))?;
+        self.planned_schemas.insert(
+            subject,
+            (id.max(earlier.map_or(0, |it| it.saturating_add(1))), Arc::new(schema)),
+        );
+        Ok(())
+    }
+
+    /// A replay keeps the schema of its results, so that it writes the same bytes.
+    pub(super) async fn pin_schema(&self, candidate: &mut Candidate, is_replay: bool) -> Result<(), Error> {
+        let current = self.plugins.pipeline(&candidate.name).filter(|_| is_replay);
+        let kept = current.and_then(|it| it.stages.iter().find_map(|it| it.deployment.output_schema.clone()));
+        for (_, stage) in &mut candidate.compiled.stages {
+            if let Some(output) = &mut stage.output_schema {
+                let planned = self.planned_schemas.get(&output.subject).map(|it| it.0);
+                output.id = kept.as_ref().map(|it| it.id).or(planned).unwrap_or_default();
+            }
+            self.plugins.pin_schema(stage).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a field that would send every record of the latest schema to the dead-letter topic, and warns of other unknown ones.
+    pub(super) async fn check_fields(&self, candidate: &mut Candidate) -> Result<(), Error> {
+        let subject = Part::Value.subject(candidate.record.from.as_str());
+        let Some(schema) = self.latest(&subject).await else {
+            return Ok(());
+        };
+        let Ok(outline) = schema.outline(None) else {
+            return Ok(());
+        };
+        // A JSON Schema may allow further properties, and a record may be another message of a Protobuf file.
+        let is_complete = schema.format() != Format::Json && schema.messages().len() <= 1;
+        let unknown = Vec::from_iter(
+            candidate
+                .input_fields
+                .iter()
+                .filter_map(|it| Some((it, unknown_field(&outline, it)?))),
+        );
+        let mut errors = Vec::new();
+        for (used, (field, _, fields)) in &unknown {
+            let hint = match nearest(
+                field.rsplit('.').next().unwrap_or_default(),
+                fields.iter().map(|it| it.name.as_str()),
+            ) {
+                Some(name) => format!("did you mean `{name}`?"),
+                None => format!(
+                    "it has {}",
+                    Vec::from_iter(fields.iter().map(|it| it.name.as_str())).join(", ")
+                ),
+            };
+            let message = format!("the latest schema of subject {subject} has no field `{field}`; {hint}");
+            // As in `has(value.a) && value.a > 1`.
+            let is_required = unknown
+                .iter()
+                .all(|(_, (other, is_required, _))| other != field || *is_required);
+            if is_complete && is_required {
+                errors.push(used.error(message));
+            } else if !candidate.warnings.contains(&message) {
+                candidate.warnings.push(message);
+            }
+        }
+        errors.dedup();
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::InvalidPipeline(errors))
+        }
+    }
+
+    /// A pipeline that needs no schema can be planned while the registry cannot be read.
+    async fn latest(&self, subject: &str) -> Option<Arc<Schema>> {
+        if let Some((_, schema)) = self.planned_schemas.get(subject) {
+            return Some(schema.clone());
+        }
+        let wanted = [Wanted::Version(subject.to_owned(), Which::Latest)];
+        let source = self.plugins.registry.load(&wanted).await.ok().and_then(|store| {
+            let latest = store.version(subject, Which::Latest, Deleted::Hidden);
+            latest.ok().map(|it| store.source(it))
+        });
+        parsed(source?).await.ok()
+    }
+}
+
+/// The path up to the first field that the schema lacks, whether it is required, and the fields that the schema has there.
+fn unknown_field<'a>(mut outline: &'a Outline, used: &FieldUse) -> Option<(String, bool, &'a [Outline])> {
+    let mut names = Vec::new();
+    for (name, is_required) in &used.path {
+        names.push(name.as_str());
+        match outline.fields.iter().find(|it| it.name == *name) {
+            Some(field) => outline = field,
+            None => return (outline.kind == "object").then(|| (names.join("."), *is_required, &outline.fields[..])),
+        }
+    }
+    None
+}

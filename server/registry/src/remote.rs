@@ -1,0 +1,255 @@
+//! The registry of a worker's cluster. The worker asks it for what is wanted, and keeps the answers in its own store.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use client::Connector;
+use client::http::{fetch_document, percent_encoded};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
+use hyper::{Method, Request};
+use model::Secret;
+use model::causes::describe;
+use schemas::SchemaKey;
+use schemas::limits::{REFERENCED_BYTES_MAX, REFERENCES_MAX};
+use schemas::store::{Candidate, Code, Deleted, Error, Store, Which, context_of, in_context};
+use serde_json::Value;
+
+use crate::registry::{Registry, Wanted};
+
+/// Of the versions that share a schema, of those of a subject, and of the contexts that share a GUID.
+const LISTED_MAX: usize = 1000;
+/// The codes for an unknown subject, version, schema or level. A bare 404 may come from a wrong URL.
+const NOT_FOUND: std::ops::RangeInclusive<i64> = 40401..=40409;
+
+#[derive(Clone, Debug)]
+pub struct Remote {
+    /// They are tried in this order. None ends in a slash.
+    pub urls: Vec<String>,
+    /// For `https`.
+    pub connector: Connector,
+    pub authorization: Option<Secret>,
+}
+
+/// A version as the registry has shown it.
+struct Answer {
+    subject: String,
+    number: i32,
+    document: Value,
+    is_live: bool,
+}
+
+impl Registry {
+    pub(crate) async fn fetch(&self, remote: &Remote, wanted: &Wanted) -> Result<(), Error> {
+        match wanted {
+            Wanted::Schema(key, subject) if self.store().holders(*key, subject).next().is_some() => Ok(()),
+            Wanted::Schema(SchemaKey::Id(id), subject) => self.fetch_id(remote, *id, subject).await,
+            Wanted::Schema(SchemaKey::Guid(guid), _) => {
+                for it in remote
+                    .list(&format!("/schemas/guids/{guid}/ids"))
+                    .await?
+                    .iter()
+                    .take(LISTED_MAX)
+                {
+                    let context = in_context(it["context"].as_str().unwrap_or_default(), "");
+                    self.fetch_id(remote, number(&it["id"])?, &context).await?;
+                }
+                Ok(())
+            }
+            Wanted::Version(subject, which) => {
+                let found = remote.version(subject, *which, true).await?;
+                let shown = found.as_ref().map(|it| it.number);
+                self.adopt(remote, Vec::from_iter(found)).await?;
+                let may_be_live = |number| match which {
+                    Which::Latest => Some(number) <= shown,
+                    Which::Number(asked) => number != *asked || shown.is_some(),
+                };
+                self.edit(|store| store.keep_live(subject, may_be_live)).await;
+                Ok(())
+            }
+            Wanted::Subject(subject) => self.fetch_subject(remote, subject).await,
+        }
+    }
+
+    async fn fetch_id(&self, remote: &Remote, id: i32, subject: &str) -> Result<(), Error> {
+        let query = format!("subject={}&deleted=true", percent_encoded(subject));
+        let Some(mut document) = remote.get(&format!("/schemas/ids/{id}?{query}")).await? else {
+            return Ok(());
+        };
+        document
+            .as_object_mut()
+            .ok_or_else(unreadable)?
+            .insert("id".to_owned(), id.into());
+        let mut holders = remote.list(&format!("/schemas/ids/{id}/versions?{query}")).await?;
+        holders.sort_by_key(|it| it["subject"] != subject);
+        // Each gets a copy of the text for a moment.
+        let count = LISTED_MAX.min(1 + REFERENCED_BYTES_MAX / document.to_string().len());
+        let answers = holders.iter().take(count).map(|it| {
+            Ok(Answer {
+                subject: it["subject"].as_str().ok_or_else(unreadable)?.to_owned(),
+                number: number(&it["version"])?,
+                document: document.clone(),
+                is_live: false,
+            })
+        });
+        self.adopt(remote, answers.collect::<Result<_, Error>>()?).await
+    }
+
+    async fn fetch_subject(&self, remote: &Remote, subject: &str) -> Result<(), Error> {
+        let (name, mut live) = (percent_encoded(subject), BTreeSet::new());
+        for listed in remote
+            .list(&format!("/subjects/{name}/versions"))
+            .await?
+            .iter()
+            .rev()
+            .take(LISTED_MAX)
+        {
+            let found = remote.version(subject, Which::Number(number(listed)?), true).await?;
+            live.extend(found.as_ref().map(|it| it.number));
+            self.adopt(remote, Vec::from_iter(found)).await?;
+        }
+        let config = remote.get(&format!("/config/{name}?defaultToGlobal=true")).await?;
+        let config = config
+            .map(serde_json::from_value)
+            .transpose()
+            .map_err(|_| unreadable())?;
+        self.edit(|store| {
+            store.keep_live(subject, |it| live.contains(&it));
+            store.adopt_config(subject, config.unwrap_or_default());
+        })
+        .await;
+        Ok(())
+    }
+
+    /// Stores versions together with those that they reference, so that no reader finds one without the others.
+    async fn adopt(&self, remote: &Remote, mut answers: Vec<Answer>) -> Result<(), Error> {
+        let is_new = |it: &Answer| {
+            let store = self.store();
+            let known = store.version(&it.subject, Which::Number(it.number), Deleted::Included);
+            !known.is_ok_and(|known| it.document["id"] == known.id)
+        };
+        let (mut seen, mut next) = (BTreeSet::new(), 0);
+        while let Some(answer) = answers.get(next) {
+            next += 1;
+            let references = answer.document["references"].as_array().filter(|_| is_new(answer));
+            let (references, context) = (
+                references.cloned().unwrap_or_default(),
+                context_of(&answer.subject).to_owned(),
+            );
+            for reference in references {
+                let subject = in_context(&context, reference["subject"].as_str().ok_or_else(unreadable)?);
+                let version = number(&reference["version"])?;
+                // Beyond the limit, the use of the schema fails with the reason.
+                if seen.len() <= REFERENCES_MAX && seen.insert((subject.clone(), version)) {
+                    answers.extend(remote.version(&subject, Which::Number(version), false).await?);
+                }
+            }
+        }
+        let adopt_all = |store: &mut Store| {
+            let mut referenced_first = answers.iter().rev();
+            referenced_first.try_for_each(|it| store.adopt(&it.subject, it.number, &it.document, it.is_live))
+        };
+        self.edit(adopt_all).await.ok_or_else(unreadable)
+    }
+}
+
+impl Remote {
+    /// Returns the id.
+    pub(crate) async fn register(&self, subject: &str, candidate: &Candidate) -> Result<i32, Error> {
+        let mut body =
+            serde_json::to_value(candidate).map_err(|error| Code::InvalidSchema.because(error.to_string()))?;
+        body.as_object_mut()
+            .into_iter()
+            .for_each(|it| it.retain(|_, member| !member.is_null()));
+        let path = format!(
+            "/subjects/{}/versions?normalize={}",
+            percent_encoded(subject),
+            candidate.normalizes
+        );
+        let answer = self.send(Method::POST, &path, body.to_string().into()).await?;
+        number(&answer.ok_or_else(unreadable)?["id"])
+    }
+
+    async fn version(&self, subject: &str, which: Which, is_live: bool) -> Result<Option<Answer>, Error> {
+        let version = match which {
+            Which::Latest => "latest".to_owned(),
+            Which::Number(number) => number.to_string(),
+        };
+        let path = format!(
+            "/subjects/{}/versions/{version}?deleted={}",
+            percent_encoded(subject),
+            !is_live
+        );
+        let Some(document) = self.get(&path).await? else {
+            return Ok(None);
+        };
+        let (subject, number) = (subject.to_owned(), number(&document["version"])?);
+        Ok(Some(Answer {
+            subject,
+            number,
+            document,
+            is_live,
+        }))
+    }
+
+    async fn list(&self, path: &str) -> Result<Vec<Value>, Error> {
+        match self.get(path).await? {
+            Some(Value::Array(items)) => Ok(items),
+            Some(_) => Err(unreadable()),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn get(&self, path: &str) -> Result<Option<Value>, Error> {
+        self.send(Method::GET, path, Bytes::new()).await
+    }
+
+    /// `None` if the registry says that there is no such thing. A registration can be repeated, like a read.
+    async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Option<Value>, Error> {
+        let mut causes = Vec::new();
+        for url in &self.urls {
+            let mut request = Request::builder()
+                .method(&method)
+                .uri(format!("{url}{path}"))
+                .header(CONTENT_TYPE, "application/json");
+            if let Some(login) = &self.authorization {
+                request = request.header(AUTHORIZATION, login.expose());
+            }
+            let request = request
+                .body(body.clone())
+                .map_err(|error| Code::InvalidSubject.because(error.to_string()))?;
+            let cause = match fetch_document(&self.connector, request).await {
+                Ok(response) => {
+                    let document: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+                    let (code, message) = (
+                        document["error_code"].as_i64(),
+                        document["message"].as_str().unwrap_or_default(),
+                    );
+                    let refused = |code: Code| {
+                        Err(code.because(format!("the schema registry at {url} refuses: {message:.2000}")))
+                    };
+                    match response.status().as_u16() {
+                        200 if !document.is_null() => return Ok(Some(document)),
+                        404 if code.is_some_and(|it| NOT_FOUND.contains(&it)) => return Ok(None),
+                        409 => return refused(Code::Incompatible),
+                        422 => return refused(Code::InvalidSchema),
+                        _ => format!("it answers {} {message:.200}", response.status()),
+                    }
+                }
+                Err(error) => describe(&error),
+            };
+            causes.push(format!("{url}: {}", cause.trim_end()));
+        }
+        Err(Code::Timeout.because(format!("cannot use the schema registry at {}", causes.join("; "))))
+    }
+}
+
+fn number(value: &Value) -> Result<i32, Error> {
+    value
+        .as_i64()
+        .and_then(|it| i32::try_from(it).ok())
+        .ok_or_else(unreadable)
+}
+
+fn unreadable() -> Error {
+    Code::Timeout.because("the answer from schema.registry.url is not that of a schema registry")
+}
