@@ -228,7 +228,8 @@ mod tests {
         }
         let mut ours = std::collections::BTreeSet::new();
         for scope in SCOPES {
-            for key in all(scope).filter(|key| !key.name.starts_with("millstream.")) {
+            for key in all(scope).filter(|key| !["millstream.", "confluent."].iter().any(|it| key.name.starts_with(it)))
+            {
                 let row = row(scope, key);
                 let scope_word = row.split('\t').next().unwrap_or_default();
                 if let (Some(range), Some(check)) = (range(key.check), checks.get(&(scope_word, key.name))) {

@@ -37,6 +37,11 @@ impl Expression {
         self.root.reads_value()
     }
 
+    /// Adds the top-level fields of the value that it reads. `None` if it needs the whole value.
+    pub fn add_value_fields(&self, fields: &mut Vec<String>) -> Option<()> {
+        self.root.add_value_fields(fields)
+    }
+
     pub fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
         self.root.add_value_paths(paths);
     }

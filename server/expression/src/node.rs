@@ -98,7 +98,7 @@ impl Node {
     pub(crate) fn add_value_fields(&self, fields: &mut Vec<String>) -> Option<()> {
         match (&self.operation, self.operands.first().map(|it| &it.operation)) {
             (Operation::Field(name, _), Some(Operation::Variable(Variable::Value))) => fields.push(name.clone()),
-            (Operation::Variable(Variable::Value | Variable::ValueText), _) => return None,
+            (Operation::Variable(Variable::Value | Variable::ValueText | Variable::Size), _) => return None,
             _ => self.operands.iter().try_for_each(|it| it.add_value_fields(fields))?,
         }
         Some(())

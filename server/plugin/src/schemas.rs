@@ -39,7 +39,8 @@ pub type Decode<'a> = dyn FnMut(&[u8], Option<&[u8]>, &mut Vec<u8>) -> Option<Re
 /// The schemas that a task can use.
 pub trait Decoder: Send + Sync {
     /// The result remembers the schemas that it has looked up, so use one for many values.
-    fn begin(&self) -> Box<Decode<'_>>;
+    /// With `only`, it may leave out the other top-level fields.
+    fn begin<'a>(&'a self, only: Option<&'a [String]>) -> Box<Decode<'a>>;
 }
 
 /// A version of a subject, as a module sees it.
@@ -102,10 +103,10 @@ impl Batch {
     /// The rows from `start` on, with JSON for their values. It has at least one of them, and ends early if they get too large.
     /// `None` if no row can name a schema.
     #[must_use]
-    pub fn decoded(&self, start: Offset, decoder: &dyn Decoder) -> Option<Batch> {
+    pub fn decoded(&self, start: Offset, decoder: &dyn Decoder, only: Option<&[String]>) -> Option<Batch> {
         let wanted = || self.rows().skip_while(|row| row.offset() < start);
         wanted().find(Row::may_name_schema)?;
-        let (mut decode, mut json, mut flaws) = (decoder.begin(), Vec::new(), BTreeMap::new());
+        let (mut decode, mut json, mut flaws) = (decoder.begin(only), Vec::new(), BTreeMap::new());
         let mut builder = BatchBuilder::new(self.input(), self.partition(), self.row(0).offset());
         for row in wanted() {
             json.clear();

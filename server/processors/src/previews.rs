@@ -259,7 +259,7 @@ impl Reader<'_> {
         let learned = schemas.learn(records.iter().map(value_and_header)).await;
         learned.map_err(|reason| Error::new(Refusal::NotReady, reason))?;
         blocking(move || {
-            let (mut decode, mut bytes) = (schemas.begin(), 0);
+            let (mut decode, mut bytes) = (schemas.begin(None), 0);
             for record in &mut records {
                 let ((value, header), mut json) = (value_and_header(record), Vec::new());
                 if bytes <= bytes_max && value.and_then(|it| decode(it, header, &mut json)) == Some(Ok(())) {

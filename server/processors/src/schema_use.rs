@@ -117,7 +117,7 @@ impl TopicSchemas {
 }
 
 impl Decoder for TopicSchemas {
-    fn begin(&self) -> Box<Decode<'_>> {
+    fn begin<'a>(&'a self, only: Option<&'a [String]>) -> Box<Decode<'a>> {
         let mut known = BTreeMap::new();
         Box::new(move |value, header, json| {
             let data = Framed::of(value, header)?;
@@ -127,7 +127,7 @@ impl Decoder for TopicSchemas {
             let misfit = |error| format!("the value does not fit {}: {error}", data.key);
             Some(
                 match known.entry(data.key).or_insert_with(|| self.find(data.key)).as_ref()? {
-                    Ok(schema) => schema.decode(&data, Style::Plain, None, json).map_err(misfit),
+                    Ok(schema) => schema.decode(&data, Style::Plain, only, json).map_err(misfit),
                     Err(reason) => Err(reason.clone()),
                 },
             )
@@ -169,7 +169,8 @@ impl Encoder {
     /// The result encodes one value after another, and leaves one that it refuses as it is. A forwarded value keeps its bytes if the
     /// subject has its schema.
     pub(crate) fn begin(&self) -> impl FnMut(&mut Option<Bytes>, &mut Vec<Header>) -> Result<(), String> {
-        let (OutputSchema { subject, id }, mut decode, mut decoded) = (&self.pinned, self.inputs.begin(), Vec::new());
+        let (OutputSchema { subject, id }, mut decode, mut decoded) =
+            (&self.pinned, self.inputs.begin(None), Vec::new());
         move |value, headers| {
             let Some(bytes) = value.as_deref() else { return Ok(()) };
             let header = headers

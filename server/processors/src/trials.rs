@@ -66,7 +66,9 @@ impl Plugins {
                 .filter(|_| deployment.input_format == InputFormat::Schema)
             {
                 schemas.requires_schema = true;
-                *batch = batch.decoded(Offset::ZERO, schemas).unwrap_or_else(|| batch.clone());
+                *batch = batch
+                    .decoded(Offset::ZERO, schemas, None)
+                    .unwrap_or_else(|| batch.clone());
             }
             let module = deployment
                 .module

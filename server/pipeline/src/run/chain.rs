@@ -35,6 +35,8 @@ pub(super) struct Chain {
     decoder: Option<Arc<dyn Decoder>>,
     /// Whether a decoded value that no step has changed goes on as it was stored. A routed one always does.
     keeps_bytes: bool,
+    /// All that has to be decoded, if the steps only test some fields and pass the stored bytes on.
+    tested_fields: Option<Vec<String>>,
 }
 
 impl Chain {
@@ -62,11 +64,18 @@ impl Chain {
             keeps_partitions,
             decoder: None,
             keeps_bytes: true,
+            tested_fields: None,
         })
     }
 
     pub(super) fn decoding(self, decoder: Option<Arc<dyn Decoder>>, keeps_bytes: bool) -> Self {
+        let mut fields = Vec::new();
+        let only_tests = keeps_bytes
+            && self.modules.is_empty()
+            && self.time.iter().all(|it| it.add_value_fields(&mut fields).is_some())
+            && self.first.iter().all(|it| it.add_tested_fields(&mut fields).is_some());
         Chain {
+            tested_fields: only_tests.then_some(fields),
             decoder,
             keeps_bytes,
             ..self
@@ -111,7 +120,10 @@ impl Chain {
 
 impl Steps for Chain {
     fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
-        let decoded = self.decoder.as_deref().and_then(|it| rows.decoded(Offset::ZERO, it));
+        let decoded = self
+            .decoder
+            .as_deref()
+            .and_then(|it| rows.decoded(Offset::ZERO, it, self.tested_fields.as_deref()));
         if decoded.as_ref().is_some_and(|it| it.len() < rows.len()) {
             return Err(Trap::new(TrapKind::Memory, "the decoded records are too large for one call").into());
         }

@@ -110,6 +110,15 @@ impl Compiled {
 }
 
 impl Step {
+    /// Adds the top-level fields that a step reads which leaves the value as it is. `None` for any other step.
+    pub(super) fn add_tested_fields(&self, fields: &mut Vec<String>) -> Option<()> {
+        match &self.work {
+            Work::Filter(condition) => condition.add_value_fields(fields),
+            Work::Route(branches) => branches.iter().try_for_each(|(when, _)| when.add_value_fields(fields)),
+            _ => None,
+        }
+    }
+
     /// Fails with the reason to reject the record.
     #[inline]
     pub(super) fn apply<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Effect<'a>, String> {
@@ -145,7 +154,7 @@ impl Step {
                 let key = key.evaluate(record, budget)?.into_key(budget)?;
                 let (mut found, mut json) = (key.and_then(|key| table.get(&key)), Vec::new());
                 if let (Some(value @ [0 | 1, ..]), Some(decoder)) = (found.as_deref(), decoder)
-                    && let Some(decoded) = decoder.begin()(value, None, &mut json)
+                    && let Some(decoded) = decoder.begin(None)(value, None, &mut json)
                 {
                     decoded.map_err(Refusal::UndecodableRow)?;
                     found = Some(json.into());

@@ -27,7 +27,10 @@ pub(super) struct Step {
 impl Step {
     /// See [`Batch::decoded`].
     pub(super) fn decoded(&self, start: Offset, decoder: &dyn Decoder) -> Step {
-        let batch = self.batch.decoded(start, decoder).unwrap_or_else(|| self.batch.clone());
+        let batch = self
+            .batch
+            .decoded(start, decoder, None)
+            .unwrap_or_else(|| self.batch.clone());
         let (last, mut offsets) = (
             batch.rows().last().map(|row| row.offset()),
             self.batch.rows().map(|row| row.offset()),

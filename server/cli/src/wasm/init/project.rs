@@ -129,7 +129,7 @@ fn sdk(language: Language) -> Files {
         Language::Rust => sdk!("rust":
             "build.rs", "src/bindings.rs", "src/calendar.rs", "src/glue.rs", "src/host.rs", "src/joiner.rs",
             "src/keying.rs", "src/lib.rs", "src/output.rs", "src/partitioner.rs", "src/plugin.rs", "src/rows.rs",
-            "src/serde.rs", "src/store.rs", "src/timers.rs", "src/transform.rs", "src/validator.rs",
+            "src/schemas.rs", "src/serde.rs", "src/store.rs", "src/timers.rs", "src/transform.rs", "src/validator.rs",
             "src/window_aggregator.rs"
         ),
         Language::Javascript => sdk!("javascript":

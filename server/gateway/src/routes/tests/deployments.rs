@@ -283,6 +283,7 @@ async fn a_processor_gets_the_topics_that_it_needs() {
         ("guarantee", "at_least_once"),
         ("dead_letter_topic", "delays-dead-letter"),
         ("changelog_topic", "delays-changelog"),
+        ("input_format", "bytes"),
     ] {
         expected[field] = value.into();
     }

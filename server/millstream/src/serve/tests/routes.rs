@@ -29,6 +29,10 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
             SECRET,
         )
         .await;
+    let schema = json!({"schema": json!({"type": "fixed", "name": SECRET, "size": 1}).to_string()});
+    let registered = User::Anonymous
+        .until(&cluster.http[0], "POST /subjects/secret/versions", schema, SECRET)
+        .await;
     let routes = management_routes::compiled().with_all_others();
     assert!(routes.len() > 150);
     for (node, route) in cluster
@@ -38,7 +42,10 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
     {
         let segments = route.path.split('/').map(|segment| match segment {
             "{cluster}" => described["id"].as_str().unwrap(),
-            "{node}" | "{broker}" => "1",
+            "{node}" | "{broker}" | "{version}" => "1",
+            "{id}" if route.path.contains("/schemas/") => "1",
+            "{guid}" => registered["guid"].as_str().unwrap(),
+            "{context}" => ":.:",
             "{partition}" | "{offset}" | "{sha256}" | "{file}" => "0",
             _ if segment.starts_with('{') => SECRET,
             _ => segment,
