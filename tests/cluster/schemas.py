@@ -362,6 +362,17 @@ def a_schema_reaches_only_users_who_may_describe_its_topic(cluster, _admin):
 
 
 @extended_scenario
+def another_spelling_of_a_subject_needs_the_same_right(cluster, _admin):
+    subjects = Subjects(cluster)
+    broad, owner = subjects.users(broad=["--operation All --topic *"], owner=["--operation All --topic orders"])
+    for name in (":.::.__GLOBAL:", ":.::.::.__GLOBAL:"):
+        expect_hidden(broad, "PUT", f"/mode/{name}", {"mode": "READONLY"})
+    expect_hidden(broad, "PUT", "/contexts/.::.__GLOBAL/mode", {"mode": "READONLY"})
+    expect_hidden(owner, "PUT", "/contexts/test:urn/mode/orders-value", {"mode": "READONLY"})
+    owner.api("PUT", "/mode/:.::.:orders-value", {"mode": "READONLY"})
+
+
+@extended_scenario
 def each_change_of_a_subject_needs_its_own_right(cluster, _admin):
     subjects = Subjects(cluster)
     rights = {it: [f"--operation {it} --topic payments"] for it in ("Describe", "Write", "AlterConfigs", "Delete")}

@@ -25,7 +25,7 @@ use crate::compile::{Place, Scope, compile};
 use crate::encode::{Style, json_of, write_string};
 use crate::error::{Cause, CompileError, Error};
 use crate::evaluate::evaluate;
-use crate::node::{Node, ValuePath};
+use crate::node::{Node, Uses};
 use crate::number::{Arithmetic, Number};
 use crate::record::{Payload, Record};
 use crate::value::Value;
@@ -72,9 +72,15 @@ impl Aggregation {
         self.calls.iter().map(|call| call.text.clone()).collect()
     }
 
-    pub fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
+    pub fn add_uses(&self, uses: &mut Uses) {
+        let comparing = self
+            .calls
+            .iter()
+            .filter(|it| matches!(it.function, Function::Min | Function::Max));
+        uses.compared
+            .extend(comparing.filter_map(|it| it.argument.as_ref()?.value_path()));
         let arguments = self.calls.iter().filter_map(|call| call.argument.as_ref());
-        arguments.for_each(|it| it.add_value_paths(paths));
+        arguments.chain([&self.root]).for_each(|it| it.add_uses(uses));
     }
 
     /// Whether it breaks ties of event time by the offset.

@@ -12,7 +12,7 @@ use crate::compile::{Place, Scope, compile};
 use crate::encode::{Edit, Style, Writer, check_size, json_of, plain_text};
 use crate::error::{CompileError, Error};
 use crate::evaluate::evaluate;
-use crate::node::{Node, ValuePath};
+use crate::node::{Node, Uses};
 use crate::record::{Payload, Record};
 use crate::time;
 use crate::value::Value;
@@ -42,8 +42,8 @@ impl Expression {
         self.root.add_value_fields(fields)
     }
 
-    pub fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
-        self.root.add_value_paths(paths);
+    pub fn add_uses(&self, uses: &mut Uses) {
+        self.root.add_uses(uses);
     }
 
     pub fn evaluate<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Computed<'a>, Error> {

@@ -25,5 +25,5 @@ pub use compile::{Scope, nearest};
 pub use error::{CompileError, Error};
 pub use expression::{Computed, Expression};
 pub use filter::{Filter, FilterError, Subject};
-pub use node::ValuePath;
+pub use node::{Uses, ValuePath};
 pub use record::{Header, Payload, Record};

@@ -11,6 +11,15 @@ use crate::value::Value;
 /// The fields of `value.a.b`, each with whether it is an error if it is missing.
 pub type ValuePath = Vec<(String, bool)>;
 
+/// What some expressions read of a record.
+#[derive(Debug, Default)]
+pub struct Uses {
+    pub paths: Vec<ValuePath>,
+    /// Those of the paths whose values are compared with others as they are.
+    pub compared: Vec<ValuePath>,
+    pub has_key: bool,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub operation: Operation,
@@ -104,15 +113,21 @@ impl Node {
         Some(())
     }
 
-    /// Adds each chain of fields that starts at `value`.
-    pub(crate) fn add_value_paths(&self, paths: &mut Vec<ValuePath>) {
+    pub(crate) fn add_uses(&self, uses: &mut Uses) {
+        uses.has_key |= matches!(self.operation, Operation::Variable(Variable::Key | Variable::KeyJson));
+        let is_null = |it: &Node| matches!(it.operation, Operation::Constant(Value::Null));
+        if matches!(self.operation, Operation::Binary(it) if !matches!(it, Operator::Calculate(_) | Operator::In))
+            && !self.operands.iter().any(is_null)
+        {
+            uses.compared.extend(self.operands.iter().filter_map(Node::value_path));
+        }
         match self.value_path() {
-            Some(path) => paths.push(path),
-            None => self.operands.iter().for_each(|it| it.add_value_paths(paths)),
+            Some(path) => uses.paths.push(path),
+            None => self.operands.iter().for_each(|it| it.add_uses(uses)),
         }
     }
 
-    fn value_path(&self) -> Option<ValuePath> {
+    pub(crate) fn value_path(&self) -> Option<ValuePath> {
         match &self.operation {
             Operation::Variable(Variable::Value) => Some(Vec::new()),
             Operation::Field(name, access) => {

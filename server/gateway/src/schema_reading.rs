@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::TopicName;
 use model::record_batch::Record;
 use registry::{Registry, Wanted};
-use schemas::store::{Code, Deleted, Source, Store, Version, Which};
+use schemas::store::{Code, Deleted, Source, Version, Which};
 use schemas::{Framed, Part, Schema, SchemaKey, Style};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -64,11 +64,12 @@ impl Decoders {
             has_header |= header(record, part).is_some();
         }
         let subject = part.subject(topic.as_str());
-        let is_settled = |store: &Store| {
-            keys.iter()
-                .all(|key| user.find_settled(store, *key, &subject).is_some())
+        let is_settled = |key: &SchemaKey| {
+            registry
+                .knowing(*key, &subject)
+                .is_some_and(|store| user.find_settled(&store, *key, &subject).is_some())
         };
-        if !keys.is_empty() && !registry.known().is_some_and(|it| is_settled(&it)) {
+        if !keys.iter().all(is_settled) {
             let named = keys
                 .iter()
                 .take(SCHEMAS_MAX)

@@ -140,7 +140,10 @@ impl<'a> Encoder<'a> {
             .subject
             .clone()
             .unwrap_or_else(|| part.subject(self.topic.as_str()));
-        let known = registry.known().zip(choice.named.id);
+        let known = choice
+            .named
+            .id
+            .and_then(|id| Some((registry.knowing(SchemaKey::Id(id), &usual)?, id)));
         let known = known.and_then(|(store, id)| self.user.find_settled(&store, SchemaKey::Id(id), &usual).cloned());
         let version = match (known.filter(|it| has_names(it, &choice.named)), &choice.text) {
             (Some(version), _) => version,

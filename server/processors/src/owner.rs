@@ -62,12 +62,7 @@ impl<'a> Adoption<'a> {
                 self.need(Create, topic.as_str(), prefix.as_deref());
             }
         }
-        // Write on the output includes it.
-        let of_subject = deployment
-            .output_schema
-            .as_ref()
-            .map(|it| schemas::store::topic_of(&it.subject));
-        if let Some(topic) = of_subject.filter(|it| *it != deployment.output.as_str()) {
+        if let Some(topic) = topic_of_subject(deployment) {
             self.need(Describe, topic, None);
         }
     }
@@ -117,10 +112,19 @@ pub(crate) fn check_rights(
     }
     let read = read_topics(name, deployment);
     read.iter().try_for_each(|topic| client.authorize(owner, Read, topic))?;
+    if let Some(topic) = topic_of_subject(deployment) {
+        client.authorizer().check(owner, Describe, Resource::Topic(topic))?;
+    }
     let written = written_topics(name, deployment);
     written
         .iter()
         .try_for_each(|topic| client.authorize(owner, Write, topic))
+}
+
+/// The topic that stands for the subject of the results, unless Write on the output covers it.
+fn topic_of_subject(deployment: &Deployment) -> Option<&str> {
+    let topic = schemas::store::topic_of(&deployment.output_schema.as_ref()?.subject);
+    (topic != deployment.output.as_str()).then_some(topic)
 }
 
 fn read_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicName> {

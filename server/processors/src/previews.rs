@@ -189,6 +189,8 @@ struct Excerpt {
     samples: Vec<Sample>,
     size_bytes: usize,
     is_partial: bool,
+    /// Why the first value that could not be decoded was left as it is.
+    flaw: Option<String>,
 }
 
 struct Reader<'a> {
@@ -237,6 +239,10 @@ impl Reader<'_> {
     async fn read(&mut self, topic: &TopicName, extent: Extent) -> Result<Excerpt, Error> {
         let mut excerpt = Excerpt::default();
         let ended = timeout_at(self.until, self.fill(topic, extent, &mut excerpt)).await;
+        let flaw = excerpt.flaw.take();
+        self.warnings.extend(flaw.map(|it| {
+            format!("the preview shows the bytes of a record of topic {topic} that the pipeline would reject: {it}")
+        }));
         let problem = match ended {
             Ok(Ok(())) if excerpt.samples.is_empty() => "has no records",
             Ok(Ok(())) => return Ok(excerpt),
@@ -254,21 +260,26 @@ impl Reader<'_> {
         topic: &TopicName,
         mut records: Vec<Record>,
         bytes_max: usize,
-    ) -> Result<Vec<Record>, Error> {
+    ) -> Result<(Vec<Record>, Option<String>), Error> {
         let schemas = TopicSchemas::new(self.registry, self.client, self.caller, topic);
         let learned = schemas.learn(records.iter().map(value_and_header)).await;
         learned.map_err(|reason| Error::new(Refusal::NotReady, reason))?;
         blocking(move || {
-            let (mut decode, mut bytes) = (schemas.begin(None), 0);
+            let (mut decode, mut bytes, mut flaw) = (schemas.begin(None), 0, None);
             for record in &mut records {
                 let ((value, header), mut json) = (value_and_header(record), Vec::new());
-                if bytes <= bytes_max && value.and_then(|it| decode(it, header, &mut json)) == Some(Ok(())) {
+                let decoded = value
+                    .filter(|_| bytes <= bytes_max)
+                    .and_then(|it| decode(it, header, &mut json));
+                if let Some(Err(reason)) = decoded {
+                    flaw.get_or_insert(reason);
+                } else if decoded.is_some() {
                     bytes += json.len();
                     record.value = Some(json.into());
                     record.headers.retain(|it| it.key != SCHEMA_HEADER);
                 }
             }
-            records
+            (records, flaw)
         })
         .await
     }
@@ -287,7 +298,9 @@ impl Reader<'_> {
                 let fetched = self.client.fetch(self.caller, &partition, start, &limits).await?;
                 let is_last = fetched.next >= fetched.end || fetched.records.is_empty();
                 start = Start::Offset(fetched.next);
-                for record in self.decode(topic, fetched.records, extent.bytes_max).await? {
+                let (records, flaw) = self.decode(topic, fetched.records, extent.bytes_max).await?;
+                excerpt.flaw = excerpt.flaw.take().or(flaw);
+                for record in records {
                     let has_room = excerpt.samples.len() < extent.records_max && excerpt.size_bytes < extent.bytes_max;
                     if !has_room || partitions == extent.partitions_max {
                         excerpt.is_partial = true;

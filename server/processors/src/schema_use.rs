@@ -1,7 +1,8 @@
 //! Decodes the inputs of a processor, and encodes its results, with the schemas of the node's registry.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::{CallContext, Client};
@@ -10,7 +11,7 @@ use model::record_batch::Record;
 use plugin::schemas::{Decode, Decoder, InputFormat, OutputSchema, SCHEMA_HEADER};
 use plugin::{Deployment, Header};
 use registry::{Registry, Wanted};
-use schemas::store::{Code, Deleted, Source, Which, topic_of};
+use schemas::store::{Code, DEFAULT_CONTEXT, Deleted, Source, Store, Version, Which, topic_of};
 use schemas::{Framed, Part, Schema, SchemaKey, Style};
 use security::{Authorizer, Operation, Resource};
 
@@ -19,6 +20,8 @@ use crate::plugins::Plugins;
 
 /// How many schemas one batch remembers.
 const REMEMBERED_MAX: usize = 64;
+/// How often a worker asks whether the schema of its results still exists.
+const DOUBT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The schemas that somebody may use for the values of one topic.
 #[derive(Clone)]
@@ -27,7 +30,7 @@ pub(crate) struct TopicSchemas {
     authorizer: Authorizer,
     user: CallContext,
     subject: String,
-    /// Without it, a value with an unknown id counts as other bytes that look like one.
+    /// Without it, a value with an unknown id may count as other bytes that look like one.
     pub(crate) requires_schema: bool,
 }
 
@@ -37,6 +40,7 @@ pub(crate) struct Encoder {
     schema: Arc<Schema>,
     /// For a forwarded value.
     inputs: TopicSchemas,
+    doubted: Mutex<Instant>,
 }
 
 impl TopicSchemas {
@@ -60,10 +64,11 @@ impl TopicSchemas {
     ) -> Result<(), String> {
         let mut last = None;
         let keys = values.filter_map(|(value, header)| Some(Framed::of(value?, header)?.key));
+        // A right can come with a registration that this node has not seen yet.
         let is_unknown = |key: &SchemaKey| {
             self.registry
-                .known()
-                .is_none_or(|it| it.holders(*key, &self.subject).next().is_none())
+                .knowing(*key, &self.subject)
+                .is_none_or(|it| self.permitted(&it, *key).is_none())
         };
         let unknown = BTreeSet::from_iter(keys.filter(|key| last.replace(*key) != Some(*key)).filter(is_unknown));
         if unknown.is_empty() {
@@ -84,23 +89,29 @@ impl TopicSchemas {
         Some([header, value].concat().into())
     }
 
-    /// It may parse the schema, which takes a while.
-    fn find(&self, key: SchemaKey) -> Option<Result<Arc<Schema>, String>> {
+    fn permitted<'a>(&self, store: &'a Store, key: SchemaKey) -> Option<&'a Version> {
         let may_see = |subject: &str| {
             self.authorizer
                 .allows(&self.user, Operation::Describe, Resource::Topic(topic_of(subject)))
         };
+        store
+            .holders(key, &self.subject)
+            .find(|it| store.is_needed_by(it, may_see))
+    }
+
+    /// It may parse the schema, which takes a while.
+    fn find(&self, key: SchemaKey) -> Option<Result<Arc<Schema>, String>> {
         let source = {
             let store = self.registry.store();
             if store.holders(key, &self.subject).next().is_none() {
-                return self
-                    .requires_schema
-                    .then(|| Err(format!("the value names {key}, which is not registered")));
+                // Other bytes can look like an id, but hardly like one that was given out, or in a topic that has a subject.
+                let was_given =
+                    matches!(key, SchemaKey::Id(id) if (1..=store.highest_id(DEFAULT_CONTEXT)).contains(&id));
+                let is_expected =
+                    self.requires_schema || was_given || store.versions(&self.subject, Deleted::Included).is_ok();
+                return is_expected.then(|| Err(format!("the value names {key}, which is not registered")));
             }
-            let version = store
-                .holders(key, &self.subject)
-                .find(|it| store.is_needed_by(it, may_see));
-            version.map(|it| store.source(it))
+            self.permitted(&store, key).map(|it| store.source(it))
         };
         let denied = || {
             format!(
@@ -140,7 +151,7 @@ impl Encoder {
     /// If the registry cannot be read, or no longer has the schema.
     pub(crate) async fn new(pinned: &OutputSchema, inputs: TopicSchemas) -> Result<Self, String> {
         let (OutputSchema { subject, id }, registry) = (pinned, &inputs.registry);
-        let find = |store: &schemas::store::Store| {
+        let find = |store: &Store| {
             let mut versions = store.holders(SchemaKey::Id(*id), subject);
             versions.find(|it| *it.subject == **subject).map(|it| store.source(it))
         };
@@ -155,22 +166,41 @@ impl Encoder {
                 find(&*registry.load(&wanted).await.map_err(|error| error.to_string())?)
             }
         };
-        let source = source.ok_or_else(|| {
-            format!("subject {subject} no longer has schema {id}; deploy again to use its latest schema")
-        })?;
+        let source = source.ok_or_else(|| gone(pinned))?;
         let schema = parsed(source).await.map_err(|error| error.to_string())?;
         Ok(Encoder {
             pinned: pinned.clone(),
             schema,
             inputs,
+            doubted: Mutex::new(Instant::now()),
         })
+    }
+
+    /// # Errors
+    /// If the schema has been deleted for good, so that nobody could read further results.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let (OutputSchema { subject, id }, registry) = (&self.pinned, &self.inputs.registry);
+        let mut doubted = self.doubted.lock().unwrap_or_else(PoisonError::into_inner);
+        if doubted.elapsed() > DOUBT_INTERVAL {
+            *doubted = Instant::now();
+            registry.doubt(*id, subject.clone());
+        }
+        let is_kept = |store: &Store| {
+            store
+                .holders(SchemaKey::Id(*id), subject)
+                .any(|it| *it.subject == **subject)
+        };
+        registry
+            .known()
+            .is_some_and(|it| is_kept(&it))
+            .then_some(())
+            .ok_or_else(|| gone(&self.pinned))
     }
 
     /// The result encodes one value after another, and leaves one that it refuses as it is. A forwarded value keeps its bytes if the
     /// subject has its schema.
     pub(crate) fn begin(&self) -> impl FnMut(&mut Option<Bytes>, &mut Vec<Header>) -> Result<(), String> {
-        let (OutputSchema { subject, id }, mut decode, mut decoded) =
-            (&self.pinned, self.inputs.begin(None), Vec::new());
+        let (OutputSchema { subject, id }, mut writers) = (&self.pinned, BTreeMap::new());
         move |value, headers| {
             let Some(bytes) = value.as_deref() else { return Ok(()) };
             let header = headers
@@ -184,18 +214,31 @@ impl Encoder {
                     .holders(key, subject)
                     .any(|it| *it.subject == **subject)
             };
-            if Framed::of(bytes, header).is_some_and(|it| is_of_subject(it.key)) {
+            let data = Framed::of(bytes, header);
+            if data.as_ref().is_some_and(|it| is_of_subject(it.key)) {
                 return Ok(());
             }
-            decoded.clear();
-            let json = decode(bytes, header, &mut decoded)
-                .transpose()?
-                .map_or(bytes, |()| &decoded);
+            if writers.len() > REMEMBERED_MAX {
+                writers.clear();
+            }
+            let writer = data.as_ref().and_then(|it| {
+                writers
+                    .entry(it.key)
+                    .or_insert_with(|| self.inputs.find(it.key))
+                    .clone()
+            });
             let misfit = |cause: &dyn std::fmt::Display| {
                 format!("the result does not fit schema {id} of subject {subject}: {cause}")
             };
-            let json = std::str::from_utf8(json).map_err(|_| misfit(&"it is not JSON"))?;
-            let encoded = self.schema.encode(*id, json, None, Style::Plain);
+            let encoded = match writer.transpose()?.zip(data) {
+                Some((writer, data)) => self.schema.convert(*id, &writer, &data),
+                None => self.schema.encode(
+                    *id,
+                    std::str::from_utf8(bytes).map_err(|_| misfit(&"it is not JSON"))?,
+                    None,
+                    Style::Plain,
+                ),
+            };
             *value = Some(encoded.map_err(|error| misfit(&error))?.into());
             headers.retain(|it| it.name != SCHEMA_HEADER);
             Ok(())
@@ -231,6 +274,10 @@ impl Plugins {
         }
         Ok(())
     }
+}
+
+fn gone(OutputSchema { subject, id }: &OutputSchema) -> String {
+    format!("subject {subject} no longer has schema {id}; deploy again to use its latest schema")
 }
 
 pub(crate) fn value_and_header(record: &Record) -> (Option<&[u8]>, Option<&[u8]>) {

@@ -114,7 +114,13 @@ impl NodeCatalog {
 impl Catalog for NodeCatalog {
     fn ask(&self, inquiry: &Inquiry) -> Result<Reply, String> {
         if let Inquiry::Id(id) = inquiry
-            && let Some(known) = self.registry.known().and_then(|it| self.find(&it, *id))
+            && let Some(known) = self
+                .registry
+                .knowing(
+                    SchemaKey::Id(id.cast_signed()),
+                    &Part::Value.subject(self.topic.as_str()),
+                )
+                .and_then(|it| self.find(&it, *id))
         {
             return Ok(Ok(known));
         }

@@ -1,5 +1,6 @@
 //! Keeps the subjects in memory, and tells when they are current.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
@@ -22,8 +23,8 @@ use crate::writing::Permission;
 /// Longer than the election of a leader.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
 const TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(20);
-const LOST_REMEDY: &str = "Register the schemas again with their ids, as `millstream schema copy` does from another registry. If they \
-    are not needed, restart the broker.";
+const LOST_REMEDY: &str = "Register the schemas again with their ids, as `millstream schema copy` does from another registry. Restart \
+    the broker only if no record needs them: their ids can then go to other schemas.";
 
 /// What a caller is about to look for in the store. A broker has everything, but a worker has to ask for each.
 #[derive(Clone, Debug)]
@@ -39,6 +40,8 @@ pub enum Wanted {
 pub struct Registry {
     pub(crate) client: Client,
     pub(crate) remote: Option<Remote>,
+    /// The schemas that the remote registry has found for the records of a subject.
+    pub(crate) asked: std::sync::Mutex<BTreeSet<(SchemaKey, String)>>,
     /// For the inquiries of modules, which run on other threads.
     pub(crate) runtime: Handle,
     store: RwLock<Store>,
@@ -68,6 +71,7 @@ impl Registry {
         Arc::new(Registry {
             client,
             remote,
+            asked: std::sync::Mutex::default(),
             runtime: Handle::current(),
             store: RwLock::default(),
             followed: watch::Sender::default(),
@@ -133,6 +137,20 @@ impl Registry {
     pub fn known(&self) -> Option<RwLockReadGuard<'_, Store>> {
         let is_right = self.remote.is_some() || self.followed.borrow().has_reached_end;
         is_right.then(|| self.store())
+    }
+
+    /// Like [`Registry::known`], if the store can tell what the key means in the records of the subject. A worker may have the same id
+    /// from another context, or the schema only under another subject.
+    pub fn knowing(&self, key: SchemaKey, subject: &str) -> Option<RwLockReadGuard<'_, Store>> {
+        let was_asked = || {
+            self.asked
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .contains(&(key, subject.to_owned()))
+        };
+        (self.remote.is_none() || was_asked())
+            .then(|| self.known())?
+            .filter(|it| it.holders(key, subject).next().is_some())
     }
 
     /// The store with every change that any node has acknowledged. Keep it only briefly.

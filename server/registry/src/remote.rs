@@ -1,6 +1,7 @@
 //! The registry of a worker's cluster. The worker asks it for what is wanted, and keeps the answers in its own store.
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use client::Connector;
@@ -11,13 +12,15 @@ use model::Secret;
 use model::causes::describe;
 use schemas::SchemaKey;
 use schemas::limits::{REFERENCED_BYTES_MAX, REFERENCES_MAX};
-use schemas::store::{Candidate, Code, Deleted, Error, Store, Which, context_of, in_context};
+use schemas::store::{Candidate, Code, Config, Deleted, Error, Store, Which, context_of, in_context, topic_of};
 use serde_json::Value;
 
 use crate::registry::{Registry, Wanted};
 
 /// Of the versions that share a schema, of those of a subject, and of the contexts that share a GUID.
 const LISTED_MAX: usize = 1000;
+/// Beyond it, the worker asks again.
+const ASKED_MAX: usize = 100_000;
 /// The codes for an unknown subject, version, schema or level. A bare 404 may come from a wrong URL.
 const NOT_FOUND: std::ops::RangeInclusive<i64> = 40401..=40409;
 
@@ -39,19 +42,35 @@ struct Answer {
 }
 
 impl Registry {
+    /// Makes a worker ask in the background whether the subject still has the schema, and forget it if not.
+    pub fn doubt(self: &Arc<Self>, id: i32, subject: String) {
+        let Some(remote) = self.remote.clone() else { return };
+        let registry = self.clone();
+        self.runtime.spawn(async move {
+            let path = format!(
+                "/schemas/ids/{id}/versions?subject={}&deleted=true",
+                percent_encoded(&subject)
+            );
+            if remote
+                .list(&path)
+                .await
+                .is_ok_and(|all| all.iter().all(|it| it["subject"] != subject))
+            {
+                registry.edit(|store| store.forget(&subject, id)).await;
+            }
+        });
+    }
+
     pub(crate) async fn fetch(&self, remote: &Remote, wanted: &Wanted) -> Result<(), Error> {
         match wanted {
-            Wanted::Schema(key, subject) if self.store().holders(*key, subject).next().is_some() => Ok(()),
-            Wanted::Schema(SchemaKey::Id(id), subject) => self.fetch_id(remote, *id, subject).await,
-            Wanted::Schema(SchemaKey::Guid(guid), _) => {
-                for it in remote
-                    .list(&format!("/schemas/guids/{guid}/ids"))
-                    .await?
-                    .iter()
-                    .take(LISTED_MAX)
-                {
-                    let context = in_context(it["context"].as_str().unwrap_or_default(), "");
-                    self.fetch_id(remote, number(&it["id"])?, &context).await?;
+            Wanted::Schema(key, subject) if self.knowing(*key, subject).is_some() => Ok(()),
+            Wanted::Schema(key, subject) => {
+                if self.fetch_schema(remote, *key, subject).await? {
+                    let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+                    if asked.len() >= ASKED_MAX {
+                        asked.clear();
+                    }
+                    asked.insert((*key, subject.clone()));
                 }
                 Ok(())
             }
@@ -70,10 +89,29 @@ impl Registry {
         }
     }
 
-    async fn fetch_id(&self, remote: &Remote, id: i32, subject: &str) -> Result<(), Error> {
+    /// Returns whether there is such a schema.
+    async fn fetch_schema(&self, remote: &Remote, key: SchemaKey, subject: &str) -> Result<bool, Error> {
+        let guid = match key {
+            SchemaKey::Id(id) => return self.fetch_id(remote, id, subject).await,
+            SchemaKey::Guid(guid) => guid,
+        };
+        let mut exists = false;
+        for it in remote
+            .list(&format!("/schemas/guids/{guid}/ids"))
+            .await?
+            .iter()
+            .take(LISTED_MAX)
+        {
+            let context = in_context(it["context"].as_str().unwrap_or_default(), "");
+            exists |= self.fetch_id(remote, number(&it["id"])?, &context).await?;
+        }
+        Ok(exists)
+    }
+
+    async fn fetch_id(&self, remote: &Remote, id: i32, subject: &str) -> Result<bool, Error> {
         let query = format!("subject={}&deleted=true", percent_encoded(subject));
         let Some(mut document) = remote.get(&format!("/schemas/ids/{id}?{query}")).await? else {
-            return Ok(());
+            return Ok(false);
         };
         document
             .as_object_mut()
@@ -91,11 +129,14 @@ impl Registry {
                 is_live: false,
             })
         });
-        self.adopt(remote, answers.collect::<Result<_, Error>>()?).await
+        self.adopt(remote, answers.collect::<Result<_, Error>>()?)
+            .await
+            .map(|()| true)
     }
 
     async fn fetch_subject(&self, remote: &Remote, subject: &str) -> Result<(), Error> {
         let (name, mut live) = (percent_encoded(subject), BTreeSet::new());
+        let config = remote.config(subject).await?;
         for listed in remote
             .list(&format!("/subjects/{name}/versions"))
             .await?
@@ -107,14 +148,9 @@ impl Registry {
             live.extend(found.as_ref().map(|it| it.number));
             self.adopt(remote, Vec::from_iter(found)).await?;
         }
-        let config = remote.get(&format!("/config/{name}?defaultToGlobal=true")).await?;
-        let config = config
-            .map(serde_json::from_value)
-            .transpose()
-            .map_err(|_| unreadable())?;
         self.edit(|store| {
             store.keep_live(subject, |it| live.contains(&it));
-            store.adopt_config(subject, config.unwrap_or_default());
+            store.adopt_config(subject, config);
         })
         .await;
         Ok(())
@@ -155,6 +191,7 @@ impl Registry {
 impl Remote {
     /// Returns the id.
     pub(crate) async fn register(&self, subject: &str, candidate: &Candidate) -> Result<i32, Error> {
+        self.config(subject).await?;
         let mut body =
             serde_json::to_value(candidate).map_err(|error| Code::InvalidSchema.because(error.to_string()))?;
         body.as_object_mut()
@@ -169,6 +206,24 @@ impl Remote {
         number(&answer.ok_or_else(unreadable)?["id"])
     }
 
+    /// Refuses an alias. The caller's right is for this subject, and the worker's login may have more.
+    async fn config(&self, subject: &str) -> Result<Config, Error> {
+        let config = self
+            .get(&format!("/config/{}?defaultToGlobal=true", percent_encoded(subject)))
+            .await?;
+        let config: Config = config
+            .map_or(Ok(Config::default()), serde_json::from_value)
+            .map_err(|_| unreadable())?;
+        match config.alias.as_ref().filter(|it| !it.is_empty()) {
+            Some(_) => {
+                Err(Code::InvalidSubject
+                    .because(format!("subject {subject} is an alias, which a worker does not follow")))
+            }
+            None => Ok(config),
+        }
+    }
+
+    /// An answer for the target of an alias does not count.
     async fn version(&self, subject: &str, which: Which, is_live: bool) -> Result<Option<Answer>, Error> {
         let version = match which {
             Which::Latest => "latest".to_owned(),
@@ -179,7 +234,8 @@ impl Remote {
             percent_encoded(subject),
             !is_live
         );
-        let Some(document) = self.get(&path).await? else {
+        let is_own = |it: &Value| it["subject"].as_str().map(topic_of) == Some(topic_of(subject));
+        let Some(document) = self.get(&path).await?.filter(is_own) else {
             return Ok(None);
         };
         let (subject, number) = (subject.to_owned(), number(&document["version"])?);

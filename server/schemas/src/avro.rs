@@ -8,6 +8,7 @@ mod encoding;
 mod logical;
 mod parsing;
 mod printing;
+mod resolution;
 
 use std::collections::BTreeMap;
 

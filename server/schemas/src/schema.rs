@@ -201,6 +201,27 @@ impl Schema {
         Ok(out)
     }
 
+    /// Like [`Schema::encode`], for a value that `writer` has encoded. Within Avro or Protobuf, the format's own rules decide what this
+    /// schema reads of it.
+    ///
+    /// # Errors
+    /// If the value does not fit either schema.
+    pub fn convert(&self, id: i32, writer: &Schema, data: &Framed<'_>) -> Result<Vec<u8>, ValueError> {
+        let mut json = Vec::new();
+        match (&self.0, &writer.0) {
+            (Parsed::Protobuf(own), Parsed::Protobuf(other)) => {
+                own.decode_as_reader(other, data, &mut json).map_err(|it| *it)?
+            }
+            _ => writer.decode(data, Style::Plain, None, &mut json)?,
+        }
+        let json = String::from_utf8_lossy(&json);
+        let (Parsed::Avro(own), Parsed::Avro(other)) = (&self.0, &writer.0) else {
+            return self.encode(id, &json, None, Style::Plain);
+        };
+        let resolved = Tree::parse(&json).map_err(refuse).and_then(|it| own.resolve(other, it));
+        self.encode(id, &resolved.map_err(|it| *it)?.to_string(), None, Style::Plain)
+    }
+
     /// The full name of the value's Protobuf message.
     #[must_use]
     pub fn message_of(&self, data: &Framed<'_>) -> Option<String> {

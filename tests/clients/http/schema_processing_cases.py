@@ -322,6 +322,53 @@ def a_plan_refuses_or_warns_of_a_field_that_the_latest_schema_lacks():
             equal(answer.json.get("warnings"), [], answer.text)
     name, _ = topic_with(record(to=["null", record("Stop", zone="string")]))
     assert "`to.zoen`" in plan(name, {"key": "value.to.zoen"}).problem(422, "invalid_pipeline")["errors"][0]["message"]
+    rides, _ = topic_with(RIDE_SCHEMAS["AVRO"])
+    [error] = plan(rides, {"filter": "value.at > '2026-01-01T00:00:00Z'"}).problem(422, "invalid_pipeline")["errors"]
+    assert "timestamp(value.at)" in error["message"], error
+    equal(plan(rides, {"filter": "value.at != null && timestamp(value.at) > timestamp"}).json["warnings"], [])
+    written = {**pipeline(name, {"map": {"too": "value.to"}}, {"filter": "true"}), "output_subject": f"{name}-value"}
+    answer = call("PUT", f"/api/v1/pipelines/{unique()}?dry_run=true", written)
+    assert "`too`" in answer.problem(422, "invalid_pipeline")["errors"][0]["message"]
+
+
+@case
+def a_plan_refuses_a_computed_key_for_keys_with_a_schema():
+    (name, _), (table, _) = topic_with(RIDE_SCHEMAS["AVRO"]), topic_with(RIDE_SCHEMAS["AVRO"], **{"cleanup.policy": "compact"})
+    for keyed in (name, table):
+        register(f"{keyed}-key", '"string"')
+
+    def plan(*steps):
+        return call("PUT", f"/api/v1/pipelines/{unique()}?dry_run=true", pipeline(name, *steps))
+
+    computed = plan({"lookup": {"topic": table, "key": "value.zone", "as": "found"}})
+    assert f"{table}-key" in computed.problem(422, "invalid_pipeline")["errors"][0]["message"]
+    equal(plan({"lookup": {"topic": table, "key": "key", "as": "found"}}).json["warnings"], [])
+    assert f"{name}-key" in plan({"filter": "key == 'a'"}).json["warnings"][0]
+    equal(plan({"key": "value.zone"}, {"filter": "key == 'a'"}).json["warnings"], [])
+
+
+@case
+def a_permanently_deleted_schema_stops_its_writer_and_makes_dead_letters_of_its_records():
+    (name, schema_id), subject = topic_with(record(unique().replace("-", "_"), zone="string")), unique()
+    register(subject, record("Zone", zone="string"))
+    value = framed(schema_id, b"\x02a")
+
+    def delete(subject):
+        for query in ("", "?permanent=true"):
+            call("DELETE", f"/subjects/{subject}{query}", ok=200)
+
+    with Processor(name, **router("zone", output_subject=subject)) as copy:
+        write_bytes(name, value)
+        equal(len(stored(copy.wait().output)), 1)
+        delete(subject)
+        write_bytes(name, value)
+        server.wait_for(lambda: "no longer has schema" in json.dumps(copy.status()), "the task reports the schema")
+        equal(len(stored(copy.output)), 1)
+    delete(f"{name}-value")
+    step, reason = {"map": {"copy": "value"}}, f"names schema {schema_id}, which is not registered"
+    assert reason in call("POST", "/api/v1/pipeline-preview", {"text": json.dumps(pipeline(name, step))}, ok=200).text
+    with applied(name, step) as (pipeline_name, _):
+        equal([reason in it for _, it in letters(f"{pipeline_name}.source-dead-letter")], [True, True])
 
 
 FILE = """\

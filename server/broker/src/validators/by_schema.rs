@@ -231,7 +231,7 @@ impl PartCheck<'_> {
             SubjectNameStrategy::TopicRecord => format!("{topic}-{}", name()?),
         };
         // A reason must not quote a schema that belongs to another topic, which the producer may have no right to.
-        let mut is_own = self.wanted.strategy != SubjectNameStrategy::Record;
+        let mut is_own = self.wanted.strategy == SubjectNameStrategy::Topic;
         let is_registered = self.of.registry.known().is_some_and(|store| {
             let subject = store
                 .alias(&subject)
@@ -271,7 +271,7 @@ impl PartCheck<'_> {
             .known()
             .and_then(|store| Some(store.source(store.holders(key, subject).next()?)));
         let source = source.ok_or_else(|| format!("the {} has {key}, which is not registered", self.part.name()))?;
-        let schema = source.schema().map_err(|error| error.to_string())?;
+        let schema = source.schema().map_err(|_| format!("{key} cannot be parsed"))?;
         if self.parsed.len() >= SCHEMAS_MAX {
             self.parsed.clear();
         }

@@ -20,7 +20,7 @@ use network::lease::await_renewal;
 use plugin::ProcessorName;
 use plugin::deployment::CHANGELOG_SUFFIX;
 use plugin::running::ProcessorStatus;
-use schemas::store::{is_context, topic_of};
+use schemas::store::{in_context, is_context, topic_of};
 use security::{Operation, Resource};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
@@ -211,8 +211,10 @@ impl Pass {
             Rule::TopicPlugins => Some(self.named("topic").to_owned()),
             Rule::Modules(_) => None,
             Rule::Subject(Operation::Describe) => return,
-            Rule::Subject(_) if is_context(self.named("subject")) => Some(schemas::store::TOPIC.to_owned()),
-            Rule::Subject(_) => Some(topic_of(self.named("subject")).to_owned()),
+            Rule::Subject(_) => match in_context(self.named("context"), self.named("subject")) {
+                scope if is_context(&scope) => Some(schemas::store::TOPIC.to_owned()),
+                subject => Some(topic_of(&subject).to_owned()),
+            },
             _ => return,
         };
         let operation = format!("{} {}", head.method, head.uri.path());
@@ -296,9 +298,8 @@ impl Shared {
         let on_topic = |operation, name: &str| check(operation, Resource::Topic(name));
         match rule {
             Rule::Open | Rule::Filtered | Rule::Own | Rule::InBody | Rule::Schema => Ok(()),
-            Rule::Subject(operation) => {
-                subject_right(operation, named("subject")).map_or(Ok(()), |it| check(it.0, it.1))
-            }
+            Rule::Subject(operation) => subject_right(operation, &in_context(named("context"), named("subject")))
+                .map_or(Ok(()), |it| check(it.0, it.1)),
             Rule::Cluster(operation) => check(operation, Resource::Cluster),
             Rule::Topic(operation) => on_topic(operation, named("topic")),
             Rule::Group(operation) => check(operation, Resource::Group(named("group"))),

@@ -1,8 +1,9 @@
-//! Finds the fields that a pipeline reads from the values of its input, so that a plan can look for them in the input's schema.
+//! Finds the fields that a pipeline reads from its input and writes to its output, so that a plan can look for them in the schemas.
 
 use std::collections::BTreeSet;
 
-use expression::{Expression, ValuePath};
+use expression::{Expression, Uses, ValuePath};
+use model::TopicName;
 use plugin::stage::{Action, Template};
 
 use super::chain::{Aggregator, Body, aggregation};
@@ -16,6 +17,7 @@ pub use expression::nearest;
 #[derive(Debug, PartialEq, Eq)]
 pub struct FieldUse {
     pub path: ValuePath,
+    pub is_compared: bool,
     at: Position,
 }
 
@@ -26,19 +28,79 @@ impl FieldUse {
     }
 }
 
+/// A step that takes the keys of a topic for text. It goes wrong if they have a schema, because keys stay bytes.
+#[derive(Debug)]
+pub struct KeyUse {
+    pub topic: TopicName,
+    /// It compares them with computed keys, and would never find one.
+    pub is_matched: bool,
+    at: Position,
+}
+
+impl KeyUse {
+    #[must_use]
+    pub fn error(&self, message: String) -> FileError {
+        FileError::new(self.at, message)
+    }
+}
+
 impl Pipeline {
+    #[must_use]
+    pub fn key_uses(&self) -> Vec<KeyUse> {
+        let (mut uses, mut is_stored) = (Vec::new(), true);
+        let is_key = |template: &Template| matches!(template, Template::Expression(source) if source.trim() == "key");
+        for step in &self.steps {
+            let (mut read, at) = (Uses::default(), step.at);
+            let mut add = |topic: &TopicName, is_matched| {
+                uses.push(KeyUse {
+                    topic: topic.clone(),
+                    is_matched,
+                    at,
+                })
+            };
+            match &step.body {
+                Body::Stateless(Action::Lookup { key, .. }) | Body::Dedupe { by: key, .. }
+                    if is_stored && is_key(key) => {}
+                Body::Stateless(Action::Key(key)) if is_key(key) => {}
+                Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
+                Body::Join(join) if join.key.is_none() && !is_stored => add(&join.topic, true),
+                Body::Join(join) if join.key.is_some() && is_stored => add(self.from(), true),
+                // A module can read any key, and choose another.
+                Body::Wasm(_) => break,
+                body => {
+                    add_step(body, &mut read);
+                    if is_stored && read.has_key {
+                        add(self.from(), false);
+                    }
+                    is_stored &= !matches!(body, Body::Stateless(Action::Key(_)));
+                }
+            }
+        }
+        uses
+    }
+
     /// The fields that `time` and the steps read, up to the first step that replaces the value. A field that a step has added is left out.
     #[must_use]
     pub fn input_fields(&self) -> Vec<FieldUse> {
-        let (mut uses, mut added, mut paths) = (Vec::new(), BTreeSet::new(), Vec::new());
-        self.time.iter().for_each(|it| add_source(it, &mut paths));
-        uses.extend(paths.drain(..).map(|path| FieldUse { path, at: self.from.at }));
+        let (mut uses, mut added, mut read) = (Vec::new(), BTreeSet::new(), Uses::default());
+        self.time.iter().for_each(|it| add_source(it, &mut read));
+        uses.extend(read.paths.drain(..).map(|path| FieldUse {
+            path,
+            is_compared: false,
+            at: self.from.at,
+        }));
         for step in &self.steps {
-            let new_fields = add_step(&step.body, &mut paths);
-            let of_input = paths
+            let new_fields = add_step(&step.body, &mut read);
+            let of_input = read
+                .paths
                 .drain(..)
                 .filter(|it| it.first().is_some_and(|(name, _)| !added.contains(name)));
-            uses.extend(of_input.map(|path| FieldUse { path, at: step.at }));
+            let compared = std::mem::take(&mut read.compared);
+            uses.extend(of_input.map(|path| FieldUse {
+                is_compared: compared.contains(&path),
+                path,
+                at: step.at,
+            }));
             match new_fields {
                 Some(names) => added.extend(names),
                 None => break,
@@ -46,30 +108,55 @@ impl Pipeline {
         }
         uses
     }
+
+    /// The top-level fields that the last steps name for every result.
+    #[must_use]
+    pub fn output_fields(&self) -> Vec<FieldUse> {
+        let mut uses = Vec::new();
+        for step in self.steps.iter().rev() {
+            let (fields, is_whole) = match &step.body {
+                Body::Stateless(Action::Filter(_) | Action::Route(_) | Action::Key(_)) | Body::Dedupe { .. } => {
+                    continue;
+                }
+                Body::Stateless(Action::Set(fields)) => (fields, false),
+                Body::Stateless(Action::Map(Template::Object(fields))) => (fields, true),
+                _ => break,
+            };
+            uses.extend(fields.iter().map(|(name, _)| FieldUse {
+                path: vec![(name.clone(), true)],
+                is_compared: false,
+                at: step.at,
+            }));
+            if is_whole {
+                break;
+            }
+        }
+        uses
+    }
 }
 
 /// Returns the fields that the step adds, or `None` if it replaces the value.
-fn add_step<'a>(body: &'a Body, paths: &mut Vec<ValuePath>) -> Option<Vec<&'a String>> {
+fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
     match body {
-        Body::Stateless(Action::Filter(condition)) => add_source(condition, paths),
-        Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, paths)),
-        Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, paths),
+        Body::Stateless(Action::Filter(condition)) => add_source(condition, read),
+        Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, read)),
+        Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, read),
         Body::Stateless(Action::Remove(_)) => {}
         Body::Stateless(Action::Set(fields)) => {
-            fields.iter().for_each(|(_, it)| add_template(it, paths));
+            fields.iter().for_each(|(_, it)| add_template(it, read));
             return Some(fields.iter().map(|(name, _)| name).collect());
         }
         Body::Stateless(Action::Lookup { key, field, .. }) => {
-            add_template(key, paths);
+            add_template(key, read);
             return Some(vec![field]);
         }
         Body::Stateless(Action::Explode { items, field }) => {
-            add_source(items, paths);
+            add_source(items, read);
             return field.as_ref().map(|it| vec![it]);
         }
         Body::Join(join) => return Some(vec![&join.field]),
         Body::Stateless(Action::Map(template)) => {
-            add_template(template, paths);
+            add_template(template, read);
             return None;
         }
         Body::Aggregate {
@@ -79,7 +166,7 @@ fn add_step<'a>(body: &'a Body, paths: &mut Vec<ValuePath>) -> Option<Vec<&'a St
             fields
                 .iter()
                 .filter_map(|(_, it)| aggregation(it))
-                .for_each(|it| it.add_value_paths(paths));
+                .for_each(|it| it.add_uses(read));
             return None;
         }
         Body::Stateless(_) | Body::Aggregate { .. } | Body::Wasm(_) => return None,
@@ -87,16 +174,16 @@ fn add_step<'a>(body: &'a Body, paths: &mut Vec<ValuePath>) -> Option<Vec<&'a St
     Some(Vec::new())
 }
 
-fn add_template(template: &Template, paths: &mut Vec<ValuePath>) {
+fn add_template(template: &Template, read: &mut Uses) {
     match template {
-        Template::Expression(source) => add_source(source, paths),
-        Template::List(items) => items.iter().for_each(|it| add_template(it, paths)),
-        Template::Object(fields) => fields.iter().for_each(|(_, it)| add_template(it, paths)),
+        Template::Expression(source) => add_source(source, read),
+        Template::List(items) => items.iter().for_each(|it| add_template(it, read)),
+        Template::Object(fields) => fields.iter().for_each(|(_, it)| add_template(it, read)),
     }
 }
 
-fn add_source(source: &str, paths: &mut Vec<ValuePath>) {
+fn add_source(source: &str, read: &mut Uses) {
     if let Ok(expression) = Expression::compile(source, SCOPE) {
-        expression.add_value_paths(paths);
+        expression.add_uses(read);
     }
 }

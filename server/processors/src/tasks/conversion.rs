@@ -12,9 +12,29 @@ use crate::schema_use::{Encoder, TopicSchemas};
 
 impl Job {
     pub(super) fn schemas_of(&self, topic: &TopicName) -> TopicSchemas {
-        let mut schemas = TopicSchemas::new(&self.parts.registry, &self.parts.client, &self.owner, topic);
+        let mut schemas = TopicSchemas::new(
+            &self.parts.registry,
+            &self.parts.client,
+            &self.owner,
+            &self.origin_of(topic),
+        );
         schemas.requires_schema = self.deployment.input_format == InputFormat::Schema;
         schemas
+    }
+
+    /// `dedupe` passes stored values through a repartition topic. Their ids belong to the context of the pipeline's input.
+    fn origin_of(&self, topic: &TopicName) -> TopicName {
+        let stage = self
+            .deployment
+            .stage
+            .as_ref()
+            .filter(|it| it.is_repartitioned() && *topic == self.deployment.input);
+        let pipeline = stage.and_then(|it| {
+            self.parts
+                .deployments
+                .pipeline(&plugin::pipeline::PipelineName::new(&it.pipeline).ok()?)
+        });
+        pipeline.map_or_else(|| topic.clone(), |it| it.record.from.clone())
     }
 
     pub(super) async fn load_encoder(&mut self) -> Result<(), Halt> {
@@ -59,6 +79,7 @@ impl Job {
         let Some(encoder) = self.encoder.clone().filter(|_| !results.is_empty()) else {
             return Ok((results, Vec::new()));
         };
+        encoder.check().map_err(Halt::Again)?;
         let encode_all = move || {
             let (mut encode, mut written, mut refused) =
                 (encoder.begin(), Vec::with_capacity(results.len()), Vec::new());

@@ -72,13 +72,18 @@ impl Pair<'_> {
     }
 
     fn fields(self, read: &Record, written: &Record, check: &mut Comparison<'_>) -> bool {
+        let mut unread = written.fields.iter().filter(|it| !read.places.contains_key(&it.name));
+        let only_unread = unread.next().filter(|_| unread.next().is_none());
+        let renamed = only_unread.filter(|old| read.fields.iter().all(|it| !it.aliases.contains(&old.name)));
+        let or_alias = renamed.map(|it| format!(", or add \"{}\" to its aliases if that field was renamed", it.name));
+        let or_alias = or_alias.as_deref().unwrap_or_default();
         all(read
             .fields
             .iter()
-            .map(|field| check.at(&field.name, |check| self.field(field, written, check))))
+            .map(|field| check.at(&field.name, |check| self.field(field, written, or_alias, check))))
     }
 
-    fn field(self, field: &Field, written: &Record, check: &mut Comparison<'_>) -> bool {
+    fn field(self, field: &Field, written: &Record, or_alias: &str, check: &mut Comparison<'_>) -> bool {
         let (name, reader, writer) = (&field.name, check.reader, check.writer);
         let mut matching = std::iter::once(name)
             .chain(&field.aliases)
@@ -94,14 +99,14 @@ impl Pair<'_> {
             (None, _) if field.default.is_some() => true,
             (None, _) => check.refuse(
                 format_args!("{reader} needs this field, but {writer} does not write it"),
-                format_args!("give `{name}` a default"),
+                format_args!("give `{name}` a default{or_alias}"),
                 format_args!("keep `{name}`, or first register a version that gives it a default"),
             ),
         }
     }
 }
 
-fn is_promotion(read: &Kind, written: &Kind) -> bool {
+pub(super) fn is_promotion(read: &Kind, written: &Kind) -> bool {
     matches!(
         (read, written),
         (Kind::Long, Kind::Int)
@@ -112,7 +117,7 @@ fn is_promotion(read: &Kind, written: &Kind) -> bool {
     )
 }
 
-fn has_name_of(read: &Type, written: &Type) -> bool {
+pub(super) fn has_name_of(read: &Type, written: &Type) -> bool {
     split_name(read.tag()).1 == split_name(written.tag()).1 || read.aliases.iter().any(|it| it == written.tag())
 }
 

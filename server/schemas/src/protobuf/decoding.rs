@@ -35,14 +35,24 @@ struct Entries<'a>(Vec<Entry<'a>>);
 impl Protobuf {
     pub(crate) fn decode(&self, data: &Framed<'_>, style: Style, out: &mut Vec<u8>) -> Converted {
         let (descriptor, bytes) = self.message_of(data)?;
-        check_message(&descriptor, bytes, 1, &mut Budget::default())?;
-        let mut decoder = Decoder {
-            style,
-            start: out.len(),
-            out,
-            budget: Budget::default(),
+        Decoder::run(&descriptor, bytes, style, out)
+    }
+
+    /// Decodes by this file's first message if that is another version of the writer's, so that fields go by their numbers.
+    pub(crate) fn decode_as_reader(&self, writer: &Protobuf, data: &Framed<'_>, out: &mut Vec<u8>) -> Converted {
+        let (own, (written, bytes)) = (self.message_named(None)?, writer.message_of(data)?);
+        let keeps_numbers = |old: MessageDescriptor| {
+            let new = own.parent_pool().get_message_by_name(old.full_name());
+            new.is_none_or(|new| {
+                old.fields().all(|old| {
+                    new.get_field_by_name(old.name())
+                        .is_none_or(|it| it.number() == old.number())
+                })
+            })
         };
-        decoder.message(&descriptor, &Entries::of([bytes])?, 0)
+        let is_version =
+            own.full_name() == written.full_name() && written.parent_pool().all_messages().all(keeps_numbers);
+        Decoder::run(if is_version { &own } else { &written }, bytes, Style::Plain, out)
     }
 }
 
@@ -89,6 +99,17 @@ impl<'a> Entries<'a> {
 }
 
 impl Decoder<'_> {
+    fn run(descriptor: &MessageDescriptor, bytes: &[u8], style: Style, out: &mut Vec<u8>) -> Converted {
+        check_message(descriptor, bytes, 1, &mut Budget::default())?;
+        let mut decoder = Decoder {
+            style,
+            start: out.len(),
+            out,
+            budget: Budget::default(),
+        };
+        decoder.message(descriptor, &Entries::of([bytes])?, 0)
+    }
+
     fn message(&mut self, message: &MessageDescriptor, entries: &Entries<'_>, depth: usize) -> Converted {
         match special(message) {
             Some(Special::Text) => return self.text(message, entries),
@@ -121,7 +142,7 @@ impl Decoder<'_> {
             } else {
                 self.fields(&packed, &inner, depth + 1)?;
             }
-        } else {
+        } else if message.full_name() != ANY || !entries.0.is_empty() {
             self.fields(message, entries, depth + 1)?;
         }
         self.out.push(b'}');

@@ -28,6 +28,12 @@ impl Store {
         }
     }
 
+    pub fn forget(&mut self, subject: &str, id: i32) {
+        for number in Vec::from_iter(self.of_subject(subject).filter(|it| it.id == id).map(|it| it.number)) {
+            self.remove(subject, number);
+        }
+    }
+
     pub fn adopt_config(&mut self, subject: &str, config: Config) {
         self.configs.insert(subject.to_owned(), config);
     }

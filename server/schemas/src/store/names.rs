@@ -26,16 +26,20 @@ pub fn is_context(subject: &str) -> bool {
 }
 
 /// The usual spelling of a subject. It is in `context` unless it names its own.
+///
+/// The result is its own usual spelling. Otherwise a right could be checked for one subject, and used for another.
 #[must_use]
-pub fn in_context(context: &str, subject: &str) -> String {
-    let (context, name) = if subject.starts_with(":.") {
-        split(subject)
-    } else {
-        (context, subject)
-    };
-    match context.trim_matches(':').trim_start_matches('.') {
-        "" => name.to_owned(),
-        context => format!(":.{context}:{name}"),
+pub fn in_context<'a>(mut context: &'a str, mut subject: &'a str) -> String {
+    loop {
+        if subject.starts_with(":.") {
+            (context, subject) = split(subject);
+        }
+        match context.trim_matches(':').trim_start_matches('.') {
+            "" if subject.starts_with(":.") => {}
+            "" => return subject.to_owned(),
+            name if name.contains(':') => return in_context(DEFAULT_CONTEXT, &format!(":.{name}:{subject}")),
+            name => return format!(":.{name}:{subject}"),
+        }
     }
 }
 

@@ -214,7 +214,7 @@ impl Store {
         for (reference, version) in references
             .iter_mut()
             .zip(self.referenced_by(subject, candidate))
-            .filter(|_| candidate.schema.is_some())
+            .filter(|_| candidate.schema.as_ref().is_some_and(|it| !it.trim().is_empty()))
         {
             reference.version = version?.number;
         }

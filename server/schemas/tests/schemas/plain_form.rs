@@ -227,3 +227,52 @@ fn a_protobuf_field_that_occurs_again_is_merged_or_replaced() {
         assert_eq!(decode(&schema, &framed, Style::Plain).unwrap(), expected);
     }
 }
+
+#[test]
+fn a_value_is_converted_to_another_version_by_the_rules_of_its_format() {
+    let converted = |format, old: &str, new: &str, json: &str| {
+        let (old, new) = (parse(format, old), parse(format, new));
+        let stored = old.encode(1, json, None, Style::Plain).unwrap();
+        let bytes = new
+            .convert(2, &old, &Framed::of(&stored, None).unwrap())
+            .map_err(|it| it.to_string())?;
+        decode(&new, &bytes, Style::Plain)
+    };
+    let record = |name: &str, fields| json!({"type": "record", "name": name, "fields": fields}).to_string();
+    let colours = |symbols| json!({"type": "enum", "name": "E", "symbols": symbols, "default": "A"});
+    let old = record(
+        "R",
+        json!([
+            {"name": "text", "type": "string"}, {"name": "data", "type": {"type": "array", "items": "bytes"}}, {"name": "gone", "type": "int"},
+            {"name": "old", "type": ["null", "int"]}, {"name": "any", "type": ["int", "string"]}, {"name": "e", "type": colours(json!(["A", "B"]))},
+        ]),
+    );
+    let fields = json!([
+        {"name": "text", "type": "bytes"}, {"name": "data", "type": {"type": "array", "items": "string"}},
+        {"name": "new", "aliases": ["old"], "type": ["null", "string", "long"]}, {"name": "any", "type": ["null", "string"]},
+        {"name": "e", "type": colours(json!(["A"]))}, {"name": "added", "type": "int", "default": 7},
+    ]);
+    let value = r#"{"text":"test","data":["dGVzdA=="],"gone":1,"old":2,"any":{"string":"a"},"e":"B"}"#;
+    let expected = r#"{"text":"dGVzdA==","data":["test"],"new":{"long":2},"any":"a","e":"A","added":7}"#;
+    assert_eq!(
+        converted("AVRO", &old, &record("R", fields.clone()), value).unwrap(),
+        expected
+    );
+    assert!(
+        converted("AVRO", &old, &record("Other", fields), value)
+            .unwrap_err()
+            .contains("`gone`")
+    );
+
+    let message = |fields: &str| format!("syntax = 'proto3'; message M {{ {fields} }}");
+    let (old, value) = (
+        message("string a = 1; int32 b = 2; int32 c = 3;"),
+        r#"{"a":"test","b":2,"c":3}"#,
+    );
+    for (new, expected) in [
+        ("bytes a = 1; int64 renamed = 2;", r#"{"a":"dGVzdA==","renamed":2}"#),
+        ("string a = 1; int32 c = 2; int32 b = 3;", r#"{"a":"test","c":3,"b":2}"#),
+    ] {
+        assert_eq!(converted("PROTOBUF", &old, &message(new), value).unwrap(), expected);
+    }
+}

@@ -398,3 +398,53 @@ fn a_mirror_follows_a_subject_that_is_deleted_and_begun_again() {
         (3, r#""string""#.to_owned())
     );
 }
+
+proptest! {
+    #[test]
+    fn the_usual_spelling_of_a_subject_does_not_change_again(context in "[:.a]{0,8}", subject in "(:\\.|[:.a]){0,8}") {
+        let usual = schemas::store::in_context(&context, &subject);
+        prop_assert_eq!(schemas::store::in_context(".", &usual), usual);
+    }
+}
+
+#[test]
+fn new_metadata_cannot_move_an_inherited_reference() {
+    let mut topic = Topic::default();
+    for (subject, doc) in [("secret", "one"), ("secret", "two"), ("mine", "one"), ("mine", "two")] {
+        let fixed = json!({"type": "fixed", "name": "F", "size": 1, "doc": doc});
+        topic.register(subject, json!({"schema": fixed})).unwrap();
+    }
+    let reference = |subject, version| json!([{"name": "F", "subject": subject, "version": version}]);
+    let text = json!({"type": "array", "items": "F"});
+    topic
+        .register("a", json!({"schema": text, "references": reference("secret", 1)}))
+        .unwrap();
+    let body = json!({"schema": " ", "metadata": {"properties": {"a": "b"}}, "references": reference("mine", 2)});
+    assert_eq!(topic.register("a", body).unwrap().content.references[0].version, 1);
+}
+
+#[test]
+fn the_refusal_of_a_renamed_field_suggests_an_alias() {
+    let (mut topic, with) = (
+        Topic::default(),
+        |field| json!({"schema": {"type": "record", "name": "R", "fields": [field]}}),
+    );
+    topic
+        .register("a", with(json!({"name": "old", "type": "int"})))
+        .unwrap();
+    let found = topic
+        .store
+        .check("a", &candidate(with(json!({"name": "new", "type": "int"}))), None)
+        .unwrap();
+    assert!(
+        found.incompatible[0].fix.contains(r#"add "old" to its aliases"#),
+        "{:?}",
+        found.incompatible
+    );
+    topic
+        .register(
+            "a",
+            with(json!({"name": "new", "type": "int", "aliases": ["old", "old"]})),
+        )
+        .unwrap();
+}

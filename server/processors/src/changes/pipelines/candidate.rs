@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{Gather, TopicName};
 use pipeline::compile::{Compiled, compile};
-use pipeline::file::fields::FieldUse;
+use pipeline::file::fields::{FieldUse, KeyUse};
 use pipeline::file::{FileError, Pipeline};
 use plugin::pipeline::{PipelineName, StepOutline, StoredPipeline};
 use plugin::{Digest, ModuleInfo};
@@ -22,6 +22,8 @@ pub(super) struct Candidate {
     pub(super) compiled: Compiled,
     pub(super) warnings: Vec<String>,
     pub(super) input_fields: Vec<FieldUse>,
+    pub(super) output_fields: Vec<FieldUse>,
+    pub(super) key_uses: Vec<KeyUse>,
     /// See [`Pipeline::rekeyed_tables`].
     pub(super) rekeyed_tables: Vec<(String, TopicName)>,
 }
@@ -69,7 +71,9 @@ impl Candidate {
         }
         let (mut parsed, kept) = (parsed.clone(), stored.as_ref().map(|it| it.record.secrets.clone()));
         let secrets = parsed.separate_secrets(&kept.unwrap_or_default(), &info_of)?;
-        let (compiled, input_fields) = (compile(&parsed, &info_of)?, parsed.input_fields());
+        let compiled = compile(&parsed, &info_of)?;
+        let (input_fields, output_fields, key_uses) =
+            (parsed.input_fields(), parsed.output_fields(), parsed.key_uses());
         // A text that was written anew has its steps on other lines.
         if !secrets.is_empty() {
             parsed = Pipeline::parse(name.as_str(), parsed.text.as_bytes())?;
@@ -109,6 +113,8 @@ impl Candidate {
             compiled,
             warnings: parsed.warnings(),
             input_fields,
+            output_fields,
+            key_uses,
             rekeyed_tables: parsed.rekeyed_tables(),
         })
     }

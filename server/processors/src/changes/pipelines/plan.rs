@@ -94,8 +94,9 @@ impl<'a> Planner<'a> {
         }
         adoption.finish()?;
         self.pin_schema(&mut candidate, is_replay).await?;
-        if !is_replay && !candidate.input_fields.is_empty() {
+        if !is_replay {
             self.check_fields(&mut candidate).await?;
+            self.check_keys(&mut candidate).await?;
         }
         self.check_cluster(&candidate)?;
         let current = plugins.pipeline(&candidate.name);

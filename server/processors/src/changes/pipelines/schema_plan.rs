@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use pipeline::file::FileError;
 use pipeline::file::fields::{FieldUse, nearest};
 use registry::Wanted;
 use schemas::store::{Candidate as SchemaText, Code, Deleted, Which, topic_of};
@@ -55,22 +56,55 @@ impl Planner<'_> {
 
     /// Refuses a field that would send every record of the latest schema to the dead-letter topic, and warns of other unknown ones.
     pub(super) async fn check_fields(&self, candidate: &mut Candidate) -> Result<(), Error> {
-        let subject = Part::Value.subject(candidate.record.from.as_str());
-        let Some(schema) = self.latest(&subject).await else {
-            return Ok(());
-        };
-        let Ok(outline) = schema.outline(None) else {
-            return Ok(());
-        };
+        let Candidate {
+            input_fields,
+            output_fields,
+            warnings,
+            compiled,
+            record,
+            ..
+        } = candidate;
         // A JSON Schema may allow further properties, and a record may be another message of a Protobuf file.
-        let is_complete = schema.format() != Format::Json && schema.messages().len() <= 1;
-        let unknown = Vec::from_iter(
-            candidate
-                .input_fields
-                .iter()
-                .filter_map(|it| Some((it, unknown_field(&outline, it)?))),
-        );
-        let mut errors = Vec::new();
+        let is_complete = |it: &Schema| it.format() != Format::Json && it.messages().len() <= 1;
+        self.check_uses(
+            &Part::Value.subject(record.from.as_str()),
+            input_fields,
+            is_complete,
+            warnings,
+        )
+        .await?;
+        let Some(output) = compiled.stages.iter().find_map(|it| it.1.output_schema.as_ref()) else {
+            return Ok(());
+        };
+        // Protobuf also takes another spelling.
+        self.check_uses(
+            &output.subject,
+            output_fields,
+            |it| it.format() == Format::Avro,
+            warnings,
+        )
+        .await
+    }
+
+    async fn check_uses(
+        &self,
+        subject: &str,
+        uses: &[FieldUse],
+        is_complete: fn(&Schema) -> bool,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        if uses.is_empty() {
+            return Ok(());
+        }
+        let Some((outline, is_complete)) = self
+            .latest(subject)
+            .await
+            .and_then(|it| Some((it.outline(None).ok()?, is_complete(&it))))
+        else {
+            return Ok(());
+        };
+        let unknown = Vec::from_iter(uses.iter().filter_map(|it| Some((it, unknown_field(&outline, it)?))));
+        let mut errors = Vec::from_iter(uses.iter().filter_map(|it| compared_timestamp(&outline, it)));
         for (used, (field, _, fields)) in &unknown {
             let hint = match nearest(
                 field.rsplit('.').next().unwrap_or_default(),
@@ -89,8 +123,8 @@ impl Planner<'_> {
                 .all(|(_, (other, is_required, _))| other != field || *is_required);
             if is_complete && is_required {
                 errors.push(used.error(message));
-            } else if !candidate.warnings.contains(&message) {
-                candidate.warnings.push(message);
+            } else if !warnings.contains(&message) {
+                warnings.push(message);
             }
         }
         errors.dedup();
@@ -99,6 +133,29 @@ impl Planner<'_> {
         } else {
             Err(Error::InvalidPipeline(errors))
         }
+    }
+
+    /// Steps see a key with a schema as its bytes, although the UI and the command line show it decoded.
+    pub(super) async fn check_keys(&self, candidate: &mut Candidate) -> Result<(), Error> {
+        for used in &candidate.key_uses {
+            let subject = Part::Key.subject(used.topic.as_str());
+            if self.latest(&subject).await.is_none() {
+                continue;
+            }
+            let cause = format!(
+                "the keys of topic {} have a schema (subject {subject}), and steps see only their bytes",
+                used.topic
+            );
+            if used.is_matched {
+                let advice = "no computed key would match; first copy that topic with a `key` step that takes a field of the value";
+                return Err(Error::InvalidPipeline(vec![used.error(format!("{cause}: {advice}"))]));
+            }
+            let message = format!("{cause}; use a field of the value instead of `key`");
+            if !candidate.warnings.contains(&message) {
+                candidate.warnings.push(message);
+            }
+        }
+        Ok(())
     }
 
     /// A pipeline that needs no schema can be planned while the registry cannot be read.
@@ -126,4 +183,20 @@ fn unknown_field<'a>(mut outline: &'a Outline, used: &FieldUse) -> Option<(Strin
         }
     }
     None
+}
+
+/// The plain form of a timestamp is text, whose number of digits varies, so it does not compare like a time.
+fn compared_timestamp(outline: &Outline, used: &FieldUse) -> Option<FileError> {
+    let names = Vec::from_iter(used.path.iter().map(|it| it.0.as_str()));
+    let field = names
+        .iter()
+        .try_fold(outline, |outer, name| outer.fields.iter().find(|it| it.name == *name))?;
+    let (path, is_timestamp) = (
+        names.join("."),
+        field.type_name.starts_with("timestamp-") || field.type_name == "google.protobuf.Timestamp",
+    );
+    let message = format!(
+        "`{path}` is a timestamp in the schema, but text in an expression; compare timestamp(value.{path}) instead"
+    );
+    (used.is_compared && is_timestamp).then(|| used.error(message))
 }
