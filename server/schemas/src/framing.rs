@@ -115,7 +115,12 @@ impl FromStr for Guid {
 /// Reads a zigzag varint, as Avro's numbers and Protobuf's message indexes are written.
 #[inline]
 pub(crate) fn read_zigzag(bytes: &mut &[u8]) -> Option<i64> {
-    let raw = prost::encoding::decode_varint(bytes).ok()?;
+    let (raw, rest) = match **bytes {
+        [low @ ..0x80, ref rest @ ..] => (u64::from(low), rest),
+        [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+        _ => (prost::encoding::decode_varint(bytes).ok()?, *bytes),
+    };
+    *bytes = rest;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 

@@ -43,8 +43,8 @@ struct PartCheck<'a> {
     of: &'a Check,
     part: Part,
     wanted: SchemaValidation,
-    /// The last schema that has passed by its id alone. Most batches have only one.
-    passed: Option<SchemaKey>,
+    /// The last schema that has passed, and what checks the payload. Most batches have only one.
+    passed: Option<(SchemaKey, Option<Arc<Schema>>)>,
     parsed: BTreeMap<SchemaKey, Arc<Schema>>,
 }
 
@@ -204,13 +204,19 @@ impl PartCheck<'_> {
             .last()
             .and_then(|it| it.value);
         match Framed::of(data, header) {
-            Some(framed) if self.passed == Some(framed.key) => Ok(()),
+            Some(framed) if self.passes_again(&framed) => Ok(()),
             Some(framed) => self.judge_framed(&framed, is_unknown),
             None => Err(format!(
                 "the {} names no schema, which this topic requires; write it with a schema registry's serializer",
                 self.part.name()
             )),
         }
+    }
+
+    #[inline]
+    fn passes_again(&self, data: &Framed<'_>) -> bool {
+        let passed = self.passed.as_ref().filter(|it| it.0 == data.key);
+        passed.is_some_and(|(_, schema)| schema.as_ref().is_none_or(|it| it.check(data).is_ok()))
     }
 
     #[inline(never)]
@@ -250,14 +256,16 @@ impl PartCheck<'_> {
             };
             return Err(format!("the {part} has {key}, which is not registered under {subject}"));
         }
-        match schema.filter(|_| self.wanted.checks_payload) {
-            Some(schema) => schema.check(data).map_err(|error| match is_own {
+        let schema = schema.filter(|_| self.wanted.checks_payload);
+        schema
+            .iter()
+            .try_for_each(|it| it.check(data))
+            .map_err(|error| match is_own {
                 true => format!("the {part} does not fit {key}: {error}"),
                 false => format!("the {part} does not fit {key}"),
-            })?,
-            None if needs_parsing(self.wanted) => {}
-            None => self.passed = Some(key),
-        }
+            })?;
+        // With a strategy by name, each Protobuf message of a schema has its own subject.
+        self.passed = (self.wanted.strategy == SubjectNameStrategy::Topic).then_some((key, schema));
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use super::compression::ZEROS;
-use super::prefix::{UNKNOWN, may_name_schema, prefix_of};
+use super::prefix::Prefixes;
 use super::short_record::ShortRecord;
 use super::varint::{VARINT_BYTES_MAX, take_varint, take_varlong};
 use super::{Batch, BatchError, BatchHeader, Compression, DecompressionLimit, Decompressor, TimestampType, decompress};
@@ -163,18 +163,19 @@ impl<'a> RawRecord<'a> {
 }
 
 impl RawRecord<'_> {
-    #[inline]
-    pub(super) fn summary<const NOTES_PREFIXES: bool>(self) -> ShortRecord {
-        let prefixes = match NOTES_PREFIXES {
-            false => [None; 2],
-            true if { self.headers }.any(|it| may_name_schema(prefix_of(it.key))) => [Some(UNKNOWN); 2],
-            true => [self.key, self.value].map(|it| it.map(prefix_of)),
-        };
+    pub(super) fn note_prefixes(&self, both: &mut [Prefixes; 2]) {
+        self.key.inspect(|it| both[0].note(it));
+        self.value.inspect(|it| both[1].note(it));
+        self.headers.for_each(|it| Prefixes::note_header(both, it.key));
+    }
+}
+
+impl From<RawRecord<'_>> for ShortRecord {
+    fn from(raw: RawRecord<'_>) -> Self {
         ShortRecord {
-            timestamp_delta: self.timestamp_delta,
-            offset_delta: self.offset_delta,
-            is_keyless: self.key.is_none(),
-            prefixes,
+            timestamp_delta: raw.timestamp_delta,
+            offset_delta: raw.offset_delta,
+            is_keyless: raw.key.is_none(),
         }
     }
 }

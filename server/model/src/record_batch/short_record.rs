@@ -6,21 +6,19 @@
 //! ```
 //! The general parser gives the same result for every record accepted here. It handles all other records.
 
-use super::prefix::prefix_of;
+use super::prefix::Notes;
 
 /// The record fields that batch validation needs.
 pub(super) struct ShortRecord {
     pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
     pub(super) is_keyless: bool,
-    /// Of the key and the value, if the walk notes them.
-    pub(super) prefixes: [Option<u64>; 2],
 }
 
 impl ShortRecord {
     /// Consumes one record. Returns `None` and leaves `input` unchanged if the fast path does not apply.
-    #[inline]
-    pub(super) fn take<const NOTES_PREFIXES: bool>(input: &mut &[u8]) -> Option<Self> {
+    #[inline(always)]
+    pub(super) fn take(input: &mut &[u8], notes: Notes<'_>) -> Option<Self> {
         let mut head = Head::of(input.first_chunk()?);
         let length = head.number()?;
         let body_at = head.taken;
@@ -35,22 +33,19 @@ impl ShortRecord {
         if headers_at + 1 != end || *input.get(headers_at)? != 0 {
             return None;
         }
-        let prefix = |length: i32, range| {
-            input
-                .get(range)
-                .filter(|_| NOTES_PREFIXES && length >= 0)
-                .map(prefix_of)
-        };
-        let prefixes = [
-            prefix(key_length, head.taken..value_length_at),
-            prefix(value_length, value_at..headers_at),
-        ];
+        if let Some([keys, values]) = notes {
+            if key_length >= 0 {
+                keys.note(&input[head.taken..value_length_at]);
+            }
+            if value_length >= 0 {
+                values.note(&input[value_at..headers_at]);
+            }
+        }
         *input = &input[end..];
         Some(ShortRecord {
             timestamp_delta: timestamp_delta.into(),
             offset_delta,
             is_keyless: key_length < 0,
-            prefixes,
         })
     }
 }

@@ -4,7 +4,7 @@
 //! the size of a record.
 
 use super::chunks::Chunks;
-use super::prefix::{PREFIX_BYTES, Prefixes, UNKNOWN, may_name_schema, prefix_of};
+use super::prefix::{Notes, PREFIX_BYTES, Prefixes};
 use super::reader::{take_record, timestamp};
 use super::short_record::ShortRecord;
 use super::varint::{VARINT_BYTES_MAX, VARLONG_BYTES_MAX, take_varint, take_varlong};
@@ -58,33 +58,41 @@ impl Walk {
 /// # Errors
 /// The first fault found.
 pub fn walk(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
-    walk_with::<false>(batch, limit)
+    walk_with(batch, limit, None)
 }
 
 /// # Errors
 /// As [`walk`].
 pub fn walk_noting_prefixes(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
-    walk_with::<true>(batch, limit)
+    let mut both = [Prefixes::NONE; 2];
+    let walk = walk_with(batch, limit, Some(&mut both))?;
+    Ok(Walk {
+        prefixes: Some(both),
+        ..walk
+    })
 }
 
-fn walk_with<const NOTES_PREFIXES: bool>(batch: &Batch<'_>, limit: DecompressionLimit) -> Result<Walk, BatchError> {
+/// It is compiled for each caller, so that a walk without notes pays nothing for them.
+#[inline(always)]
+fn walk_with(batch: &Batch<'_>, limit: DecompressionLimit, notes: Notes<'_>) -> Result<Walk, BatchError> {
     let header = &batch.header;
-    let (mut walk, mut keys, mut values) = (Walk::EMPTY, Prefixes::NONE, Prefixes::NONE);
-    walk.records_bytes = visit_records::<NOTES_PREFIXES>(batch, limit, |record, index| {
-        if record.offset_delta != index {
-            return Err(BatchError::Record {
-                index,
-                what: "offset delta does not match the record's index",
-            });
-        }
-        walk.note(index, timestamp(header, record.timestamp_delta), record.is_keyless);
-        if NOTES_PREFIXES {
-            keys.note(record.prefixes[0]);
-            values.note(record.prefixes[1]);
-        }
-        Ok(())
-    })?;
-    walk.prefixes = NOTES_PREFIXES.then_some([keys, values]);
+    let mut walk = Walk::EMPTY;
+    walk.records_bytes = visit_records(
+        batch,
+        limit,
+        notes,
+        #[inline(always)]
+        |record, index| {
+            if record.offset_delta != index {
+                return Err(BatchError::Record {
+                    index,
+                    what: "offset delta does not match the record's index",
+                });
+            }
+            walk.note(index, timestamp(header, record.timestamp_delta), record.is_keyless);
+            Ok(())
+        },
+    )?;
     if header.last_offset_delta != header.record_count - 1 {
         return Err(BatchError::Record {
             index: header.record_count,
@@ -122,7 +130,7 @@ fn list_records(
     matches: impl Fn(&ShortRecord) -> bool,
 ) -> Result<Vec<i32>, BatchError> {
     let mut indexes = Vec::new();
-    visit_records::<false>(batch, limit, |record, index| {
+    visit_records(batch, limit, None, |record, index| {
         if indexes.len() < RECORDS_LISTED_MAX && matches(record) {
             indexes.push(index);
         }
@@ -132,10 +140,11 @@ fn list_records(
 }
 
 /// Calls `visit` with each record and its index. Returns the uncompressed size of the records.
-#[inline]
-fn visit_records<const NOTES_PREFIXES: bool>(
+#[inline(always)]
+fn visit_records(
     batch: &Batch<'_>,
     limit: DecompressionLimit,
+    mut notes: Notes<'_>,
     mut visit: impl FnMut(&ShortRecord, i32) -> Result<(), BatchError>,
 ) -> Result<usize, BatchError> {
     let count = batch.header.record_count;
@@ -143,21 +152,25 @@ fn visit_records<const NOTES_PREFIXES: bool>(
     let Some(mut chunks) = Chunks::open(batch.header.attributes.compression()?, batch.payload(), limit)? else {
         let mut rest = batch.payload();
         for index in 0..count {
-            visit(&take_summary::<NOTES_PREFIXES>(&mut rest, index)?, index)?;
+            visit(&take_summary(&mut rest, index, notes.as_deref_mut())?, index)?;
         }
         return rest.is_empty().then_some(batch.payload().len()).ok_or(trailing);
     };
     for index in 0..count {
         let mut rest = chunks.unread()?;
         let available = rest.len();
-        let record = match take_summary::<NOTES_PREFIXES>(&mut rest, index) {
+        let record = match take_summary(&mut rest, index, notes.as_deref_mut()) {
             Ok(record) => {
                 let taken = available - rest.len();
                 chunks.consume(taken);
                 record
             }
             // The record continues in the next chunk, or it is malformed. The slower reader tells which.
-            Err(_) => SplitRecord::read(&mut chunks, index)?,
+            Err(_) => SplitRecord::read(
+                &mut chunks,
+                index,
+                notes.as_deref_mut().unwrap_or(&mut [Prefixes::NONE; 2]),
+            )?,
         };
         visit(&record, index)?;
     }
@@ -165,12 +178,16 @@ fn visit_records<const NOTES_PREFIXES: bool>(
     is_at_end.then_some(chunks.produced_bytes()).ok_or(trailing)
 }
 
-#[inline]
-fn take_summary<const NOTES_PREFIXES: bool>(input: &mut &[u8], index: i32) -> Result<ShortRecord, BatchError> {
-    match ShortRecord::take::<NOTES_PREFIXES>(input) {
-        Some(record) => Ok(record),
-        None => take_record(input, index).map(|it| it.summary::<NOTES_PREFIXES>()),
+#[inline(always)]
+fn take_summary(input: &mut &[u8], index: i32, mut notes: Notes<'_>) -> Result<ShortRecord, BatchError> {
+    if let Some(record) = ShortRecord::take(input, notes.as_deref_mut()) {
+        return Ok(record);
     }
+    let record = take_record(input, index)?;
+    if let Some(both) = notes {
+        record.note_prefixes(both);
+    }
+    Ok(record.into())
 }
 
 /// Reads one record across chunk boundaries. It accepts the same records as [`take_record`].
@@ -183,7 +200,7 @@ struct SplitRecord<'c, 'a> {
 
 impl<'c, 'a> SplitRecord<'c, 'a> {
     #[cold]
-    fn read(chunks: &'c mut Chunks<'a>, index: i32) -> Result<ShortRecord, BatchError> {
+    fn read(chunks: &'c mut Chunks<'a>, index: i32, both: &mut [Prefixes; 2]) -> Result<ShortRecord, BatchError> {
         let mut record = SplitRecord {
             chunks,
             index,
@@ -193,14 +210,12 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
         record.skip(1, "no attributes")?;
         let timestamp_delta = record.number(take_varlong, "bad timestamp delta")?;
         let offset_delta = record.number(take_varint, "bad offset delta")?;
-        let key = record.skip_nullable("bad key length")?;
-        let mut prefixes = [key, record.skip_nullable("bad value length")?];
+        let is_keyless = record.skip_nullable("bad key length", |it| both[0].note(it))?;
+        record.skip_nullable("bad value length", |it| both[1].note(it))?;
         for _ in 0..record.count("bad header count")? {
             let key_bytes = record.count("bad header key")?;
-            if may_name_schema(record.skip_field(key_bytes, "bad header key")?) {
-                prefixes = [Some(UNKNOWN); 2];
-            }
-            record.skip_nullable("bad header value")?;
+            record.skip_field(key_bytes, "bad header key", |it| Prefixes::note_header(both, it))?;
+            record.skip_nullable("bad header value", |_| {})?;
         }
         if record.left_bytes > 0 {
             return Err(record.malformed("trailing bytes after the last field"));
@@ -208,28 +223,27 @@ impl<'c, 'a> SplitRecord<'c, 'a> {
         Ok(ShortRecord {
             timestamp_delta,
             offset_delta,
-            is_keyless: key.is_none(),
-            prefixes,
+            is_keyless,
         })
     }
 
-    /// Skips a length-prefixed field, and returns its prefix unless it is null.
-    fn skip_nullable(&mut self, what: &'static str) -> Result<Option<u64>, BatchError> {
-        match self.number(take_varint, what)? {
-            -1 => Ok(None),
-            length => self
-                .skip_field(usize::try_from(length).map_err(|_| self.malformed(what))?, what)
-                .map(Some),
+    /// Skips a length-prefixed field and returns whether it is null.
+    fn skip_nullable(&mut self, what: &'static str, note: impl FnOnce(&[u8])) -> Result<bool, BatchError> {
+        let length = self.number(take_varint, what)?;
+        if length != -1 {
+            self.skip_field(usize::try_from(length).map_err(|_| self.malformed(what))?, what, note)?;
         }
+        Ok(length == -1)
     }
 
-    /// Returns its prefix.
-    fn skip_field(&mut self, bytes: usize, what: &'static str) -> Result<u64, BatchError> {
+    /// `note` gets its first bytes.
+    fn skip_field(&mut self, bytes: usize, what: &'static str, note: impl FnOnce(&[u8])) -> Result<(), BatchError> {
         let first = &mut [0; PREFIX_BYTES][..bytes.min(PREFIX_BYTES)];
         for byte in &mut *first {
             *byte = self.byte(what)?;
         }
-        self.skip(bytes - first.len(), what).map(|()| prefix_of(first))
+        note(first);
+        self.skip(bytes - first.len(), what)
     }
 
     fn byte(&mut self, what: &'static str) -> Result<u8, BatchError> {

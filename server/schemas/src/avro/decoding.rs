@@ -53,10 +53,20 @@ impl Avro {
 }
 
 impl<'a> Decoder<'a> {
+    /// Filters and validation pass over most fields, so the common ones cost no call.
+    #[inline(always)]
     fn value(&mut self, at: usize, depth: usize) -> Converted {
         self.budget
             .spend(depth, self.out.as_ref().map_or(0, |it| it.len() - self.start))?;
         let of = &self.avro.types[at];
+        match self.out.is_none().then(|| skipped(&of.kind, self.rest)).flatten() {
+            Some(rest) => self.rest = rest,
+            None => self.any_value(of, depth)?,
+        }
+        Ok(())
+    }
+
+    fn any_value(&mut self, of: &'a Type, depth: usize) -> Converted {
         match &of.kind {
             Kind::Undefined | Kind::Null => self.put(b"null"),
             Kind::Boolean => match self.take(1)? {
@@ -94,7 +104,9 @@ impl<'a> Decoder<'a> {
         self.put(b"{");
         let mut comma: &[u8] = b"";
         for field in &record.fields {
-            let aside = self.out.take_if(|_| only.is_some_and(|it| !it.contains(&field.name)));
+            let aside = self
+                .out
+                .take_if(|_| only.is_some_and(|it| !it.iter().any(|it| it.bytes().eq(field.name.bytes()))));
             if let Some(out) = &mut self.out {
                 out.extend_from_slice(std::mem::replace(&mut comma, b","));
                 out.extend_from_slice(&field.label);
@@ -206,5 +218,25 @@ impl<'a> Decoder<'a> {
         if let Some(out) = &mut self.out {
             write(out);
         }
+    }
+}
+
+/// What follows a short value that is surely valid. `None` leaves the value to the general path.
+#[inline(always)]
+fn skipped<'a>(kind: &Kind, bytes: &'a [u8]) -> Option<&'a [u8]> {
+    let after_number = |bytes_max| bytes.get(bytes.iter().take(bytes_max).position(|it| *it < 0x80)? + 1..);
+    match (kind, bytes) {
+        (Kind::Int, _) => after_number(4),
+        (Kind::Long, _) => after_number(9),
+        (Kind::Boolean, [0 | 1, rest @ ..]) => Some(rest),
+        (Kind::Double, _) => bytes.get(8..),
+        (Kind::String, _) => {
+            let mut rest = bytes;
+            let length = usize::try_from(read_zigzag(&mut rest)?).ok()?;
+            rest.split_at_checked(length)
+                .filter(|it| it.0.is_ascii())
+                .map(|it| it.1)
+        }
+        _ => None,
     }
 }
