@@ -290,3 +290,50 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_snapshot_from_before_the_log_start_does_not_reopen_a_transaction() {
+    let append = |records, size, compression, producer| Step::Append {
+        records,
+        size,
+        compression,
+        epoch: false,
+        producer,
+    };
+    let plain = |(records, size, compression)| append(records, size, compression, None);
+    let (abort, reopen) = (
+        |producer| Step::End {
+            producer,
+            commits: false,
+        },
+        |clean| Step::Reopen { clean, lost: None },
+    );
+    let small = plain((1, 0, 0));
+    let mut steps = vec![append(1, 0, 0, Some(2)), small.clone(), reopen(true)];
+    steps.extend([(2, 0, 1), (1, 0, 1), (2, 1, 1), (4, 20, 3), (4, 59, 2)].map(plain));
+    steps.extend([
+        abort(2),
+        plain((2, 0, 1)),
+        small.clone(),
+        plain((2, 53, 0)),
+        abort(0),
+        plain((2, 1, 2)),
+        plain((3, 93, 0)),
+    ]);
+    steps.extend([
+        Step::Retain(492),
+        small.clone(),
+        small.clone(),
+        abort(2),
+        reopen(false),
+        small,
+        Step::Retain(300),
+        reopen(false),
+    ]);
+    let mut both = Both::new();
+    for step in &steps {
+        both.apply(step);
+        both.compare();
+        both.compare_transactions();
+    }
+}

@@ -161,7 +161,8 @@ pub(crate) fn replay_producers<F: File>(
     has_gaps: bool,
     producers: &mut ProducerStates,
 ) -> io::Result<Vec<Arc<Segment<F>>>> {
-    if has_gaps {
+    // Retention may have deleted markers that came after the snapshot.
+    if has_gaps || segments.first().map_or(offsets.end, |it| it.base_offset) > offsets.start {
         producers.open.drop_compacted(segments, offsets.start)?;
     }
     visit_headers(segments, offsets.start, offsets.end, |header, marker| {
