@@ -1,5 +1,5 @@
 //! A node that claims to have been caught up at some time knows all metadata that was committed before that time. Its lease on the
-//! users and ACLs rests on this claim.
+//! users and ACLs rests on this claim. A follower can lag by the time that a deposed leader takes to resign.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,9 @@ impl FreshMetadata {
         let Some(claimed) = node.raft().caught_up_at() else {
             return;
         };
-        let committed = self.0.range(..claimed).next_back().map(|(_, offset)| *offset);
+        let timeout = raft::Tuning::default().fetch_timeout;
+        let is_owed = |(at, _): &(&Monotonic, &Offset)| at.plus(timeout + timeout / 2) < claimed;
+        let committed = self.0.range(..claimed).rev().find(is_owed).map(|(_, offset)| *offset);
         assert!(
             committed <= Some(known),
             "node {} has {known} and claims to be caught up at {claimed:?}, when {committed:?} was committed",
