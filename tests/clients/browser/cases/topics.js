@@ -55,7 +55,8 @@ test("the_topic_list_sends_no_request_per_topic_or_group", async (browser) => {
   await page.getByRole("link", { name: "1 group" }).nth(read.length - 1).waitFor();
   await press(page, "Next page");
   await listed(page, ...names.slice(100));
-  assert.deepEqual(new Set(browser.requests), new Set(["/api/v1/whoami", "/api/v1/stats/overview", "/api/v1/stats/topics"]));
+  const expected = ["whoami", "cluster", "stats/overview", "stats/topics"];
+  assert.deepEqual(new Set(browser.requests), new Set(expected.map((path) => `/api/v1/${path}`)));
   await Promise.all(read.map((name) => api.call("DELETE", `/api/v1/groups/${name}`)));
   await Promise.all(names.map((name) => api.call("DELETE", `/api/v1/topics/${name}`)));
 });
