@@ -21,7 +21,7 @@ impl Model {
     }
 
     /// How deep a refused value may be for its error to be looked for. The validator remembers its verdicts, but it collects the
-    /// errors of each branch of an `anyOf` anew.
+    /// errors of each branch of an `anyOf` again.
     pub(super) fn explained_nesting_max(&self) -> Option<usize> {
         let mut shallower = vec![0; self.0.len()];
         for depth in 0..=NESTING_MAX {
