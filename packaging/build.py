@@ -21,6 +21,7 @@ from libraries import ROOT, output
 PACKAGING = ROOT / "packaging"
 UNIT = "lib/systemd/system/millstream.service"
 DOCUMENTS = "share/doc/millstream"
+ENTRY_POINT = "share/millstream/container-entry-point"
 COMPLETIONS = {
     "bash": "share/bash-completion/completions/millstream",
     "fish": "share/fish/vendor_completions.d/millstream.fish",
@@ -72,6 +73,7 @@ def stage(binary: Path, prefix: Path) -> None:
     write(prefix / "share/man/man1/millstream.1.gz", gzip.compress(output(stripped, "man").encode(), mtime=0))
     write(prefix / UNIT, template("millstream.service").replace("=/usr/bin/", "=/usr/local/bin/"))
     write(prefix / "share/millstream/server.properties", template("server.properties"))
+    write(prefix / ENTRY_POINT, template("container-entry-point"), mode=0o755)
     for path in PACKAGING.glob("monitoring/*"):
         write(prefix / "share/millstream/monitoring" / path.name, path.read_bytes())
     manual = [*ROOT.glob("docs/**/*.md"), *ROOT.glob("docs/*.png")]
@@ -102,6 +104,7 @@ def build_deb(prefix: Path, version: str, destination: Path) -> Path:
     tree = prefix.with_name("deb")
     usr = shutil.copytree(prefix, tree / "usr")
     (usr / "share/zsh/site-functions").rename(usr / "share/zsh/vendor-completions")
+    (usr / ENTRY_POINT).unlink()
     write(usr / UNIT, template("millstream.service"))
     write(usr / DOCUMENTS / "copyright", template("debian/copyright"))
     write(tree / "etc/millstream/server.properties", template("server.properties"))

@@ -49,5 +49,5 @@ class Image:
     def entry_point(self, **environment):
         return self.command(*self.settings["ENTRYPOINT"], *self.settings["CMD"], **environment)
 
-    def health_check(self):
-        return self.command("sh", "-c", self.settings["HEALTHCHECK"].split("CMD ", 1)[1])
+    def health_check(self, **environment):
+        return self.command("sh", "-c", self.settings["HEALTHCHECK"].split("CMD ", 1)[1], **environment)

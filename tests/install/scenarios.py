@@ -12,6 +12,7 @@ import usage
 from confluent_kafka import Producer
 from container_file import Image
 from debian_root import Root
+from fixtures import fixture
 from isolation import SCRATCH, run
 from manual import Page
 from tutorials import cluster, readme, security
@@ -189,6 +190,6 @@ def check_files(root, prefix):
 if __name__ == "__main__":
     isolation.enter()
     run("ip", "link", "set", "lo", "up")
-    functions = (archive, deb, container, systemd, cargo, readme, cluster, security)
+    functions = (archive, deb, container, fixture, systemd, cargo, readme, cluster, security)
     scenarios = {scenario.__name__: scenario for scenario in functions}
     scenarios[sys.argv[1]](pathlib.Path(sys.argv[2]))
