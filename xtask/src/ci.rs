@@ -19,6 +19,8 @@ use crate::{console, root};
 const CI_JOBS: usize = 3;
 /// The exit code of `timeout` when the limit is reached.
 const TIMED_OUT: i32 = 124;
+/// What `.ci/build` makes.
+const BINARY: &str = "target/ci/release/millstream";
 const EXCERPT_LINES: usize = 20;
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
@@ -101,10 +103,12 @@ fn excerpt(output: &str) -> String {
 /// `timeout` also ends the stage's child processes.
 fn run_stage(root: &Path, stage: &Stage, log: &Path) -> anyhow::Result<()> {
     let output = File::create(log).with_context(|| format!("create {}", log.display()))?;
+    let uses_build = stage.needs.contains(&"build") && std::env::var_os("MILLSTREAM").is_none();
     let status = Command::new("timeout")
         .args(["--kill-after=30", &stage.limit_seconds.to_string()])
         .args(stage.command)
         .envs(stage.environment.iter().copied())
+        .envs(uses_build.then(|| ("MILLSTREAM", root.join(BINARY))))
         .current_dir(root)
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)

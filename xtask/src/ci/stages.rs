@@ -27,7 +27,7 @@ impl Stage {
         Stage { needs, ..self }
     }
 
-    /// A test of the release binary.
+    /// A test of the binary that the stage `build` makes.
     const fn black_box(name: &'static str, limit_seconds: u32, command: &'static [&'static str]) -> Self {
         Stage::new(name, limit_seconds, command).after(&["set-up", "plugins", "build"])
     }
@@ -47,18 +47,7 @@ pub(super) const CI: &[Stage] = &[
     Stage::new("format", 120, &["cargo", "fmt", "--all", "--check"]),
     Stage::new("plugins", 900, &["cargo", "xtask", "plugins"]),
     // With a shared build directory, the plugins would wait for this stage's lock.
-    Stage::new(
-        "build",
-        3600,
-        &[
-            "cargo",
-            "build",
-            "--release",
-            "--package=millstream",
-            "--package=simulator",
-        ],
-    )
-    .after(&["plugins"]),
+    Stage::new("build", 3600, &[".ci/build"]).after(&["plugins"]),
     Stage::new("set-up", 900, &["tests/setup"]),
     Stage::new("lints", 3600, &["cargo", "build", "--workspace", "--all-targets"]).linted(),
     Stage::new("script-lints", 300, &["tests/lint"]).after(&["set-up"]),
@@ -103,11 +92,7 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("fsync-order", 300, &["tests/acceptance/fsync-order.py"]),
     Stage::black_box("proxies", 300, &["tests/acceptance/proxies.py"]),
     Stage::black_box("monitoring", 300, &["tests/acceptance/monitoring.py"]),
-    Stage::black_box(
-        "simulator",
-        600,
-        &["sh", "-c", "${CARGO_TARGET_DIR:-target}/release/simulator --seeds 500"],
-    ),
+    Stage::black_box("simulator", 600, &["target/ci/release/simulator", "--seeds", "500"]),
     Stage::black_box("retention-keys", 120, &["tests/acceptance/retention-keys.py"]),
     Stage::black_box("configuration", 300, &["tests/acceptance/configuration.py"]),
     // `cargo xtask soak languages` builds and tests the examples in all languages.
