@@ -65,8 +65,9 @@ def stage(binary: Path, prefix: Path) -> None:
     """Lays out the files as they are installed below /usr/local."""
     stripped = prefix / "bin/millstream"
     stripped.parent.mkdir(parents=True)
-    # The symbols stay, so that backtraces name their functions.
-    output("strip", "--strip-debug", "-o", stripped, binary)
+    # The symbols stay, so that backtraces name their functions. Those of the standard library's generic code would take 20 MB.
+    unwanted = [f"--strip-symbol={it}" for it in ("GCC_except_table*", "_ZN4core*", "_ZN5alloc*", "_ZN*_$LT$core..*", "_ZN*_$LT$alloc..*")]
+    output("strip", "--strip-debug", "--wildcard", *unwanted, "-o", stripped, binary)
     stripped.chmod(0o755)
     for shell, script in COMPLETIONS.items():
         write(prefix / script, output(stripped, "completions", shell))
