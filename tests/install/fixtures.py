@@ -206,7 +206,6 @@ def refusals(image):
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:SSL", "ssl.keystore"),
         ("KAFKA_SSL_KEY_CREDENTIALS", SECRET, "must name a file"),
         ("KAFKA_SSL_KEY_PASSWORD", f"{SECRET}\\user", "malformed"),
-        ("KAFKA_SSL_KEY_PASSWORD", f"${{{SECRET}", "placeholder"),
         ("KAFKA_OPTS", f"-Djavax.net.ssl.keyStorePassword={SECRET}", "cannot enforce"),
         ("KAFKA_OPTS", "-Djava.security.auth.login.config=/missing", "cannot read"),
     ):

@@ -80,7 +80,8 @@ fn exact_key(name: &str) -> Option<String> {
         .map(|key| key.name.to_owned())
 }
 
-/// `LISTENER_NAME_<listener>_<key>`. Listener names may contain `_`, so the longest key wins.
+/// `LISTENER_NAME_<listener>_<key>`. Listener names may contain `_`, so the longest key wins. The keys of a SASL mechanism have its
+/// name after that of the listener.
 fn listener_key(name: &str) -> Option<String> {
     let rest = name.strip_prefix("LISTENER_NAME_")?;
     let (listener, key) = all(Scope::Broker)
@@ -92,7 +93,15 @@ fn listener_key(name: &str) -> Option<String> {
         })
         .filter(|(listener, _)| !listener.is_empty())
         .min_by_key(|(listener, _)| listener.len())?;
-    Some(format!("listener.name.{}.{key}", listener.to_ascii_lowercase()))
+    let listener = listener.to_ascii_lowercase();
+    let of_mechanism = |mechanism: &str| {
+        let listener = listener.strip_suffix(&mechanism.replace('-', "_"))?.strip_suffix('_')?;
+        Some(format!("{listener}.{mechanism}"))
+    };
+    let takes_mechanism = key == "sasl.jaas.config" || (key.starts_with("sasl.") && key.ends_with(".class"));
+    let mechanisms = ["plain", "scram-sha-256", "scram-sha-512", "oauthbearer"].into_iter();
+    let prefix = mechanisms.filter(|_| takes_mechanism).find_map(of_mechanism);
+    Some(format!("listener.name.{}.{key}", prefix.as_ref().unwrap_or(&listener)))
 }
 
 /// Whether Kubernetes or a Docker link sets this variable for a service whose name starts with `millstream`.

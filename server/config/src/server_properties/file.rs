@@ -39,7 +39,15 @@ pub(super) fn parse_properties(text: &str) -> Result<Configs, ConfigError> {
     let mut values = Configs::new();
     for line in logical_lines(text) {
         let (name, value) = split_pair(&line);
-        values.insert(unescape(name)?, unescape(value)?.trim_end().to_owned());
+        // The value may be a password, so the error names only the key.
+        let malformed = || {
+            ConfigError::plain(format!(
+                "{} has a malformed \\uxxxx escape; write \\\\ for a backslash",
+                cut(name)
+            ))
+        };
+        let (name, value) = unescape(name).zip(unescape(value)).ok_or_else(malformed)?;
+        values.insert(name, value.trim_end().to_owned());
     }
     Ok(values)
 }
@@ -89,9 +97,9 @@ fn split_pair(line: &str) -> (&str, &str) {
     (&line[..end], rest.trim_start_matches(is_blank))
 }
 
-fn unescape(text: &str) -> Result<String, ConfigError> {
+fn unescape(text: &str) -> Option<String> {
     if !text.contains('\\') {
-        return Ok(text.to_owned());
+        return Some(text.to_owned());
     }
     // Characters beyond the first 65536 are written as two escapes, so the text is gathered in UTF-16.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
@@ -110,11 +118,7 @@ fn unescape(text: &str) -> Result<String, ConfigError> {
                 let digits = rest
                     .get(..4)
                     .filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
-                let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
-                let Some(unit) = unit else {
-                    return Err(ConfigError::plain(format!("malformed \\uxxxx escape in {}", cut(text))));
-                };
-                units.push(unit);
+                units.push(u16::from_str_radix(digits?, 16).ok()?);
                 characters = rest[4..].chars();
                 continue;
             }
@@ -122,5 +126,5 @@ fn unescape(text: &str) -> Result<String, ConfigError> {
         };
         units.extend_from_slice(plain.encode_utf16(&mut [0; 2]));
     }
-    Ok(String::from_utf16_lossy(&units))
+    Some(String::from_utf16_lossy(&units))
 }

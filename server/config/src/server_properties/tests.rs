@@ -92,6 +92,10 @@ fn variables_find_their_keys() {
             "MILLSTREAM_LISTENER_NAME_MY_NET_MAX_CONNECTIONS",
             "listener.name.my_net.max.connections",
         ),
+        (
+            "MILLSTREAM_LISTENER_NAME_MY_NET_SCRAM_SHA_512_SASL_JAAS_CONFIG",
+            "listener.name.my_net.scram-sha-512.sasl.jaas.config",
+        ),
         ("MILLSTREAM_ZOOKEEPER_CONNECT", "zookeeper.connect"),
     ] {
         assert_eq!(

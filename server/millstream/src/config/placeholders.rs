@@ -44,7 +44,7 @@ pub(super) fn resolve(values: &Configs) -> anyhow::Result<Vec<Setting>> {
             true => asks_for_security(values),
             false => lookup(Scope::Broker, name).is_some_and(|key| key.support == KeySupport::InEffect),
         };
-        let expanded = match expand(value, values) {
+        let expanded = match expand(value, is_security_key(name), values) {
             Ok(expanded) => expanded,
             // Release 0.1.0 accepted any text as a rack, and an upgrade must not stop such a node.
             Err(error) if name == "broker.rack" && is_existing_node(values) => {
@@ -85,13 +85,25 @@ fn has_shell_syntax(path: &str) -> bool {
     path.starts_with(['~', '$', '"', '\'']) || path.contains("/$")
 }
 
-fn expand(value: &str, values: &Configs) -> anyhow::Result<String> {
+fn expand(value: &str, may_be_secret: bool, values: &Configs) -> anyhow::Result<String> {
     let mut expanded = String::new();
     let mut rest = value;
     while let Some((before, after)) = rest.split_once("${") {
-        let (placeholder, after) = after
-            .split_once('}')
-            .with_context(|| format!("${{{after} has no closing brace"))?;
+        let (placeholder, after) = after.split_once('}').context("a placeholder has no closing brace")?;
+        // A password can contain `${`, so an error quotes only what names a provider.
+        let providers = values
+            .get("config.providers")
+            .map_or("", String::as_str)
+            .split(',')
+            .map(str::trim);
+        let mut providers = providers.chain(["env", "file", "directory"]);
+        ensure!(
+            !may_be_secret
+                || placeholder
+                    .split_once(':')
+                    .is_some_and(|(name, _)| providers.any(|it| it == name)),
+            "a placeholder names none of config.providers; a value with `${{` must come from a provider, as in ${{env:NAME}}"
+        );
         expanded.push_str(before);
         expanded.push_str(&look_up(placeholder, values).with_context(|| format!("cannot resolve ${{{placeholder}}}"))?);
         rest = after;
@@ -224,6 +236,22 @@ mod tests {
         }
         assert_eq!(resolved("log.dirs=/a\nlog.dir=$UNUSED"), Ok(Vec::new()));
         assert_eq!(resolved("ssl.key.password=${vault:x}"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn an_error_quotes_no_part_of_a_password() {
+        let file = |value| format!("listeners=SSL://:9092\nssl.key.password={value}");
+        let errors = ["a${hunter", "a${hunter}", "a${hunter:2}"].map(|it| resolved(&file(it)).unwrap_err());
+        let escape = ServerProperties::from_file(&file("hunter\\user"))
+            .err()
+            .unwrap()
+            .to_string();
+        for error in errors.into_iter().chain([escape]) {
+            assert!(
+                error.contains("ssl.key.password") && !error.contains("hunter"),
+                "{error}"
+            );
+        }
     }
 
     #[test]
