@@ -397,6 +397,11 @@ ROWS = [
         lambda _, names: alter_configs(GROUP_CONFIG, names, "consumer.session.timeout.ms")),
     Row("incremental_alter_configs", "AlterConfigs Cluster",
         alter_configs(BROKER_CONFIG, ["", "1"], "message.max.bytes")),
+    Row("alter_configs", "AlterConfigs Topic", lambda _, names: alter_configs(TOPIC_CONFIG, names, "max.message.bytes")),
+    Row("alter_configs", "AlterConfigs Group",
+        lambda _, names: alter_configs(GROUP_CONFIG, names, "consumer.session.timeout.ms")),
+    Row("alter_configs", "AlterConfigs Cluster", alter_configs(BROKER_CONFIG, ["", "1"], "message.max.bytes")),
+    Row("list_config_resources", "DescribeConfigs Cluster", {"ResourceTypes": [BROKER_CONFIG, GROUP_CONFIG]}),
 
     Row("describe_acls", "Describe Cluster", acl_filter("observer")),
     Row("create_acls", "Alter Cluster", {"Creations": [acl("ada", "Read Topic"), acl("ada", "Read Group")]}),
@@ -424,6 +429,8 @@ ROWS = [
     Row("update_features", "Alter Cluster",
         {"FeatureUpdates": [{"Feature": "transaction.version", "MaxVersionLevel": 2}]}),
     Row("unregister_broker", "Alter Cluster", {"BrokerId": UNKNOWN_NODE}),
+    Row("unregister_controller", "Alter Cluster", {"ControllerId": UNKNOWN_NODE}),
+    Row("unregister_controller", "Alter Cluster", {"ControllerId": 1}),
     Row("add_raft_voter", "Alter Cluster", add_existing_voter),
     Row("remove_raft_voter", "Alter Cluster", lambda peer: voter(peer, UNKNOWN_NODE)),
 ]  # fmt: skip

@@ -9,7 +9,7 @@ from steps import quorum
 from steps.admin import Admin, config_on
 from steps.errors import Error, refused
 from steps.operator import CommandLine
-from steps.scenario import contains, equal, scenario
+from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.topic import Topic
 
 EAGER_SNAPSHOTS = {
@@ -294,3 +294,24 @@ def voter_copies_a_corrupt_or_missing_metadata_log_and_keeps_its_partitions(clus
         node.wait_caught_up()
         assert quorum.describe(cluster).voters[node.id] != before, f"{node} votes as the replica that lost its log"
         equal(["only copy"], topic.read(partition), "records")
+
+
+@extended_scenario
+def a_stopped_controller_is_unregistered_until_it_returns(cluster, admin):
+    broker, *controllers = cluster.form(controllers=3, brokers=1)
+    active = cluster[admin.describe_quorum().leader]
+    standby = next(it for it in controllers if it is not active)
+
+    def expect_registered(nodes):
+        def registered():
+            return {it["BrokerId"] for it in active.call_controller("describe_cluster", 1, EndpointType=2)["Brokers"]}
+
+        until_equal({it.id for it in nodes}, registered, "the registered controllers")
+
+    expect_registered(controllers)
+    standby.stop()
+    errors = [broker.call("unregister_controller", 0, ControllerId=it.id)["ErrorCode"] for it in (active, standby, standby)]
+    equal([Error.INVALID_REQUEST, Error.NONE, Error.CONTROLLER_ID_NOT_REGISTERED], errors, "the errors")
+    expect_registered(set(controllers) - {standby})
+    standby.start()
+    expect_registered(controllers)

@@ -18,7 +18,8 @@ use security::{Authorizer, Operation, Resource, Verdict};
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
-    list_offsets, metadata, offset_for_leader_epoch, produce, transactions, txn_offset_commit, write_txn_markers,
+    list_config_resources, list_offsets, metadata, offset_for_leader_epoch, produce, transactions, txn_offset_commit,
+    write_txn_markers,
 };
 use crate::refusals;
 use crate::workers::Workers;
@@ -49,6 +50,7 @@ impl BrokerDispatch {
             plain(ApiKey::InitProducerId, init_producer_id::VERSIONS),
             plain(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::VERSIONS),
             plain(ApiKey::DescribeConfigs, describe_configs::VERSIONS),
+            plain(ApiKey::ListConfigResources, list_config_resources::VERSIONS),
             plain(ApiKey::DescribeCluster, describe_cluster::VERSIONS),
             plain(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::VERSIONS),
             plain(ApiKey::DescribeLogDirs, describe_log_dirs::VERSIONS),
@@ -163,6 +165,7 @@ impl BrokerDispatch {
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),
             Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
+            Request::ListConfigResources(request) => list_config_resources::handle(broker, context, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
             Request::AlterReplicaLogDirs(request) => Box::pin(alter_replica_log_dirs::handle(workers, request)).await,
             Request::DescribeLogDirs(request) => {

@@ -18,6 +18,7 @@ pub(crate) mod find_coordinator;
 pub(crate) mod forwarded;
 pub(crate) mod groups;
 pub(crate) mod init_producer_id;
+pub(crate) mod list_config_resources;
 pub(crate) mod list_offsets;
 pub(crate) mod metadata;
 pub(crate) mod offset_for_leader_epoch;

@@ -15,11 +15,13 @@ pub const FORWARDED_APIS: &[(ApiKey, RangeInclusive<i16>)] = &[
     (ApiKey::CreatePartitions, 0..=3),
     (ApiKey::ElectLeaders, 0..=2),
     (ApiKey::IncrementalAlterConfigs, 0..=1),
+    (ApiKey::AlterConfigs, 0..=2),
     (ApiKey::AlterPartitionReassignments, 0..=1),
     (ApiKey::ListPartitionReassignments, 0..=0),
     (ApiKey::DescribeQuorum, 0..=2),
     (ApiKey::UpdateFeatures, 0..=2),
     (ApiKey::UnregisterBroker, 0..=0),
+    (ApiKey::UnregisterController, 0..=0),
     (ApiKey::AddRaftVoter, 0..=1),
     (ApiKey::RemoveRaftVoter, 0..=0),
 ];

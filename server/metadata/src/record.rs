@@ -48,6 +48,12 @@ impl MetadataVersion {
         self.0 >= 15
     }
 
+    /// Whether controllers can be unregistered (4.4-IV2).
+    #[must_use]
+    pub const fn has_controller_unregistration(self) -> bool {
+        self.0 >= 33
+    }
+
     /// Whether partitions record the directory of each replica (3.7-IV2).
     #[must_use]
     pub const fn has_directories(self) -> bool {

@@ -10,9 +10,10 @@ use model::{ErrorCode, Uuid};
 use crate::messages::{
     add_offsets_to_txn_response::*, add_partitions_to_txn_request::AddPartitionsToTxnTopic,
     add_partitions_to_txn_response::*, add_raft_voter_response::*, allocate_producer_ids_response::*,
-    alter_client_quotas_response as altered_quotas, alter_partition_reassignments_response::*,
-    alter_partition_response::AlterPartitionResponse, alter_replica_log_dirs_response::*,
-    alter_user_scram_credentials_response::*, assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
+    alter_client_quotas_response as altered_quotas, alter_configs_response as replaced_configs,
+    alter_partition_reassignments_response::*, alter_partition_response::AlterPartitionResponse,
+    alter_replica_log_dirs_response::*, alter_user_scram_credentials_response::*,
+    assign_replicas_to_dirs_response::AssignReplicasToDirsResponse,
     begin_quorum_epoch_response::BeginQuorumEpochResponse, broker_heartbeat_response::*,
     broker_registration_response::*, controller_registration_response::*, create_acls_response::*,
     create_partitions_response::*, create_topics_response::*, delete_acls_response::*, delete_groups_response::*,
@@ -24,12 +25,12 @@ use crate::messages::{
     end_quorum_epoch_response::EndQuorumEpochResponse, end_txn_response::*, envelope_response::*, fetch_response,
     fetch_snapshot_response::FetchSnapshotResponse, find_coordinator_response::*, heartbeat_response::*,
     incremental_alter_configs_response::*, init_producer_id_response::*, join_group_response::*,
-    leave_group_response::*, list_groups_response::*, list_offsets_response::*,
+    leave_group_response::*, list_config_resources_response::*, list_groups_response::*, list_offsets_response::*,
     list_partition_reassignments_response::*, list_transactions_response::ListTransactionsResponse,
     offset_commit_response::*, offset_delete_response::*, offset_fetch_response::*,
     offset_for_leader_epoch_response::*, produce_response::*, remove_raft_voter_response::*,
     sasl_authenticate_response::*, sasl_handshake_response::*, sync_group_response::*, txn_offset_commit_response::*,
-    unregister_broker_response::*, update_features_response::UpdateFeaturesResponse,
+    unregister_broker_response::*, unregister_controller_response::*, update_features_response::UpdateFeaturesResponse,
     update_raft_voter_response::UpdateRaftVoterResponse, vote_response::VoteResponse, write_txn_markers_response::*,
 };
 use crate::{Request, Response, Text};
@@ -84,6 +85,7 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
             new!(JoinGroupResponse { error_code, protocol_name, member_id: it.member_id.clone() }).into()
         }
         Request::LeaveGroup(_) => new!(LeaveGroupResponse { error_code }).into(),
+        Request::ListConfigResources(_) => new!(ListConfigResourcesResponse { error_code }).into(),
         Request::ListGroups(_) => new!(ListGroupsResponse { error_code }).into(),
         Request::ListTransactions(_) => new!(ListTransactionsResponse { error_code }).into(),
         Request::OffsetDelete(_) if error_code != ErrorCode::TopicAuthorizationFailed.code() => new!(OffsetDeleteResponse { error_code }).into(),
@@ -92,6 +94,7 @@ fn with_one_code(request: &Request, version: i16, error_code: i16, message: &Opt
         Request::SaslHandshake(_) => new!(SaslHandshakeResponse { error_code }).into(),
         Request::SyncGroup(_) => new!(SyncGroupResponse { error_code }).into(),
         Request::UnregisterBroker(_) => new!(UnregisterBrokerResponse { error_code, error_message }).into(),
+        Request::UnregisterController(_) => new!(UnregisterControllerResponse { error_code, error_message }).into(),
         Request::UpdateFeatures(_) => new!(UpdateFeaturesResponse { error_code, error_message }).into(),
         Request::UpdateRaftVoter(_) => new!(UpdateRaftVoterResponse { error_code }).into(),
         Request::Vote(_) => new!(VoteResponse { error_code }).into(),
@@ -232,6 +235,11 @@ fn by_name(request: &Request, version: i16, error_code: i16, message: &Option<Te
         Request::DescribeConfigs(it) => new!(DescribeConfigsResponse { results: each(&it.resources, |it| new!(DescribeConfigsResult {
             resource_type: it.resource_type, resource_name: it.resource_name.clone(), error_code, error_message
         }))}).into(),
+        Request::AlterConfigs(it) => new!(replaced_configs::AlterConfigsResponse { responses: each(&it.resources, |it| {
+            new!(replaced_configs::AlterConfigsResourceResponse {
+                resource_type: it.resource_type, resource_name: it.resource_name.clone(), error_code, error_message
+            })
+        })}).into(),
         Request::IncrementalAlterConfigs(it) => new!(IncrementalAlterConfigsResponse { responses: each(&it.resources, |it| {
             new!(AlterConfigsResourceResponse {
                 resource_type: it.resource_type, resource_name: it.resource_name.clone(), error_code, error_message

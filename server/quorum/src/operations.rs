@@ -29,11 +29,13 @@ pub(crate) const OPERATIONS: &[Operation] = &[
     from_clients(ApiKey::AlterClientQuotas, 0..=1),
     from_clients(ApiKey::CreatePartitions, 0..=3),
     from_clients(ApiKey::IncrementalAlterConfigs, 0..=1),
+    from_clients(ApiKey::AlterConfigs, 0..=2),
     from_clients(ApiKey::AlterPartitionReassignments, 0..=1),
     from_clients(ApiKey::ListPartitionReassignments, 0..=0),
     from_clients(ApiKey::ElectLeaders, 0..=2),
     from_clients(ApiKey::UpdateFeatures, 0..=2),
     from_clients(ApiKey::UnregisterBroker, 0..=0),
+    from_clients(ApiKey::UnregisterController, 0..=0),
 ];
 
 const fn from_nodes(api_key: ApiKey, versions: RangeInclusive<i16>) -> Operation {
@@ -73,6 +75,7 @@ pub(crate) fn decide(
         Request::AlterClientQuotas(it) => controller.alter_client_quotas(it).map(general),
         Request::CreatePartitions(it) => controller.create_partitions(it, context).map(general),
         Request::IncrementalAlterConfigs(it) => controller.incremental_alter_configs(it).map(general),
+        Request::AlterConfigs(it) => controller.alter_configs(it).map(general),
         Request::AlterPartitionReassignments(it) => Ok(general(controller.alter_partition_reassignments(it))),
         Request::ListPartitionReassignments(it) => Ok(general(controller.list_partition_reassignments(it))),
         Request::ElectLeaders(it) => controller.elect_leaders(it).map(general),
@@ -81,6 +84,7 @@ pub(crate) fn decide(
             controller.update_features(it, &voters).map(general)
         }
         Request::UnregisterBroker(it) => controller.unregister_broker(it).map(general),
+        Request::UnregisterController(it) => controller.unregister_controller(it).map(general),
         _ => Err(Refusal::bare(ErrorCode::UnsupportedVersion)),
     }
 }
@@ -119,6 +123,7 @@ pub fn is_not_controller(response: &Response) -> bool {
         Response::ElectLeaders(it) => it.error_code == moved,
         Response::UpdateFeatures(it) => it.error_code == moved,
         Response::UnregisterBroker(it) => it.error_code == moved,
+        Response::UnregisterController(it) => it.error_code == moved,
         Response::CreateTopics(it) => it.topics.iter().any(|it| it.error_code == moved),
         Response::DeleteTopics(it) => it.responses.iter().any(|it| it.error_code == moved),
         Response::CreateAcls(it) => it.results.iter().any(|it| it.error_code == moved),
@@ -127,6 +132,7 @@ pub fn is_not_controller(response: &Response) -> bool {
         Response::AlterClientQuotas(it) => it.entries.iter().any(|it| it.error_code == moved),
         Response::CreatePartitions(it) => it.results.iter().any(|it| it.error_code == moved),
         Response::IncrementalAlterConfigs(it) => it.responses.iter().any(|it| it.error_code == moved),
+        Response::AlterConfigs(it) => it.responses.iter().any(|it| it.error_code == moved),
         _ => false,
     }
 }

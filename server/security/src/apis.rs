@@ -83,6 +83,7 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         }
         Request::DescribeConfigs(it) => it.resources.iter().for_each(|it| needs.right(DescribeConfigs, config_resource(it.resource_type, &it.resource_name))),
         Request::IncrementalAlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
+        Request::AlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
 
         Request::FindCoordinator(it) => {
             for key in it.coordinator_keys.iter().chain((version < 4).then_some(&it.key)) {
@@ -112,12 +113,13 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
 
         Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) => needs.right(Describe, Cluster),
         Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_) => needs.right(Alter, Cluster),
-        Request::DescribeClientQuotas(_) => needs.right(DescribeConfigs, Cluster),
+        Request::DescribeClientQuotas(_) | Request::ListConfigResources(_) => needs.right(DescribeConfigs, Cluster),
         Request::AlterClientQuotas(_) => needs.right(AlterConfigs, Cluster),
 
         Request::DescribeLogDirs(_) | Request::DescribeQuorum(_) | Request::ListPartitionReassignments(_) => needs.right(Describe, Cluster),
         Request::AlterReplicaLogDirs(_) | Request::AlterPartitionReassignments(_) | Request::ElectLeaders(_)
-        | Request::UpdateFeatures(_) | Request::UnregisterBroker(_) | Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => needs.right(Alter, Cluster),
+        | Request::UpdateFeatures(_) | Request::UnregisterBroker(_) | Request::UnregisterController(_)
+        | Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => needs.right(Alter, Cluster),
         // The request inside an envelope is then judged for the client that made it.
         Request::Envelope(_) | Request::BrokerRegistration(_) | Request::BrokerHeartbeat(_) | Request::ControllerRegistration(_)
         | Request::AllocateProducerIds(_) | Request::AlterPartition(_) | Request::AssignReplicasToDirs(_) | Request::Vote(_)

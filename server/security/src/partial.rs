@@ -43,6 +43,7 @@ macro_rules! divisible {
             CreatePartitions topics results,
             DeleteTopics topics responses,
             DescribeConfigs resources results,
+            AlterConfigs resources responses,
             IncrementalAlterConfigs resources responses,
             FindCoordinator coordinator_keys coordinators,
             DescribeGroups groups groups,

@@ -281,7 +281,7 @@ add("groups", "kafkajs_transactional_producer_is_fenced_by_its_successor", async
   assert.deepEqual(values(await take(bootstrap, name("g"), to, 1)), ["successor"]);
 });
 
-add("configs", "kafkajs_describes_configs", async (bootstrap) => {
+add("configs", "kafkajs_describes_and_alters_configs", async (bootstrap) => {
   const to = await topic(bootstrap);
   await withAdmin(bootstrap, async (admin) => {
     const described = async () => {
@@ -292,6 +292,9 @@ add("configs", "kafkajs_describes_configs", async (bootstrap) => {
       return answer.resources[0].configEntries[0].configValue;
     };
     assert.equal(await described(), "604800000");
+    const configEntries = [{ name: "retention.ms", value: "900000" }];
+    await admin.alterConfigs({ resources: [{ type: ConfigResourceTypes.TOPIC, name: to, configEntries }] });
+    await eventually("the new value", async () => (await described()) === "900000");
   });
 });
 

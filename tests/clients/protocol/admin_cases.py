@@ -1,10 +1,11 @@
 """ApiVersions, Metadata and administrative requests."""
 
 from batches import batch
-from broker import OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, Error, error_codes
-from suite import Suite, equal, name
+from broker import BROKER_RESOURCE, OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, TOPIC_RESOURCE, Error, error_codes
+from suite import Suite, equal, eventually, name
 
 CASES = Suite()
+METRICS_RESOURCE, GROUP_RESOURCE = 16, 32
 TOPIC_OPERATIONS, GROUP_OPERATIONS = 3576, 3400
 # EndTxn, ConsumerGroupHeartbeat, ShareGroupHeartbeat and StreamsGroupHeartbeat.
 FEATURE_API_KEYS = {"transaction.version": 26, "group.version": 68, "share.version": 76, "streams.version": 88}
@@ -139,3 +140,52 @@ def describe_topic_partitions_checks_and_follows_its_cursor(broker):
     equal(([(Error.NONE, 0), (Error.NONE, 2)], None), page(first, 5), "beyond the last partition")
     equal(([(Error.NONE, 1)], {"TopicName": second, "PartitionIndex": 0}), page(first, 1, limit=1), "a full page")
     equal(([(Error.NONE, 1)], {"TopicName": second, "PartitionIndex": 1}), page(second, 0, limit=1), "a split topic")
+
+
+def replacement(resource, *pairs, kind=TOPIC_RESOURCE):
+    return {"ResourceType": kind, "ResourceName": resource, "Configs": [{"Name": key, "Value": value} for key, value in pairs]}
+
+
+@CASES.case("configs")
+def alter_configs_replaces_all_values_of_a_resource_or_none(broker):
+    topic, valid = broker.new_topic({"segment.ms": "700000"}), ("retention.bytes", "5")
+    for version in range(3):
+        values = {"retention.ms": f"90000{version}"}
+        response = broker.call("alter_configs", version, Resources=[replacement(topic, *values.items())])
+        equal([Error.NONE], error_codes(response["Responses"]), f"version {version}")
+        eventually("only the new value is left", lambda values=values: broker.overrides(topic) == values)
+    for resources, expected in [
+        ([replacement(topic, valid)], Error.NONE),
+        ([replacement(topic, valid, ("retention.ms", "soon"))], Error.INVALID_CONFIG),
+        ([replacement(topic, valid, ("colour", "red"))], Error.INVALID_CONFIG),
+        ([replacement(topic, valid, ("retention.ms", None))], Error.INVALID_REQUEST),
+        ([replacement(topic, valid, valid)], Error.INVALID_REQUEST),
+        ([replacement(topic, valid), replacement(topic)], Error.INVALID_REQUEST),
+        ([replacement(topic, valid, kind=99)], Error.INVALID_REQUEST),
+        ([replacement(name("missing"), valid)], Error.UNKNOWN_TOPIC_OR_PARTITION),
+    ]:
+        response = broker.call("alter_configs", 2, Resources=resources, ValidateOnly=expected == Error.NONE)
+        equal(([expected] * len(resources), values), (error_codes(response["Responses"]), broker.overrides(topic)), resources)
+
+
+@CASES.case("configs")
+def list_config_resources_names_topics_brokers_and_what_has_values(broker):
+    topic, group, metrics = broker.new_topic(), name("group"), name("metrics")
+    configured = [
+        replacement(group, ("consumer.session.timeout.ms", "50000"), kind=GROUP_RESOURCE),
+        replacement(metrics, ("interval.ms", "50000"), kind=METRICS_RESOURCE),
+    ]
+    broker.call("alter_configs", 2, Resources=configured)
+    names = {TOPIC_RESOURCE: topic, BROKER_RESOURCE: str(broker.identity[1]), GROUP_RESOURCE: group, METRICS_RESOURCE: metrics}
+
+    def listed(version, *kinds):
+        found = broker.call("list_config_resources", version, ResourceTypes=kinds)["ConfigResources"]
+        return {it["ResourceName"] for it in found} & set(names.values())
+
+    eventually("all kinds are listed", lambda: listed(1) == set(names.values()))
+    for kind, resource in names.items():
+        equal({resource}, listed(1, kind), f"type {kind}")
+    equal({metrics}, listed(0), "version 0")
+    equal(Error.UNSUPPORTED_VERSION, broker.call("list_config_resources", 1, ResourceTypes=[99])["ErrorCode"], "an unknown type")
+    broker.call("alter_configs", 2, Resources=[it | {"Configs": []} for it in configured])
+    eventually("resources without values are gone", lambda: not listed(1, GROUP_RESOURCE, METRICS_RESOURCE))

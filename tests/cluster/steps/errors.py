@@ -25,6 +25,7 @@ class Error(enum.IntEnum):
     INVALID_REPLICATION_FACTOR = 38
     INVALID_REPLICA_ASSIGNMENT = 39
     NOT_CONTROLLER = 41
+    INVALID_REQUEST = 42
     INVALID_PRODUCER_EPOCH = 47
     INVALID_TXN_STATE = 48
     INVALID_PRODUCER_ID_MAPPING = 49
@@ -39,6 +40,7 @@ class Error(enum.IntEnum):
     INVALID_VOTER_KEY = 125
     DUPLICATE_VOTER = 126
     VOTER_NOT_FOUND = 127
+    CONTROLLER_ID_NOT_REGISTERED = 136
 
 
 # The errors that a client sees while a leader, coordinator or controller changes.

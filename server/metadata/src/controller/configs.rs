@@ -1,12 +1,14 @@
-//! IncrementalAlterConfigs: dynamic configuration of topics, brokers, groups and client metrics (KIP-339).
+//! IncrementalAlterConfigs and AlterConfigs: dynamic configuration of topics, brokers, groups and client metrics (KIP-339, KIP-133).
 //!
 //! Each resource changes atomically. Lists support append and subtract. While eligible leader replicas are enabled,
 //! `min.insync.replicas` must stay set for the cluster and cannot be set per broker (KIP-966).
 
-use config::{Change, Operation, Target, alter};
+use config::{AlterError, BrokerConfigs, Change, Changed, Configs, Operation, Target, alter, replace};
 use model::ErrorCode;
 use protocol::Text;
 use protocol::internal_records::metadata::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
+use protocol::messages::alter_configs_request::AlterConfigsRequest;
+use protocol::messages::alter_configs_response::{self, AlterConfigsResponse};
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, IncrementalAlterConfigsRequest};
 use protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
@@ -20,6 +22,10 @@ pub(super) const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 /// Kafka limits values to a 16-bit length, although the log format allows 32 bits.
 const VALUE_BYTES_MAX: usize = 32_767;
 
+type Decided = Result<Vec<MetadataRecord>, Refusal>;
+/// Takes the current values of a resource, and returns those that change.
+type Edit<'a> = dyn Fn(Target, &Configs, &BrokerConfigs) -> Result<Vec<Changed>, AlterError> + 'a;
+
 impl Controller {
     /// # Errors
     /// If the request exceeds a size limit. Errors for individual items are in the response.
@@ -27,16 +33,63 @@ impl Controller {
         &self,
         request: &IncrementalAlterConfigsRequest,
     ) -> Result<Outcome<IncrementalAlterConfigsResponse>, Refusal> {
+        let resources = Vec::from_iter(request.resources.iter().map(|it| (it.resource_type, &it.resource_name)));
+        self.alter_each(&resources, request.validate_only, &|index, resource| {
+            self.alter_keys(resource, &request.resources[index])
+        })
+    }
+
+    /// Replaces all values of each resource, so a key that the request omits goes back to its default.
+    ///
+    /// # Errors
+    /// As for [`Controller::incremental_alter_configs`].
+    pub fn alter_configs(&self, request: &AlterConfigsRequest) -> Result<Outcome<AlterConfigsResponse>, Refusal> {
+        let resources = Vec::from_iter(request.resources.iter().map(|it| (it.resource_type, &it.resource_name)));
+        let Outcome { records, response } =
+            self.alter_each(&resources, request.validate_only, &|index, resource| {
+                let values = Vec::from_iter(
+                    request.resources[index]
+                        .configs
+                        .iter()
+                        .map(|it| (&*it.name, it.value.as_deref())),
+                );
+                self.alter_resource(resource, &|target, current, layers| {
+                    replace(target, current, &values, layers)
+                })
+            })?;
+        let responses = response
+            .responses
+            .into_iter()
+            .map(|it| alter_configs_response::AlterConfigsResourceResponse {
+                error_code: it.error_code,
+                error_message: it.error_message,
+                resource_type: it.resource_type,
+                resource_name: it.resource_name,
+                ..Default::default()
+            });
+        let response = AlterConfigsResponse {
+            responses: responses.collect(),
+            ..Default::default()
+        };
+        Ok(Outcome { records, response })
+    }
+
+    fn alter_each(
+        &self,
+        resources: &[(i8, &Text)],
+        validate_only: bool,
+        decide: &dyn Fn(usize, ConfigResource) -> Decided,
+    ) -> Result<Outcome<IncrementalAlterConfigsResponse>, Refusal> {
         let mut outcome = Outcome::of(IncrementalAlterConfigsResponse::default());
-        let repeated = duplicates(request.resources.iter().map(|it| (it.resource_type, &it.resource_name)));
-        for resource in &request.resources {
-            let decided = if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
+        let repeated = duplicates(resources.iter().copied());
+        for (index, &(resource_type, name)) in resources.iter().enumerate() {
+            let decided = if repeated.contains(&(resource_type, name)) {
                 Err(Refusal::new(
                     ErrorCode::InvalidRequest,
                     "Each resource must appear at most once.",
                 ))
             } else {
-                self.alter_resource(resource)
+                self.resource(resource_type, name).and_then(|it| decide(index, it))
             };
             let refusal = match decided {
                 Ok(records) => {
@@ -48,20 +101,19 @@ impl Controller {
             outcome.response.responses.push(AlterConfigsResourceResponse {
                 error_code: refusal.code.code(),
                 error_message: refusal.message.map(Into::into),
-                resource_type: resource.resource_type,
-                resource_name: resource.resource_name.clone(),
+                resource_type,
+                resource_name: name.clone(),
                 ..AlterConfigsResourceResponse::default()
             });
         }
         check_batch(&outcome.records)?;
-        if request.validate_only {
+        if validate_only {
             outcome.records.clear();
         }
         Ok(outcome)
     }
 
-    fn alter_resource(&self, request: &AlterConfigsResource) -> Result<Vec<MetadataRecord>, Refusal> {
-        let resource = self.resource(request)?;
+    fn alter_keys(&self, resource: ConfigResource, request: &AlterConfigsResource) -> Decided {
         let mut changes = Vec::with_capacity(request.configs.len());
         for config in &request.configs {
             let Some(operation) = Operation::from_code(config.config_operation) else {
@@ -74,6 +126,12 @@ impl Controller {
                 value: config.value.as_deref(),
             });
         }
+        self.alter_resource(resource, &|target, current, layers| {
+            alter(target, current, &changes, layers)
+        })
+    }
+
+    fn alter_resource(&self, resource: ConfigResource, edit: &Edit<'_>) -> Decided {
         let (target, layers) = match (resource.kind, resource.name.is_empty()) {
             (ConfigResourceType::Topic, _) => (Target::Topic, self.own_layers()),
             (ConfigResourceType::Broker, true) => (Target::BrokerDefaults, self.own_layers()),
@@ -86,7 +144,7 @@ impl Controller {
         };
         let altered = target
             .check_name(&resource.name)
-            .and_then(|()| alter(target, &self.configs_of(&resource), &changes, &layers));
+            .and_then(|()| edit(target, &self.configs_of(&resource), &layers));
         let altered = altered.map_err(|error| Refusal::new(error.code(), error.to_string()))?;
         let mut records = Vec::with_capacity(altered.len());
         for (name, value) in altered {
@@ -140,12 +198,11 @@ impl Controller {
         records
     }
 
-    fn resource(&self, request: &AlterConfigsResource) -> Result<ConfigResource, Refusal> {
+    fn resource(&self, resource_type: i8, name: &Text) -> Result<ConfigResource, Refusal> {
         let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRequest, message));
-        let Some(kind) = ConfigResourceType::from_wire(request.resource_type) else {
-            return invalid(format!("Unknown resource type {}.", request.resource_type));
+        let Some(kind) = ConfigResourceType::from_wire(resource_type) else {
+            return invalid(format!("Unknown resource type {resource_type}."));
         };
-        let name = &request.resource_name;
         match kind {
             ConfigResourceType::Topic if name.is_empty() => {
                 return invalid("Default topic resources are not allowed.".to_owned());

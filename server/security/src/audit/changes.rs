@@ -26,6 +26,10 @@ pub(crate) fn changes(request: &Request, names: TopicNames<'_>, each: &mut dyn F
             let keys = Vec::from_iter(resource.configs.iter().map(|it| &*it.name));
             each(config_resource(resource.resource_type, &resource.resource_name), json!({"name": &*resource.resource_name, "keys": keys}));
         },
+        Request::AlterConfigs(it) if !it.validate_only => for resource in &it.resources {
+            let keys = Vec::from_iter(resource.configs.iter().map(|it| &*it.name));
+            each(config_resource(resource.resource_type, &resource.resource_name), json!({"name": &*resource.resource_name, "keys": keys, "others": "deleted"}));
+        },
         Request::DeleteGroups(it) => it.groups_names.iter().for_each(|id| each(Group(id), Value::Null)),
         Request::OffsetDelete(it) => it.topics.iter().for_each(|topic| each(Group(&it.group_id), json!({"topic": &*topic.name}))),
 
@@ -53,6 +57,7 @@ pub(crate) fn changes(request: &Request, names: TopicNames<'_>, each: &mut dyn F
 
         Request::AlterPartitionReassignments(it) => it.topics.iter().for_each(|it| each(Topic(&it.name), Value::Null)),
         Request::UnregisterBroker(it) => each(Cluster, json!({"node": it.broker_id})),
+        Request::UnregisterController(it) => each(Cluster, json!({"node": it.controller_id})),
         Request::AddRaftVoter(it) => each(Cluster, json!({"node": it.voter_id})),
         Request::RemoveRaftVoter(it) => each(Cluster, json!({"node": it.voter_id})),
         Request::UpdateFeatures(it) if !it.validate_only => each(Cluster, Value::Null),

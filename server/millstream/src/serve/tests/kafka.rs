@@ -61,6 +61,7 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
         })),
         ApiKey::DescribeConfigs => Request::DescribeConfigs(new!(describe_configs_request::DescribeConfigsRequest { resources: one() })),
         ApiKey::IncrementalAlterConfigs => Request::IncrementalAlterConfigs(new!(incremental_alter_configs_request::IncrementalAlterConfigsRequest { resources: one() })),
+        ApiKey::AlterConfigs => Request::AlterConfigs(new!(alter_configs_request::AlterConfigsRequest { resources: one() })),
         ApiKey::FindCoordinator => Request::FindCoordinator(new!(find_coordinator_request::FindCoordinatorRequest { coordinator_keys: since(4, version) })),
         ApiKey::OffsetCommit => Request::OffsetCommit(new!(offset_commit_request::OffsetCommitRequest {
             topics: vec![new!(offset_commit_request::OffsetCommitRequestTopic { name: name(), topic_id, partitions: one() })]
@@ -113,7 +114,9 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
         ApiKey::ListPartitionReassignments => Request::ListPartitionReassignments(Default::default()),
         ApiKey::AlterPartitionReassignments => Request::AlterPartitionReassignments(Default::default()),
         ApiKey::UpdateFeatures => Request::UpdateFeatures(Default::default()),
+        ApiKey::ListConfigResources => Request::ListConfigResources(Default::default()),
         ApiKey::UnregisterBroker => Request::UnregisterBroker(Default::default()),
+        ApiKey::UnregisterController => Request::UnregisterController(Default::default()),
         ApiKey::AddRaftVoter => Request::AddRaftVoter(Default::default()),
         ApiKey::RemoveRaftVoter => Request::RemoveRaftVoter(Default::default()),
         ApiKey::Envelope => Request::Envelope(Default::default()),
