@@ -234,10 +234,20 @@ impl Remote {
             percent_encoded(subject),
             !is_live
         );
-        let is_own = |it: &Value| it["subject"].as_str().map(topic_of) == Some(topic_of(subject));
-        let Some(document) = self.get(&path).await?.filter(is_own) else {
+        let Some(document) = self.get(&path).await? else {
             return Ok(None);
         };
+        let answered = document["subject"].as_str().unwrap_or_default();
+        if topic_of(answered) != topic_of(subject) {
+            return Ok(None);
+        }
+        // The name also differs if the registry's URL has a context.
+        if answered != subject {
+            match self.config(subject).await {
+                Err(error) if error.code == Code::InvalidSubject => return Ok(None),
+                config => drop(config?),
+            }
+        }
         let (subject, number) = (subject.to_owned(), number(&document["version"])?);
         Ok(Some(Answer {
             subject,

@@ -83,6 +83,8 @@ impl Plugins {
             check_not_shadow(current)?;
             check_changelog_exists(&writer, name, &current.deployment).await?;
             omitted.keep(&mut wanted, &current.deployment);
+            // What is kept needs its rights too.
+            owner::adopt(&self.client, context, name, &mut wanted).await?;
         }
         let (stored, mut deployment) = match &current {
             Some(current) => (Stored::Existing, after(wanted, &current.deployment)),
