@@ -73,12 +73,6 @@ impl Aggregation {
     }
 
     pub fn add_uses(&self, uses: &mut Uses) {
-        let comparing = self
-            .calls
-            .iter()
-            .filter(|it| matches!(it.function, Function::Min | Function::Max));
-        uses.compared
-            .extend(comparing.filter_map(|it| it.argument.as_ref()?.value_path()));
         let arguments = self.calls.iter().filter_map(|call| call.argument.as_ref());
         arguments.chain([&self.root]).for_each(|it| it.add_uses(uses));
     }

@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::json::Json;
 use crate::number::Kind;
 use crate::time;
+use crate::time_text::usual_form;
 use crate::value::{Entry, Value, deeper};
 
 /// The largest key or value that expressions make.
@@ -50,6 +51,7 @@ impl Writer<'_> {
             (Value::Number(_, Some(raw)), Style::Original) => self.raw(raw),
             (Value::Json(json), Style::Original) => self.raw(json.raw()),
             (Value::List(_) | Value::Map(_) | Value::Json(_), _) => self.collection(value, deeper(depth)?),
+            (Value::Text(text), Style::Identity) => self.string(usual_form(text).as_deref().unwrap_or(text)),
             (Value::Bytes(bytes), _) => self.string(&STANDARD.encode(bytes)),
             (Value::Type(name), _) => Err(Error::new(format!("the type `{name}` cannot be written; use string()"))),
             (Value::Bool(_) | Value::Number(..), _) => self.raw(plain_text(value).unwrap_or_default().as_bytes()),

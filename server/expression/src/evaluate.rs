@@ -301,7 +301,7 @@ fn may_lack_field(container: &Value<'_>) -> bool {
 
 #[inline]
 fn apply<'a>(operator: Operator, left: &Value<'a>, right: &Value<'a>, budget: &Budget) -> Result<Value<'a>, Error> {
-    let order = || left.compare(right).ok_or_else(|| mixed("compare", left, right));
+    let order = || left.order(right).ok_or_else(|| mixed("compare", left, right));
     Ok(Value::Bool(match operator {
         Operator::Calculate(arithmetic) => return calculate(arithmetic, left, right, budget),
         Operator::Equal => left.equals(right, budget, 0)?,

@@ -17,6 +17,7 @@ mod node;
 mod number;
 mod record;
 mod time;
+mod time_text;
 mod value;
 
 pub use aggregation::{Accumulator, Aggregation, Aggregator};

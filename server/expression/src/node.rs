@@ -15,8 +15,7 @@ pub type ValuePath = Vec<(String, bool)>;
 #[derive(Debug, Default)]
 pub struct Uses {
     pub paths: Vec<ValuePath>,
-    /// Those of the paths whose values are compared with others as they are.
-    pub compared: Vec<ValuePath>,
+    /// Whether they take the key for text or JSON.
     pub has_key: bool,
 }
 
@@ -114,20 +113,36 @@ impl Node {
     }
 
     pub(crate) fn add_uses(&self, uses: &mut Uses) {
-        uses.has_key |= matches!(self.operation, Operation::Variable(Variable::Key | Variable::KeyJson));
-        let is_null = |it: &Node| matches!(it.operation, Operation::Constant(Value::Null));
-        if matches!(self.operation, Operation::Binary(it) if !matches!(it, Operator::Calculate(_) | Operator::In))
-            && !self.operands.iter().any(is_null)
-        {
-            uses.compared.extend(self.operands.iter().filter_map(Node::value_path));
+        if self.takes_key_as_bytes() {
+            return;
         }
+        uses.has_key |= matches!(self.operation, Operation::Variable(Variable::Key | Variable::KeyJson));
         match self.value_path() {
             Some(path) => uses.paths.push(path),
             None => self.operands.iter().for_each(|it| it.add_uses(uses)),
         }
     }
 
-    pub(crate) fn value_path(&self) -> Option<ValuePath> {
+    /// As in `key != null` and `sha256(key)`.
+    fn takes_key_as_bytes(&self) -> bool {
+        let is_key_or_null = |it: &Node| {
+            matches!(
+                it.operation,
+                Operation::Variable(Variable::Key) | Operation::Constant(Value::Null)
+            )
+        };
+        let takes_any = matches!(
+            self.operation,
+            Operation::Binary(Operator::Equal | Operator::NotEqual)
+                | Operation::Call {
+                    name: "bytes" | "sha256" | "base64.encode",
+                    ..
+                }
+        );
+        takes_any && self.operands.iter().all(is_key_or_null)
+    }
+
+    fn value_path(&self) -> Option<ValuePath> {
         match &self.operation {
             Operation::Variable(Variable::Value) => Some(Vec::new()),
             Operation::Field(name, access) => {

@@ -11,6 +11,7 @@ use crate::budget::{Budget, VALUE_COST};
 use crate::error::{Cause, Error, quoted};
 use crate::json::Json;
 use crate::number::{Kind, Number};
+use crate::time_text;
 
 /// How deep an operation goes into lists and maps. JSON that is only passed on can be deeper.
 const NESTING_MAX: usize = 64;
@@ -249,9 +250,15 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Values of different types differ, but all numbers count as one type.
+    /// The order of the operators, in which a text can be a time. The keys of a map are only texts.
+    #[inline]
+    pub(crate) fn order(&self, other: &Value<'_>) -> Option<Ordering> {
+        time_text::compare(self, other).or_else(|| self.compare(other))
+    }
+
+    /// Values of different types differ, unless they have an [order](Value::order).
     pub(crate) fn equals(&self, other: &Value<'_>, budget: &Budget, depth: usize) -> Result<bool, Error> {
-        if let Some(order) = self.compare(other) {
+        if let Some(order) = self.order(other) {
             return Ok(order.is_eq());
         }
         if self.type_name() != other.type_name() {

@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::number::Number;
 use crate::record::{Payload, Record};
 use crate::time;
+use crate::time_text::sort_key;
 use crate::value::Value;
 
 const NUMBER: u8 = b'n';
@@ -47,12 +48,13 @@ pub(super) fn write_positioned(
     write(value, budget, out)
 }
 
-/// Takes the other value if it compares to the own one as `wanted`. The bytes decide between spellings of one number.
+/// Takes the other value if it compares to the own one as `wanted`. The bytes decide between spellings of one number or time.
 pub(super) fn merge_ordered(own: &mut Vec<u8>, other: &[u8], wanted: Ordering) -> Option<()> {
     let order = match (other.split_first()?, own.split_first()?) {
         ((&NUMBER, new), (&NUMBER, old)) => Number::parse(new)?
             .compare(Number::parse(old)?)
             .then_with(|| new.cmp(old)),
+        ((&TEXT, new), (&TEXT, old)) => sort_key(new).cmp(&sort_key(old)),
         ((new_type, new), (old_type, old)) if new_type == old_type => new.cmp(old),
         _ => {
             replace(own, &[MIXED]);

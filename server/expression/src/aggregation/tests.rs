@@ -70,9 +70,38 @@ fn field_of(source: &str, values: &str) -> Result<String, String> {
 }
 
 #[test]
+fn min_and_max_compare_times_in_text_as_times_in_any_order() {
+    for mut ascending in [
+        [
+            "2026-01-31T10:30:00+01:00",
+            "2026-01-31T10:00:00Z",
+            "2026-01-31T10:00:00.500Z",
+        ],
+        ["2026-01-31T11:00:00+05:00", "2026-01-31T09:00:00Z", "2026-01-31T10"],
+        ["900ms", "9.500s", "1m30s"],
+    ]
+    .map(|texts| texts.map(|it| format!("{it:?}")))
+    {
+        let expected = format!("[{},{}]", ascending[0], ascending[2]);
+        for _ in 0..ascending.len() {
+            ascending.rotate_left(1);
+            assert_eq!(
+                field_of("[min(value), max(value)]", &ascending.join(" ")).unwrap(),
+                expected
+            );
+        }
+    }
+}
+
+#[test]
 fn functions_give_the_results_of_sql() {
     for (source, values, expected) in [
         ("count()", "1 null 2", "3"),
+        (
+            "count_distinct(value)",
+            r#""2026-03-01T10:00:00.000Z" "2026-03-01T11:00:00+01:00" "2026-03-01T11:00:00Z""#,
+            "2",
+        ),
         ("count(value)", "true false null true", "2"),
         ("sum(value)", "0.1 0.2 null", "0.3"),
         ("sum(value)", "1 -1", "0"),

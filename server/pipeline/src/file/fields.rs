@@ -17,7 +17,6 @@ pub use expression::nearest;
 #[derive(Debug, PartialEq, Eq)]
 pub struct FieldUse {
     pub path: ValuePath,
-    pub is_compared: bool,
     at: Position,
 }
 
@@ -33,14 +32,27 @@ impl FieldUse {
 pub struct KeyUse {
     pub topic: TopicName,
     /// It compares them with computed keys, and would never find one.
-    pub is_matched: bool,
+    is_matched: bool,
     at: Position,
 }
 
 impl KeyUse {
+    /// For keys that have the schemas of this subject.
     #[must_use]
-    pub fn error(&self, message: String) -> FileError {
-        FileError::new(self.at, message)
+    pub fn error(&self, subject: &str) -> FileError {
+        let advice = match self.is_matched {
+            true => {
+                "no computed key would match; first copy that topic with a `key` step that takes a field of the value"
+            }
+            false => "use a field of the value instead of `key`, or write bytes(key) if you mean the bytes",
+        };
+        let topic = &self.topic;
+        FileError::new(
+            self.at,
+            format!(
+                "the keys of topic {topic} have a schema (subject {subject}), and steps see only their bytes: {advice}"
+            ),
+        )
     }
 }
 
@@ -49,32 +61,48 @@ impl Pipeline {
     pub fn key_uses(&self) -> Vec<KeyUse> {
         let (mut uses, mut is_stored) = (Vec::new(), true);
         let is_key = |template: &Template| matches!(template, Template::Expression(source) if source.trim() == "key");
+        let mut add_at = |at, topic: &TopicName, is_matched| {
+            let topic = topic.clone();
+            uses.push(KeyUse { topic, is_matched, at });
+        };
+        let mut of_time = Uses::default();
+        self.time.iter().for_each(|it| add_source(it, &mut of_time));
+        if of_time.has_key {
+            add_at(self.from.at, self.from(), false);
+        }
         for step in &self.steps {
-            let (mut read, at) = (Uses::default(), step.at);
-            let mut add = |topic: &TopicName, is_matched| {
-                uses.push(KeyUse {
-                    topic: topic.clone(),
-                    is_matched,
-                    at,
-                })
-            };
+            let mut add = |topic: &TopicName, is_matched| add_at(step.at, topic, is_matched);
             match &step.body {
                 Body::Stateless(Action::Lookup { key, .. }) | Body::Dedupe { by: key, .. }
-                    if is_stored && is_key(key) => {}
-                Body::Stateless(Action::Key(key)) if is_key(key) => {}
+                    if is_stored && is_key(key) =>
+                {
+                    continue;
+                }
+                Body::Stateless(Action::Key(key)) if is_key(key) => continue,
                 Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
                 Body::Join(join) if join.key.is_none() && !is_stored => add(&join.topic, true),
                 Body::Join(join) if join.key.is_some() && is_stored => add(self.from(), true),
                 // A module can read any key, and choose another.
                 Body::Wasm(_) => break,
-                body => {
-                    add_step(body, &mut read);
-                    if is_stored && read.has_key {
-                        add(self.from(), false);
-                    }
-                    is_stored &= !matches!(body, Body::Stateless(Action::Key(_)));
+                _ => {}
+            }
+            if let Body::Join(join) = &step.body {
+                let mut of_right = Uses::default();
+                join.key
+                    .iter()
+                    .filter(|it| !is_key(it))
+                    .for_each(|it| add_template(it, &mut of_right));
+                join.time.iter().for_each(|it| add_source(it, &mut of_right));
+                if of_right.has_key {
+                    add(&join.topic, false);
                 }
             }
+            let mut read = Uses::default();
+            add_step(&step.body, &mut read);
+            if is_stored && read.has_key {
+                add(self.from(), false);
+            }
+            is_stored &= !matches!(step.body, Body::Stateless(Action::Key(_)));
         }
         uses
     }
@@ -84,23 +112,14 @@ impl Pipeline {
     pub fn input_fields(&self) -> Vec<FieldUse> {
         let (mut uses, mut added, mut read) = (Vec::new(), BTreeSet::new(), Uses::default());
         self.time.iter().for_each(|it| add_source(it, &mut read));
-        uses.extend(read.paths.drain(..).map(|path| FieldUse {
-            path,
-            is_compared: false,
-            at: self.from.at,
-        }));
+        uses.extend(read.paths.drain(..).map(|path| FieldUse { path, at: self.from.at }));
         for step in &self.steps {
             let new_fields = add_step(&step.body, &mut read);
             let of_input = read
                 .paths
                 .drain(..)
                 .filter(|it| it.first().is_some_and(|(name, _)| !added.contains(name)));
-            let compared = std::mem::take(&mut read.compared);
-            uses.extend(of_input.map(|path| FieldUse {
-                is_compared: compared.contains(&path),
-                path,
-                at: step.at,
-            }));
+            uses.extend(of_input.map(|path| FieldUse { path, at: step.at }));
             match new_fields {
                 Some(names) => added.extend(names),
                 None => break,
@@ -124,7 +143,6 @@ impl Pipeline {
             };
             uses.extend(fields.iter().map(|(name, _)| FieldUse {
                 path: vec![(name.clone(), true)],
-                is_compared: false,
                 at: step.at,
             }));
             if is_whole {

@@ -96,7 +96,7 @@ impl<'a> Planner<'a> {
         self.pin_schema(&mut candidate, is_replay).await?;
         if !is_replay {
             self.check_fields(&mut candidate).await?;
-            self.check_keys(&mut candidate).await?;
+            self.check_keys(&candidate).await?;
         }
         self.check_cluster(&candidate)?;
         let current = plugins.pipeline(&candidate.name);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use pipeline::file::FileError;
 use pipeline::file::fields::{FieldUse, nearest};
 use registry::Wanted;
 use schemas::store::{Candidate as SchemaText, Code, Deleted, Which, topic_of};
@@ -104,7 +103,7 @@ impl Planner<'_> {
             return Ok(());
         };
         let unknown = Vec::from_iter(uses.iter().filter_map(|it| Some((it, unknown_field(&outline, it)?))));
-        let mut errors = Vec::from_iter(uses.iter().filter_map(|it| compared_timestamp(&outline, it)));
+        let mut errors = Vec::new();
         for (used, (field, _, fields)) in &unknown {
             let hint = match nearest(
                 field.rsplit('.').next().unwrap_or_default(),
@@ -136,23 +135,11 @@ impl Planner<'_> {
     }
 
     /// Steps see a key with a schema as its bytes, although the UI and the command line show it decoded.
-    pub(super) async fn check_keys(&self, candidate: &mut Candidate) -> Result<(), Error> {
+    pub(super) async fn check_keys(&self, candidate: &Candidate) -> Result<(), Error> {
         for used in &candidate.key_uses {
             let subject = Part::Key.subject(used.topic.as_str());
-            if self.latest(&subject).await.is_none() {
-                continue;
-            }
-            let cause = format!(
-                "the keys of topic {} have a schema (subject {subject}), and steps see only their bytes",
-                used.topic
-            );
-            if used.is_matched {
-                let advice = "no computed key would match; first copy that topic with a `key` step that takes a field of the value";
-                return Err(Error::InvalidPipeline(vec![used.error(format!("{cause}: {advice}"))]));
-            }
-            let message = format!("{cause}; use a field of the value instead of `key`");
-            if !candidate.warnings.contains(&message) {
-                candidate.warnings.push(message);
+            if self.latest(&subject).await.is_some() {
+                return Err(Error::InvalidPipeline(vec![used.error(&subject)]));
             }
         }
         Ok(())
@@ -183,20 +170,4 @@ fn unknown_field<'a>(mut outline: &'a Outline, used: &FieldUse) -> Option<(Strin
         }
     }
     None
-}
-
-/// The plain form of a timestamp is text, whose number of digits varies, so it does not compare like a time.
-fn compared_timestamp(outline: &Outline, used: &FieldUse) -> Option<FileError> {
-    let names = Vec::from_iter(used.path.iter().map(|it| it.0.as_str()));
-    let field = names
-        .iter()
-        .try_fold(outline, |outer, name| outer.fields.iter().find(|it| it.name == *name))?;
-    let (path, is_timestamp) = (
-        names.join("."),
-        field.type_name.starts_with("timestamp-") || field.type_name == "google.protobuf.Timestamp",
-    );
-    let message = format!(
-        "`{path}` is a timestamp in the schema, but text in an expression; compare timestamp(value.{path}) instead"
-    );
-    (used.is_compared && is_timestamp).then(|| used.error(message))
 }
