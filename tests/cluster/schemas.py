@@ -173,6 +173,33 @@ def running_nodes_repeat_no_id_after_a_client_deletes_the_topic(cluster, admin):
         until(lambda: node.api("GET", "cluster/health")["faults"], "a fault shows", lambda it: "lost_schemas" in str(it))
 
 
+@scenario
+def lost_schemas_stay_a_fault_and_keep_their_ids_through_restarts(cluster, admin):
+    first, absent = nodes = cluster.form(combined=1, brokers=1, settings={"offsets.topic.replication.factor": 1})
+
+    def expect_faults(count):
+        until_equal(count, lambda: str(first.api("GET", "cluster/health")["faults"]).count("lacks 2 of"), "the reports of the loss")
+
+    equal([1, 2], [register(it, f"old{it.id}", f"old{it.id}") for it in nodes], "the first ids")
+    equal(2, len(first.api("GET", "/subjects")), "the number of subjects")
+    backup = Topic(cluster, TOPIC).read_pairs()
+    absent.stop()
+    admin.delete(Topic(cluster, TOPIC))
+    first.kill()
+    for node in nodes:
+        node.start()
+    expect_faults(2)
+    equal([3, 4], [register(it, f"new{it.id}", f"new{it.id}") for it in nodes[::-1]], "the ids after the loss")
+    expect_faults(2)
+    admin.create("orders", [first.id]).append(wire.batch_of([(None, framed(1))]))
+    contains(first.request("GET", "topics/orders/records?from=earliest&value_format=schema")[1], "has lost schemas")
+    first.api("PUT", "pipelines/copy", {"from": "orders", "steps": [{"map": "value.old1"}], "to": "copy"})
+    until(lambda: first.api("GET", "pipelines/copy/status")["faults"], "the task waits", lambda it: "has lost schemas" in str(it))
+    Topic(cluster, TOPIC).append(wire.batch_of(backup))
+    until_equal([1], lambda: [it["value"] for it in first.api("GET", "topics/copy/records?from=earliest")["records"]], "the results")
+    until(lambda: first.api("GET", "cluster/health")["faults"], "the fault ends", lambda it: "lost_schemas" not in str(it))
+
+
 @extended_scenario
 def a_topic_with_another_layout_takes_no_writes(cluster, admin):
     [node] = cluster.form(combined=1)

@@ -90,13 +90,14 @@ impl Decoders {
         let sources = {
             let (store, mut known) = (registry.store(), 0);
             let expects_schemas = has_header || store.versions(&subject, Deleted::Included).is_ok();
-            let named = keys
-                .into_iter()
-                .filter(|key| expects_schemas || store.holders(*key, &subject).next().is_some());
+            let not_lost = |key| registry.check_not_lost(&store, key, &subject);
+            let named = keys.into_iter().filter(|key| {
+                expects_schemas || not_lost(*key).is_err() || store.holders(*key, &subject).next().is_some()
+            });
             Vec::from_iter(named.map(|key| {
                 let version = user
                     .find(&store, key, &subject)
-                    .map_err(|problem| problem.detail().to_owned());
+                    .map_err(|problem| not_lost(key).err().unwrap_or_else(|| problem.detail().to_owned()));
                 known += usize::from(version.is_ok());
                 let too_many = || format!("the page has more than {SCHEMAS_MAX} schemas; ask for fewer records");
                 (

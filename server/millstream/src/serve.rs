@@ -270,6 +270,7 @@ impl Node {
                 listeners,
                 advertised,
                 directories,
+                metadata_directory: found.metadata_directory,
             },
         )))
     }

@@ -3,6 +3,7 @@
 //! The topic may not exist yet, be deleted, be recreated or be temporarily unavailable. The follower's state is reset
 //! if the topic is deleted or recreated, and kept if it is only unavailable.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -33,6 +34,9 @@ pub trait Follower: Send + Sync + 'static {
     /// records.
     fn take(&self, records: Vec<Record>, at_end: bool);
 
+    /// Follows a [`Follower::take`] at the end, on its thread. The state has been built from these offsets.
+    fn reached_end(&self, _topic: TopicId, _offsets: Range<Offset>) {}
+
     /// Returns when the applied records have taken effect, or after a timeout.
     fn settled(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
@@ -56,6 +60,14 @@ impl Follower for registry::Registry {
 
     fn take(&self, records: Vec<Record>, at_end: bool) {
         self.apply(&records, at_end);
+    }
+
+    fn reached_end(&self, topic: TopicId, offsets: Range<Offset>) {
+        self.note_end(schemas::store::Reading {
+            topic_id: topic.to_string(),
+            start_offset: offsets.start.get(),
+            end_offset: offsets.end.get(),
+        });
     }
 
     fn followed(&self, next: Offset) {
@@ -99,7 +111,7 @@ impl Plugins {
 pub(crate) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
     let mut back_off = BackOff::default();
     let mut begun: Option<TopicId> = None;
-    let mut position = Start::Earliest;
+    let (mut position, mut start) = (Start::Earliest, Offset::ZERO);
     loop {
         let led = |it: &dyn Layout| {
             it.partition(source.topic, PARTITION)?
@@ -131,6 +143,9 @@ pub(crate) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
         match fetched {
             Ok(fetched) => {
                 back_off.reset();
+                if position == Start::Earliest {
+                    start = fetched.log_start.unwrap_or_default();
+                }
                 position = Start::Resume(fetched.next, fetched.epoch);
                 let is_end = fetched.next >= fetched.end;
                 let is_change = |record: &Record| record.key.as_deref() != Some(LOCK_KEY);
@@ -138,7 +153,7 @@ pub(crate) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
                     // A deployment names topics that were created just before it.
                     source.placement.refresh().await;
                 }
-                take(&follower, fetched).await;
+                take(&follower, id, start, fetched).await;
                 source.reached.fetch_or(is_end, Ordering::AcqRel);
                 source.progress.send_replace(());
             }
@@ -169,11 +184,16 @@ fn forget(source: &Source, follower: &impl Follower) {
     follower.followed(Offset::ZERO);
 }
 
-async fn take<F: Follower>(follower: &Arc<F>, fetched: Fetched) {
+async fn take<F: Follower>(follower: &Arc<F>, topic: TopicId, start: Offset, fetched: Fetched) {
     let Fetched { records, next, end, .. } = fetched;
     let on_pool = follower.clone();
-    let taken = tokio::task::spawn_blocking(move || on_pool.take(records, next >= end)).await;
-    if let Err(error) = taken {
+    let taken = tokio::task::spawn_blocking(move || {
+        on_pool.take(records, next >= end);
+        if next >= end {
+            on_pool.reached_end(topic, start..next);
+        }
+    });
+    if let Err(error) = taken.await {
         warn!(%error, "cannot apply the records of an internal topic");
     }
     follower.settled().await;

@@ -21,7 +21,7 @@ impl Plugins {
     pub fn faults(&self) -> Vec<ClusterFault> {
         let (id, layout, mut found) = (self.placement.node(), self.placement.layout(), Vec::new());
         let live = Vec::from_iter(layout.nodes().iter().filter(|it| it.is_live).map(|it| it.id));
-        found.extend(self.registry.fault(id));
+        found.extend(self.registry.fault(id, layout.topic(schemas::store::TOPIC).is_some()));
         for processor in self.deployments.processors() {
             let deployed = &processor.deployed;
             let (mut status, mut faults) = self.examine(&processor);

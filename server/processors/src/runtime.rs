@@ -39,6 +39,8 @@ pub struct RuntimeParts {
     pub host: Arc<dyn Host>,
     /// The node's data directory, which contains the modules and local stores.
     pub data_directory: PathBuf,
+    /// A broker's. The registry keeps a file there, which must last as long as the cluster does, and no longer.
+    pub metadata_directory: Option<PathBuf>,
     /// The schema registry of a worker's cluster.
     pub remote_registry: Option<Remote>,
 }
@@ -60,9 +62,14 @@ impl Runtime {
             committer,
             host,
             data_directory,
+            metadata_directory,
             remote_registry,
         } = parts;
-        let registry = Registry::new(client.clone(), remote_registry);
+        let registry = Registry::new(
+            client.clone(),
+            remote_registry,
+            metadata_directory.as_ref().unwrap_or(&data_directory),
+        );
         let context = CallContext::node();
         let board = Arc::new(TaskBoard::new(placement.node()));
         let modules = Arc::new(Modules::new(data_directory.join(MODULES_FOLDER), host.clone()));

@@ -57,7 +57,7 @@ impl TopicSchemas {
     /// Waits until the registry has every schema that these values name, each with its header.
     ///
     /// # Errors
-    /// If one is unknown, and the registry cannot be read.
+    /// If one is unknown, and the registry cannot be read or may have lost it.
     pub(crate) async fn learn<'a>(
         &self,
         values: impl Iterator<Item = (Option<&'a [u8]>, Option<&'a [u8]>)>,
@@ -74,11 +74,15 @@ impl TopicSchemas {
         if unknown.is_empty() {
             return Ok(());
         }
-        let wanted = Vec::from_iter(unknown.into_iter().map(|key| Wanted::Schema(key, self.subject.clone())));
+        let wanted = Vec::from_iter(unknown.iter().map(|key| Wanted::Schema(*key, self.subject.clone())));
         match self.registry.load(&wanted).await {
             // A pipeline on a worker without a registry sees other bytes.
             Err(error) if error.code == Code::NotPermitted && !self.requires_schema => Ok(()),
-            loaded => loaded.map(drop).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+            // The records are good, and their schema can be restored.
+            Ok(store) => unknown
+                .iter()
+                .try_for_each(|key| self.registry.check_not_lost(&store, *key, &self.subject)),
         }
     }
 

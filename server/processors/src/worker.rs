@@ -150,6 +150,7 @@ impl Worker {
             committer: Arc::new(self.client.clone()),
             host,
             data_directory,
+            metadata_directory: None,
             remote_registry,
         });
         self.plugins.get_or_init(|| runtime.plugins());

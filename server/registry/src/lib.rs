@@ -3,6 +3,7 @@
 //! The decisions are in [`schemas::store`]. This crate waits until the copy is current, and appends what was decided.
 
 mod catalog;
+mod ledger_file;
 mod registry;
 mod remote;
 mod writing;

@@ -1,15 +1,14 @@
 //! Keeps the subjects in memory, and tells when they are current.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
-use client::admin::{ClusterFault, FaultKind};
 use client::{CallContext, Client, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
-use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use schemas::SchemaKey;
 use schemas::store::{Code, Error, Store, TOPIC, Which};
 use security::Authorizer;
@@ -17,14 +16,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 
+use crate::ledger_file::LedgerFile;
 use crate::remote::Remote;
 use crate::writing::Permission;
 
 /// Longer than the election of a leader.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(10);
 const TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(20);
-const LOST_REMEDY: &str = "Register the schemas again with their ids, as `millstream schema copy` does from another registry. Restart \
-    the broker only if no record needs them: their ids can then go to other schemas.";
 
 /// What a caller is about to look for in the store. A broker has everything, but a worker has to ask for each.
 #[derive(Clone, Debug)]
@@ -51,8 +49,7 @@ pub struct Registry {
     turn: Arc<Mutex<()>>,
     /// Held during a write.
     pub(crate) permission: Mutex<Option<Permission>>,
-    /// How many versions there were when the topic was deleted or lost records.
-    lost: AtomicUsize,
+    pub(crate) ledger: LedgerFile,
 }
 
 #[derive(Default)]
@@ -67,17 +64,19 @@ struct Followed {
 
 impl Registry {
     #[must_use]
-    pub fn new(client: Client, remote: Option<Remote>) -> Arc<Self> {
+    pub fn new(client: Client, remote: Option<Remote>, ledger_directory: &Path) -> Arc<Self> {
+        let ledger = LedgerFile::open(ledger_directory);
+        let store = ledger.current().new_store();
         Arc::new(Registry {
             client,
             remote,
             asked: std::sync::Mutex::default(),
             runtime: Handle::current(),
-            store: RwLock::default(),
+            store: RwLock::new(store),
             followed: watch::Sender::default(),
             turn: Arc::default(),
             permission: Mutex::default(),
-            lost: AtomicUsize::new(0),
+            ledger,
         })
     }
 
@@ -110,8 +109,8 @@ impl Registry {
     pub fn reset(&self) {
         self.followed.send_replace(Followed::default());
         // This runs on an async thread, which must not wait for a turn. It is rare enough to delay quick readers.
-        let versions = self.store.write().unwrap_or_else(PoisonError::into_inner).reset();
-        self.lost.fetch_max(versions, Ordering::Relaxed);
+        self.store.write().unwrap_or_else(PoisonError::into_inner).reset();
+        self.ledger.current().note_reset();
     }
 
     fn update(&self, change: impl FnOnce(&mut Store)) {
@@ -127,6 +126,10 @@ impl Registry {
     /// False on a worker that has none configured.
     pub fn exists(&self) -> bool {
         self.remote.is_some() || self.client.local_id().is_some()
+    }
+
+    pub(crate) fn has_read_records(&self) -> bool {
+        self.followed.borrow().next > Offset::ZERO
     }
 
     pub(crate) fn authorizer(&self) -> &Authorizer {
@@ -275,24 +278,6 @@ impl Registry {
     pub fn counts(&self) -> (usize, u64) {
         let store = self.store();
         (store.version_count(), store.skipped())
-    }
-
-    pub fn fault(&self, broker: BrokerId) -> Option<ClusterFault> {
-        let before = Some(self.lost.load(Ordering::Relaxed)).filter(|it| *it > 0)?;
-        let now = self.store().version_count();
-        if now >= before {
-            self.lost.store(0, Ordering::Relaxed);
-            return None;
-        }
-        Some(ClusterFault {
-            kind: FaultKind::LostSchemas,
-            detail: format!(
-                "Topic {TOPIC} was deleted or has lost records. Broker {broker} had {before} schema versions, and now has {now}."
-            ),
-            remedy: LOST_REMEDY.to_owned(),
-            nodes: vec![broker],
-            partitions: Vec::new(),
-        })
     }
 }
 

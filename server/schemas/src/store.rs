@@ -6,6 +6,7 @@
 mod content;
 mod deletion;
 mod error;
+mod ledger;
 mod mirror;
 mod names;
 mod parsed;
@@ -23,6 +24,7 @@ use records::{Key, SchemaValue};
 
 pub use content::{Content, Metadata, Reference};
 pub use error::{Code, Error};
+pub use ledger::{Ledger, Reading};
 pub use names::{DEFAULT_CONTEXT, context_of, in_context, is_context, topic_of};
 pub use parsed::Source;
 pub use queries::{Deleted, Which};
@@ -46,6 +48,8 @@ pub struct Store {
     spellings: BTreeMap<Key, Vec<Vec<u8>>>,
     /// The records that could not be read.
     skipped: u64,
+    /// The versions that a record with another id has replaced, as one from a backup can.
+    overwritten: u64,
     /// It grows with each record.
     revision: u64,
     parsed: Arc<Cache>,
@@ -99,8 +103,8 @@ impl Store {
         self.skipped += u64::from(applied.is_none());
     }
 
-    /// Forgets everything but the highest ids, because the topic is read again. Returns the number of versions that it had.
-    pub fn reset(&mut self) -> usize {
+    /// Forgets everything but the highest ids, because the topic is read again.
+    pub fn reset(&mut self) {
         let before = std::mem::take(self);
         let highest = |(name, it): (&String, &Context)| {
             (
@@ -112,7 +116,6 @@ impl Store {
             )
         };
         (self.contexts, self.revision) = (before.contexts.iter().map(highest).collect(), before.revision + 1);
-        before.version_count()
     }
 
     #[must_use]
@@ -162,6 +165,8 @@ impl Store {
     }
 
     fn insert(&mut self, subject: &str, number: i32, value: SchemaValue, timestamp_ms: i64) {
+        let before = self.subjects.get(subject).and_then(|it| it.get(&number));
+        self.overwritten += u64::from(before.is_some_and(|it| it.id != value.id));
         self.remove(subject, number);
         let (id, is_deleted, content) = (value.id, value.deleted, value.into_content());
         let guid = content.guid;

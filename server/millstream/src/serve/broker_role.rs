@@ -1,5 +1,6 @@
 //! The broker role of a node, with its plugins and the HTTP API.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use broker::{
@@ -43,6 +44,7 @@ pub(super) struct Prepared {
     pub(super) listeners: Listeners,
     pub(super) advertised: AdvertisedEndpoints,
     pub(super) directories: Arc<LogDirectories>,
+    pub(super) metadata_directory: PathBuf,
 }
 
 /// A broker that serves clients.
@@ -116,6 +118,7 @@ impl BrokerRole {
         let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
         let history_file = Some(data_directory.join(HISTORY_FILE));
         let processors = Runtime::start(RuntimeParts {
+            metadata_directory: Some(prepared.metadata_directory),
             remote_registry: None,
             client: client.clone(),
             placement: Arc::new(LeaderPlacement(broker.broker().clone())),

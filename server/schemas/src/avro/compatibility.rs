@@ -4,6 +4,9 @@ use std::mem::discriminant;
 
 use super::{Avro, Enum, Field, Kind, Logical, Record, Type, split_name};
 use crate::comparison::{Comparison, all};
+use crate::tree::Tree;
+
+const TRIED_DEFAULT_BYTES_MAX: usize = 256;
 
 #[derive(Clone, Copy)]
 struct Pair<'a> {
@@ -83,6 +86,24 @@ impl Pair<'_> {
             .map(|field| check.at(&field.name, |check| self.field(field, written, or_alias, check))))
     }
 
+    /// Any default makes a field compatible, as in Avro. Only short ones are tried, because that of a record can expand without limit.
+    fn default(self, field: &Field, check: &mut Comparison<'_>) -> bool {
+        let of = &self.reader.types[field.type_at];
+        let is_cheap = match (&field.default, &of.kind) {
+            (Some(Tree::List(_) | Tree::Object(_)), _) => false,
+            (Some(Tree::Text(text)), _) if text.len() > TRIED_DEFAULT_BYTES_MAX => false,
+            (_, Kind::Union(branches)) => branches.iter().all(|_| check.step()),
+            _ => true,
+        };
+        let (reader, writer, tag) = (check.reader, check.writer, of.tag());
+        !is_cheap
+            || self.reader.encode_default(field).is_ok()
+            || check.warn(format_args!(
+                "its default is not a value of its type ({tag}), so {reader} cannot read the records of {writer}; a time needs a number, \
+                 and null needs a union with \"null\""
+            ))
+    }
+
     fn field(self, field: &Field, written: &Record, or_alias: &str, check: &mut Comparison<'_>) -> bool {
         let (name, reader, writer) = (&field.name, check.reader, check.writer);
         let mut matching = std::iter::once(name)
@@ -96,7 +117,7 @@ impl Pair<'_> {
                 "remove an alias",
                 "remove one of these fields",
             ),
-            (None, _) if field.default.is_some() => true,
+            (None, _) if field.default.is_some() => self.default(field, check),
             (None, _) => check.refuse(
                 format_args!("{reader} needs this field, but {writer} does not write it"),
                 format_args!("give `{name}` a default{or_alias}"),

@@ -6,6 +6,7 @@
 )]
 
 mod hostile;
+mod ledger;
 mod limits;
 mod plain_form;
 mod recorded;

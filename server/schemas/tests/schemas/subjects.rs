@@ -88,7 +88,8 @@ fn unreadable_records_are_counted_and_an_unparsable_schema_is_served() {
 fn a_deleted_topic_does_not_free_its_ids() {
     let mut topic = Topic::default();
     topic.register("a", avro(0)).unwrap();
-    assert_eq!((topic.store.reset(), topic.register("a", avro(1)).unwrap().id), (1, 2));
+    topic.store.reset();
+    assert_eq!(topic.register("a", avro(1)).unwrap().id, 2);
 }
 
 #[test]
@@ -447,4 +448,23 @@ fn the_refusal_of_a_renamed_field_suggests_an_alias() {
             with(json!({"name": "new", "type": "int", "aliases": ["old", "old"]})),
         )
         .unwrap();
+}
+
+#[test]
+fn a_default_of_the_wrong_type_is_compatible_with_a_warning() {
+    let (mut topic, record) = (
+        Topic::default(),
+        |fields| json!({"schema": {"type": "record", "name": "R", "fields": fields}}),
+    );
+    topic.register("a", record(json!([]))).unwrap();
+    let time = json!({"type": "long", "logicalType": "timestamp-millis"});
+    for (default, warnings) in [(json!(0), 0), (json!(null), 1), (json!("2026-01-01T00:00:00Z"), 1)] {
+        let new = candidate(record(json!([{"name": "due", "type": time, "default": default}])));
+        let found = topic.store.check("a", &new, Some(Which::Latest)).unwrap();
+        assert_eq!(
+            (found.incompatible.len(), found.warnings.len()),
+            (0, warnings),
+            "{default}"
+        );
+    }
 }

@@ -147,6 +147,7 @@ fn id_of(text: &str) -> TopicId {
 
 fn start_runtime(folder: &Path, client: Client, placement: Arc<dyn Placement>) -> Runtime {
     Runtime::start(RuntimeParts {
+        metadata_directory: None,
         remote_registry: None,
         committer: Arc::new(client.clone()),
         client,

@@ -1,0 +1,102 @@
+//! Keeps a broker's [`Ledger`] in a file, and reports the schemas that the topic has lost.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use client::admin::{ClusterFault, FaultKind};
+use model::BrokerId;
+use schemas::SchemaKey;
+use schemas::store::{Ledger, Reading, Store, TOPIC};
+use tracing::warn;
+
+use crate::registry::Registry;
+
+const FILE_NAME: &str = "schema-ids.json";
+
+pub(crate) struct LedgerFile {
+    path: PathBuf,
+    current: Mutex<Ledger>,
+    /// Locked while the file is written.
+    saved: Mutex<Ledger>,
+}
+
+impl LedgerFile {
+    pub(crate) fn open(directory: &Path) -> Self {
+        let path = directory.join(FILE_NAME);
+        let read = fs::read(&path).and_then(|it| Ok(serde_json::from_slice::<Ledger>(&it)?));
+        if let Some(error) = read.as_ref().err().filter(|it| it.kind() != io::ErrorKind::NotFound) {
+            warn!(path = %path.display(), %error, "cannot read the used schema ids; taking them from the topic");
+        }
+        let ledger = read.unwrap_or_default();
+        LedgerFile {
+            path,
+            current: ledger.clone().into(),
+            saved: ledger.into(),
+        }
+    }
+
+    pub(crate) fn current(&self) -> MutexGuard<'_, Ledger> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn save(&self) -> io::Result<()> {
+        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current().clone();
+        if current != *saved {
+            let temporary = self.path.with_extension("tmp");
+            let mut file = File::create(&temporary)?;
+            file.write_all(&serde_json::to_vec(&current)?)?;
+            file.sync_all()?;
+            fs::rename(&temporary, &self.path)?;
+            *saved = current;
+        }
+        Ok(())
+    }
+}
+
+impl Registry {
+    /// The store has all records of the topic. It may block.
+    pub fn note_end(&self, reading: Reading) {
+        let store = self.store();
+        self.ledger.current().update(&store, reading);
+        drop(store);
+        if let Err(error) = self.ledger.save() {
+            warn!(path = %self.ledger.path.display(), %error, "cannot save the used schema ids; will retry");
+        }
+    }
+
+    /// For a caller that has caught up.
+    ///
+    /// # Errors
+    /// If the schema is unknown, and may be one that the topic has lost.
+    pub fn check_not_lost(&self, store: &Store, key: SchemaKey, subject: &str) -> Result<(), String> {
+        let has_records = self.has_read_records();
+        match store.holders(key, subject).next().is_none()
+            && self.ledger.current().may_have_lost(store, has_records, key)
+        {
+            true => Err(format!(
+                "{key} is missing, because topic {TOPIC} has lost schemas; see `millstream cluster health`"
+            )),
+            false => Ok(()),
+        }
+    }
+
+    pub fn fault(&self, broker: BrokerId, has_topic: bool) -> Option<ClusterFault> {
+        let store = self.store();
+        let lost = Some(self.ledger.current().missing(&store, has_topic)).filter(|it| *it > 0)?;
+        Some(ClusterFault {
+            kind: FaultKind::LostSchemas,
+            detail: format!(
+                "Topic {TOPIC} was deleted or has lost records. It lacks {lost} of the schemas that broker {broker} has seen."
+            ),
+            remedy: format!(
+                "Write a backup back to the topic, or run `millstream schema copy` from another registry. If no record needs \
+                 the schemas, stop the broker, delete {FILE_NAME} in its metadata log directory, and start it again."
+            ),
+            nodes: vec![broker],
+            partitions: Vec::new(),
+        })
+    }
+}
