@@ -21,6 +21,10 @@ export function formatCount(number: number | null): string {
   return number === null ? "–" : NUMBER.format(number);
 }
 
+export function formatPipelineLag({ lag, lag_is_exact }: { lag: number | null; lag_is_exact: boolean }): string {
+  return (lag && !lag_is_exact ? "≤\u00a0" : "") + formatCount(lag);
+}
+
 /** For example `1 topic` or `1,000 topics`. */
 export function formatQuantity(count: number, singular: string, plural = `${singular}s`): string {
   return `${formatCount(count)} ${count === 1 ? singular : plural}`;

@@ -1,13 +1,14 @@
 //! Derives the status of a pipeline from those of its stages.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Offset, Timestamp, TopicName};
+use model::{Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::deployment::ProcessorName;
 use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
-use crate::running::{ProcessorStatus, TaskStatus};
+use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::stage::{Source, Stage, StateAction, StepCounts, TIME_BLAME, blamed_step};
 
 /// Behind a repartition topic, these repeat what an earlier stage reports.
@@ -29,6 +30,33 @@ pub struct StageStatus {
     /// They must be looked up after the statuses of all stages. They then include all that an earlier stage has written up to its
     /// position, so no record is in neither lag.
     pub ends: Option<Vec<Offset>>,
+    /// The records at the offsets of [`StageStatus::unread`]. `None` if they were not counted.
+    pub unread_records: Option<RecordCount>,
+}
+
+/// A number of records. It is never too low.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordCount {
+    pub records: i64,
+    pub is_exact: bool,
+}
+
+impl RecordCount {
+    pub const ZERO: Self = RecordCount::at_most(0);
+
+    #[must_use]
+    pub const fn at_most(records: i64) -> Self {
+        let is_exact = records == 0;
+        RecordCount { records, is_exact }
+    }
+
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        RecordCount {
+            records: self.records.saturating_add(other.records),
+            is_exact: self.is_exact && other.is_exact,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,12 +86,15 @@ pub type Finding<'a> = (Option<&'a ProcessorName>, Fault);
 impl PipelineStatus {
     /// The sum over all stages. `None` if that of one is unknown.
     #[must_use]
-    pub fn lag(&self) -> Option<i64> {
+    pub fn lag(&self) -> Option<RecordCount> {
         if self.record.unfinished.is_some() || self.stages.is_empty() {
             return None;
         }
         let mut stages = self.stages.iter();
-        stages.try_fold(0_i64, |sum, stage| Some(sum.saturating_add(stage.lag()?)))
+        let sum = stages.try_fold(RecordCount::ZERO, |sum, stage| Some(sum.plus(stage.lag()?)))?;
+        // Programs wait for 0 before they read the results, and an unread progress record or marker can still close a window.
+        let is_unsettled = sum.records == 0 && self.stages.iter().any(StageStatus::is_reading);
+        Some(if is_unsettled { RecordCount::at_most(1) } else { sum })
     }
 
     #[must_use]
@@ -90,6 +121,7 @@ impl PipelineStatus {
         if stages.any(|stage| matches!(stage.source, Source::Topic { time: Some(_) })) {
             warnings.retain(|(_, warning)| warning.code != "unused_time_field");
         }
+        warnings.extend(self.current_stages().iter().filter_map(StageStatus::incomplete_counts));
         warnings
     }
 
@@ -148,25 +180,68 @@ impl StageStatus {
         self.processor.deployed.deployment.stage.as_ref()
     }
 
-    /// The offsets that it has not read, and the records that it has read and that wait for their turn.
+    /// The offsets that each task has yet to read. `None` if those of one are unknown.
     #[must_use]
-    pub fn lag(&self) -> Option<i64> {
-        let (ends, tasks) = (self.ends.as_ref()?, &self.processor.tasks);
+    pub fn unread(&self) -> Option<Vec<(PartitionIndex, Range<i64>)>> {
         // A new partition may have no task yet.
-        if ends.len() != tasks.len() {
-            return None;
-        }
-        tasks.iter().zip(ends).try_fold(0_i64, |sum, (task, end)| {
-            let unread = end.since(task.position.filter(|position| position <= end)?);
-            // Progress records and markers lie between the waiting records.
-            let waiting = task.stage.as_ref().filter(|it| it.waiting_records > 0).map(|it| {
-                let beyond = end.get().saturating_sub(it.read_offset).clamp(0, unread);
-                beyond
-                    .saturating_add_unsigned(it.waiting_records)
-                    .min(unread.max(it.waiting_records.cast_signed()))
+        let ends = self.ends.as_ref().filter(|it| it.len() == self.processor.tasks.len())?;
+        let of_task = |(task, end): (&TaskStatus, &Offset)| {
+            let (position, end) = (task.position.filter(|it| it <= end)?.get(), end.get());
+            let waiting = task.stage.as_ref().filter(|it| it.waiting_records > 0);
+            Some((
+                task.partition,
+                waiting.map_or(position, |it| it.read_offset.clamp(position, end))..end,
+            ))
+        };
+        self.processor.tasks.iter().zip(ends).map(of_task).collect()
+    }
+
+    /// The records that it has not read, and those that it has read and that wait for their turn.
+    #[must_use]
+    pub fn lag(&self) -> Option<RecordCount> {
+        let offsets = self
+            .unread()?
+            .iter()
+            .map(|(_, it)| it.end - it.start)
+            .fold(0, i64::saturating_add);
+        let waiting = self
+            .processor
+            .tasks
+            .iter()
+            .flat_map(|it| &it.stage)
+            .map(|it| RecordCount {
+                records: it.waiting_records.cast_signed(),
+                is_exact: !it.has_read_ahead,
             });
-            Some(sum.saturating_add(waiting.unwrap_or(unread)))
-        })
+        Some(waiting.fold(
+            self.unread_records.unwrap_or(RecordCount::at_most(offsets)),
+            RecordCount::plus,
+        ))
+    }
+
+    fn is_reading(&self) -> bool {
+        let mut tasks = self.processor.tasks.iter().zip(self.ends.iter().flatten());
+        !self.processor.deployed.deployment.paused
+            && tasks.any(|(task, end)| task.position < Some(*end) && !matches!(task.phase, TaskPhase::Stopped { .. }))
+    }
+
+    /// A task learns its counts when it restores its state.
+    fn incomplete_counts(&self) -> Option<Finding<'_>> {
+        let mut unrestored = self.processor.tasks.iter().filter(|it| it.stage.is_none());
+        let task =
+            unrestored.find(|it| matches!(it.phase, TaskPhase::BackingOff { .. } | TaskPhase::Stopped { .. }))?;
+        let name = &self.processor.deployed.name;
+        let warning = Fault {
+            code: "incomplete_counts",
+            impact: Impact::Delayed,
+            condition: "shows incomplete counts",
+            detail: format!(
+                "Partition {} of {name} has not started, so its counts and earlier faults are missing.",
+                task.partition
+            ),
+            remedy: "They return when it runs.".to_owned(),
+        };
+        Some((Some(name), warning))
     }
 
     fn runs(&self, index: u16) -> bool {
@@ -206,7 +281,9 @@ impl StageStatus {
         if matches!(stage.state.as_ref()?.action, StateAction::Dedupe { .. }) {
             return None;
         }
-        let open = self.processor.tasks.iter().filter_map(|task| {
+        // What a task knows of its input is out of date while it does not read.
+        let running = self.processor.tasks.iter().filter(|it| it.phase == TaskPhase::Running);
+        let open = running.filter_map(|task| {
             let progress = task.stage.as_ref()?;
             Some((progress.closes_at_ms?, task, progress.waits_for))
         });

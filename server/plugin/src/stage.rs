@@ -175,6 +175,19 @@ impl Stage {
         self.before.iter().chain(&self.after)
     }
 
+    /// The index and the kind of the step whose records go to this output. `None` if there are no steps.
+    #[must_use]
+    pub fn sender_of(&self, output: u32) -> Option<(u16, &'static str)> {
+        let routes_there =
+            |step: &&Step| matches!(&step.action, Action::Route(all) if all.iter().any(|it| it.output == output));
+        let named = |step: &Step| (step.index, step.action.kind());
+        match (output, &self.state) {
+            (1.., _) => self.steps().filter(routes_there).last().map(named),
+            (0, Some(state)) if self.after.is_empty() => Some((state.index, state.action.kind())),
+            (0, _) => self.steps().last().map(named),
+        }
+    }
+
     /// The modules of the steps without state.
     pub fn modules(&self) -> impl Iterator<Item = Digest> {
         self.steps().filter_map(|step| match step.action {
@@ -208,6 +221,17 @@ impl Action {
             Action::PrepareAggregate => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",
             Action::PrepareJoin(_) => "join",
+        }
+    }
+}
+
+impl StateAction {
+    fn kind(&self) -> &'static str {
+        match self {
+            StateAction::Aggregate(_) => "aggregate",
+            StateAction::Module => "wasm",
+            StateAction::Dedupe { .. } => "dedupe",
+            StateAction::Join { .. } => "join",
         }
     }
 }
@@ -301,6 +325,8 @@ pub struct StageProgress {
     pub waiting_records: u64,
     /// The repartition topic has no record below this offset that the task has not read.
     pub read_offset: i64,
+    /// It has also read some of the records beyond that offset.
+    pub has_read_ahead: bool,
     /// The task reads nothing, because it is ahead and its repartition topic is full.
     pub is_held: bool,
     /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.

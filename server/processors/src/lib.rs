@@ -16,6 +16,7 @@ mod changes;
 mod check;
 pub mod coders;
 mod committer;
+mod counter;
 pub mod dead_letters;
 mod deployments;
 mod error;

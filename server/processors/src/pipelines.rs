@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use client::Isolation;
 use client::admin::OffsetSpec;
+use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::ProcessorName;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
-use plugin::pipeline_status::{PipelineStatus, StageStatus};
+use plugin::pipeline_status::{PipelineStatus, RecordCount, StageStatus};
 use plugin::placement::Placement;
 use plugin::report::ReportKey;
 use plugin::running::ProcessorStatus;
 
+use crate::counter::Counter;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 
@@ -62,7 +64,11 @@ impl Plugins {
                 for partition in self.input_partitions(&processor) {
                     specs.insert(partition, OffsetSpec::Latest);
                 }
-                status.stages.push(StageStatus { processor, ends: None });
+                status.stages.push(StageStatus {
+                    processor,
+                    ends: None,
+                    unread_records: None,
+                });
             }
             statuses.push(status);
         }
@@ -74,10 +80,12 @@ impl Plugins {
             let found = listed.get(partition)?.as_ref().ok()?;
             found.as_ref().map(|it| it.offset)
         };
+        let mut counter = Counter::new(&self.client, &self.context);
         for stage in statuses.iter_mut().flat_map(|it| &mut it.stages) {
             let partitions = self.input_partitions(&stage.processor);
             if !partitions.is_empty() && outdated.iter().all(|it| it.name != stage.processor.deployed.name) {
                 stage.ends = partitions.iter().map(end_of).collect();
+                stage.unread_records = count_unread(&mut counter, stage).await;
             }
         }
         statuses
@@ -121,6 +129,22 @@ impl Plugins {
             .map(|(index, _)| input.partition(index))
             .collect()
     }
+}
+
+/// A backlog that is too large to count is not read at all. Otherwise each poll of the status would slow its pipeline down.
+async fn count_unread(counter: &mut Counter<'_>, stage: &StageStatus) -> Option<RecordCount> {
+    if stage.lag()?.records > counter.offsets_left {
+        return None;
+    }
+    let counts: fn(&Record) -> bool = match stage.stage()?.is_repartitioned() {
+        true => |it| !streams::task::is_progress(it),
+        false => |_| true,
+    };
+    let (input, mut sum) = (&stage.processor.deployed.deployment.input, RecordCount::ZERO);
+    for (index, offsets) in stage.unread()? {
+        sum = sum.plus(counter.count(&input.partition(index), offsets, counts).await);
+    }
+    Some(sum)
 }
 
 /// The node whose report counts, for each task that can run. A task that waits for a worker has none yet. It is listed under this

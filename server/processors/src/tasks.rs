@@ -20,6 +20,7 @@ mod conversion;
 mod dead_letters;
 mod ends;
 mod inputs;
+mod key_schemas;
 mod local_store;
 mod on_worker;
 mod pace;

@@ -55,7 +55,7 @@ pub use operator::Plugin;
 pub use options::{InvalidTimestamps, Limits, StageOptions, TaskOptions};
 pub use restore::{Restoration, RestoreError};
 pub use setback::QueryError;
-pub use stage::{SILENT_AFTER, STAGE_HEADER, TopicEnds};
+pub use stage::{SILENT_AFTER, STAGE_HEADER, TopicEnds, is_progress};
 pub use upstream::{TimeMark, Upstream};
 
 use std::ops::Range;
@@ -97,7 +97,7 @@ pub struct Task {
     is_inherited: bool,
     idle: idle::Idle,
     /// The results of the last step that their topic has refused. See [`Task::note_rejected_results`].
-    rejected_results: u64,
+    rejected_results: Vec<u32>,
     /// The number of consecutive back-offs.
     attempt: u32,
     state: TaskState,
@@ -195,22 +195,23 @@ impl Task {
         self.operator.core_mut().schedule.transaction_cost = Some(elapsed);
     }
 
-    /// Reports results that their topic has refused. Call it after each delivery.
-    pub fn note_rejected_results(&mut self, count: u64) {
-        self.rejected_results += count;
+    /// Reports the output of each result that its topic or its schema has refused. Call it after each delivery.
+    pub fn note_rejected_results(&mut self, outputs: &[u32]) {
+        self.rejected_results.extend(outputs);
         let core = self.operator.core_mut();
-        core.tally.counts.rejected_results += count;
-        if let Some(reopening) = core.reopening.as_mut().filter(|_| count > 0) {
-            reopening.count_rejected_results(count);
+        core.tally.counts.rejected_results += outputs.len() as u64;
+        if let (Some(staging), Some(options)) = (&mut core.stage, &core.options.stage) {
+            staging.reject_results(&options.stage, outputs);
+        }
+        if let Some(reopening) = &mut core.reopening {
+            reopening.count_rejected_results(&core.options, outputs);
         }
     }
 
     /// Returns the records to append for a commit of the last step. They include the results that were refused since that step.
     #[must_use]
     pub fn changelog_of(&self, mut commit: Commit) -> Vec<ChangelogRecord> {
-        if self.rejected_results > 0 {
-            commit.count_rejected_results(self.rejected_results);
-        }
+        commit.count_rejected_results(self.options(), &self.rejected_results);
         commit.changelog
     }
 
@@ -303,7 +304,8 @@ impl Task {
     pub fn deadline(&self) -> Option<Monotonic> {
         let core = self.core();
         let wall_timer = core.entries.next_wall_timer().map(|at| core.monotonic(at));
-        let at_once = (self.rejected_results > 0 || core.released_time().is_some()).then(|| core.schedule.now());
+        let at_once =
+            (!self.rejected_results.is_empty() || core.released_time().is_some()).then(|| core.schedule.now());
         let idle = self.idle.deadline(&core.options).filter(|_| core.may_follow_clock());
         [core.deadline(), wall_timer, idle, core.silence_deadline(), at_once]
             .into_iter()
@@ -413,7 +415,7 @@ impl Task {
         if matches!(self.state, TaskState::Stopped { .. }) {
             return;
         }
-        if std::mem::take(&mut self.rejected_results) > 0 {
+        if !std::mem::take(&mut self.rejected_results).is_empty() {
             self.operator.core_mut().uncommitted.is_changed = true;
         }
         let (before, first, reopening) = (self.counters(), effects.len(), self.core().reopening.clone());

@@ -99,6 +99,26 @@ class Totals:
 
 
 @case
+def the_lag_counts_neither_markers_nor_aborted_records():
+    with Totals() as totals, raw_producer() as producer:
+        totals.put(ok=201)
+        totals.pay(1)
+        settled(totals.name)
+        totals.post("pause")
+
+        def expect(lag, is_exact):
+            until(totals.status, f"the lag is {lag}", lambda it: (it["lag"], it["lag_is_exact"]) == (lag, is_exact))
+
+        producer.write(totals.source, 1, 2).abort()
+        expect(0, True)
+        producer.write(totals.source, 3, 4, 5).commit()
+        expect(3, True)
+        producer.write(totals.source, 6)
+        expect(4, False)
+        assert "lag at most 4" in millstream("pipeline", "status", totals.name)[0]
+
+
+@case
 def a_pipeline_is_planned_applied_edited_replayed_and_deleted():
     with Totals() as totals:
         name = totals.name

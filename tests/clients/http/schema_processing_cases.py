@@ -6,6 +6,7 @@ import functools
 import json
 import pathlib
 import tempfile
+import urllib.parse
 
 import processors
 import server
@@ -322,10 +323,6 @@ def a_plan_refuses_or_warns_of_a_field_that_the_latest_schema_lacks():
             equal(answer.json.get("warnings"), [], answer.text)
     name, _ = topic_with(record(to=["null", record("Stop", zone="string")]))
     assert "`to.zoen`" in plan(name, {"key": "value.to.zoen"}).problem(422, "invalid_pipeline")["errors"][0]["message"]
-    rides, _ = topic_with(RIDE_SCHEMAS["AVRO"])
-    [error] = plan(rides, {"filter": "value.at > '2026-01-01T00:00:00Z'"}).problem(422, "invalid_pipeline")["errors"]
-    assert "timestamp(value.at)" in error["message"], error
-    equal(plan(rides, {"filter": "value.at != null && timestamp(value.at) > timestamp"}).json["warnings"], [])
     written = {**pipeline(name, {"map": {"too": "value.to"}}, {"filter": "true"}), "output_subject": f"{name}-value"}
     answer = call("PUT", f"/api/v1/pipelines/{unique()}?dry_run=true", written)
     assert "`too`" in answer.problem(422, "invalid_pipeline")["errors"][0]["message"]
@@ -343,8 +340,61 @@ def a_plan_refuses_a_computed_key_for_keys_with_a_schema():
     computed = plan({"lookup": {"topic": table, "key": "value.zone", "as": "found"}})
     assert f"{table}-key" in computed.problem(422, "invalid_pipeline")["errors"][0]["message"]
     equal(plan({"lookup": {"topic": table, "key": "key", "as": "found"}}).json["warnings"], [])
-    assert f"{name}-key" in plan({"filter": "key == 'a'"}).json["warnings"][0]
+    assert f"{name}-key" in plan({"filter": "key == 'a'"}).problem(422, "invalid_pipeline")["errors"][0]["message"]
+    equal(plan({"filter": "key != null"}, {"set": {"id": "base64.encode(key)"}}).json["warnings"], [])
     equal(plan({"key": "value.zone"}, {"filter": "key == 'a'"}).json["warnings"], [])
+
+
+@case
+def a_pipeline_that_takes_keys_for_text_halts_when_they_get_a_schema():
+    source, table = topic(), topic(**{"cleanup.policy": "compact"})
+    lookup = {"lookup": {"topic": table, "key": "value.zone", "as": "row"}}
+    for keyed, step in [(table, lookup), (source, {"filter": "key == 'a'"})]:
+        with applied(source, step) as (name, output):
+            path, key = f"/api/v1/pipelines/{name}", framed(register(f"{keyed}-key", '"string"')["id"], avro("a"))
+            write(keyed, [{"key": encoded(key), "value": encoded(b'{"zone":"a"}')}], AS_BYTES)
+
+            def has_fault(path=path, keyed=keyed):
+                write(source, [{"key": "b", "value": {"zone": "b"}}])
+                return f"{keyed}-key" in str(call("GET", f"{path}/status", ok=200).json["faults"])
+
+            server.wait_for(has_fault, "the pipeline reports the schema")
+            if keyed == source:
+                call("PUT", path, {"from": source, "steps": [{"filter": "value.zone == 'a'"}], "to": output}, ok=200)
+                settled(name)
+                equal(stored(output), [encoded(b'{"zone":"a"}')])
+
+
+@case
+def timestamps_compare_as_times_in_a_search_and_a_pipeline():
+    times = ["2026-01-31T09:59:59.500Z", "2026-01-31T10:00:00Z", "2026-01-31T10:00:00.500Z"]
+    stamps = {"type": "array", "items": {"type": "long", "logicalType": "timestamp-micros"}}
+    proto = 'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message M { int32 n = 1; repeated google.protobuf.Timestamp at = 2; }'
+    for schema, kind in [(record(n="int", at=stamps), "AVRO"), (proto, "PROTOBUF")]:
+        name, _ = topic_with(schema, kind)
+        write(name, [{"value": {"n": n, "at": [at]}} for n, at in enumerate(times, 1)], "?value_format=schema")
+        for test, expected in [("< '2026-01-31T11:00:00+01:00'", 1), (f"== timestamp('{times[1]}')", 2), (f"> '{times[1]}'", 3)]:
+            condition = f"value.at.exists(it, it {test})"
+            found = call("GET", f"/api/v1/topics/{name}/search?value_format=schema&filter={urllib.parse.quote(condition)}", ok=200).json
+            equal([it["value"]["n"] for it in found["records"]], [expected], (kind, test))
+        with applied(name, {"filter": condition}, {"map": "value.n"}) as (_, output):
+            equal(stored(output), [encoded(b"3")], kind)
+
+
+@case
+def a_result_that_cannot_be_written_counts_as_rejected_by_its_step():
+    source, subject, small = topic(), unique(), topic(**{"max.message.bytes": "500"})
+    register(subject, record("Total", total="int"))
+    write(source, [{"key": str(n), "value": {"n": n, "pad": "x" * 999 * (n == 9)}} for n in (1, 2.5, 3, 8, 9)])
+    route = {"route": [{"when": "value.n > 5", "to": small}]}
+    for last in ({"map": {"total": "value.n"}}, {"aggregate": {"window": GLOBAL, "fields": {"total": "sum(value.n)"}}}):
+        with applied(source, route, last, output_subject=subject) as (name, output):
+            assert small in settled(name)["steps"][0]["last_rejection"]
+            for _ in ("as counted", "as restored"):
+                counts = [[step[it] for it in ("received", "passed", "routed", "rejected")] for step in settled(name)["steps"]]
+                equal(counts, [[5, 3, 1, 1], [3, 2, 0, 1]], last)
+                edited = {"from": source, "steps": [route, last], "to": output, "output_subject": subject, "allow": ["late"]}
+                call("PUT", f"/api/v1/pipelines/{name}", edited, ok=200)
 
 
 @case

@@ -3587,7 +3587,7 @@ export interface components {
         };
         /** @description A reason why the results of a pipeline are missing or wrong. */
         PipelineFault: {
-            /** @description As for a processor, or `unfinished_change`. */
+            /** @description As for a processor, or `unfinished_change` or `incomplete_counts`. */
             code: string;
             detail: string;
             /** @description Null if it concerns the whole pipeline. */
@@ -3633,9 +3633,10 @@ export interface components {
             input: string;
             /**
              * Format: int64
-             * @description The offsets that it has not read, and the records that wait for their turn.
+             * @description The records that it has not read, and those that wait for their turn.
              */
             lag: number | null;
+            lag_is_exact: boolean;
             /** Format: int32 */
             last_step: number | null;
             name: string;
@@ -3653,6 +3654,8 @@ export interface components {
              *     the request.
              */
             lag: number | null;
+            /** @description If false, `lag` is an upper bound, as for a large backlog or during a transaction. */
+            lag_is_exact: boolean;
             /** @description The SHA-256 for each `module` in the text. */
             modules: {
                 [key: string]: string;
@@ -3715,6 +3718,7 @@ export interface components {
             guarantee: components["schemas"]["ProcessorGuarantee"];
             /** Format: int64 */
             lag: number | null;
+            lag_is_exact: boolean;
             name: string;
             state: components["schemas"]["ProcessorState"];
             /** @description The number of steps. */

@@ -3,7 +3,7 @@ import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { getRouteApi, Link, Outlet, useMatches } from "@tanstack/react-router";
 import { ofPipeline } from "../access/identity";
 import { Needs } from "../access/Needs";
-import { formatCount } from "../format";
+import { formatPipelineLag } from "../format";
 import { PageHead } from "../parts/Head";
 import { ProblemNotice, QueryState } from "../parts/Notice";
 import { guaranteeText } from "../processors/describe";
@@ -87,7 +87,7 @@ function Summary({ status }: { status: Status }) {
   return (
     <>
       Version {status.version} is <StateBadge state={status.state} />. Lag:&nbsp;
-      <span data-lag={status.lag ?? undefined}>{formatCount(status.lag)}</span>.
+      <span data-lag={status.lag ?? undefined}>{formatPipelineLag(status)}</span>.
       <span data-guarantee={status.guarantee}> Guarantee: {guaranteeText(status)}.</span>
       {status.owner !== null && ` It runs as ${status.owner}.`}
     </>

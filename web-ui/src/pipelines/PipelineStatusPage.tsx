@@ -1,7 +1,7 @@
 // The Status tab of a pipeline: its steps, latest results and processors.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
-import { formatCount } from "../format";
+import { formatPipelineLag } from "../format";
 import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
 import { type Column, Rows } from "../parts/Rows";
@@ -23,7 +23,7 @@ const COLUMNS: Column<Stage>[] = [
   },
   { header: "State", cell: ({ state }) => <StateBadge state={state} /> },
   { header: "Input", className: "wide", cell: ({ input }) => <TopicLink topic={input} /> },
-  { header: "Lag", className: "num under", before: "Lag", cell: ({ lag }) => formatCount(lag) },
+  { header: "Lag", className: "num under", before: "Lag", cell: formatPipelineLag },
   {
     header: "Dead letters",
     headerContent: null,

@@ -4,7 +4,7 @@ import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { serverUrl } from "../api/client";
-import { formatCount } from "../format";
+import { formatCount, formatPipelineLag } from "../format";
 import { Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
@@ -24,7 +24,7 @@ const COLUMNS: Column<ListedPipeline>[] = [
   { header: "Input", className: "wide", cell: ({ from }) => <TopicLink topic={from} /> },
   { header: "Output", className: "wide", cell: ({ to }) => <TopicLink topic={to} /> },
   { header: "Steps", className: "num wide", cell: ({ steps }) => formatCount(steps) },
-  { header: "Lag", className: "num under", before: "Lag", cell: ({ lag }) => formatCount(lag) },
+  { header: "Lag", className: "num under", before: "Lag", cell: formatPipelineLag },
 ];
 
 export function PipelinesPage() {

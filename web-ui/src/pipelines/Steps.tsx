@@ -1,7 +1,7 @@
 // The drawing of a running pipeline, from its input at the top to its output. Other topics are at the side of their step.
 import { Link } from "@tanstack/react-router";
 import { type CSSProperties, useState } from "react";
-import { formatCount, formatRate } from "../format";
+import { formatCount, formatPipelineLag, formatRate } from "../format";
 import { NameList, TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Time } from "../parts/Time";
@@ -91,10 +91,10 @@ function Arrow({ rates, rateMax, readers, from }: { rates: Rates | undefined; ra
   );
 }
 
-function Lag({ stage: { lag, state } }: { stage: Stage }) {
+function Lag({ stage }: { stage: Stage }) {
   return (
     <>
-      <span className="nowrap">lag {formatCount(lag)}</span> {state !== "running" && <StateBadge state={state} />}
+      <span className="nowrap">lag {formatPipelineLag(stage)}</span> {stage.state !== "running" && <StateBadge state={stage.state} />}
     </>
   );
 }

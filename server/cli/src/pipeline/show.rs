@@ -86,15 +86,21 @@ pub(super) fn pipelines(rows: &[Value]) -> Table<'_, Value> {
         .column("FROM", |row| cell(row, "from"))
         .column("TO", |row| cell(row, "to"))
         .column("STEPS", |row| cell(row, "steps"))
-        .column("LAG", |row| cell(row, "lag"))
+        .column("LAG", lag)
         .column("GUARANTEE", |row| cell(row, "guarantee"))
+}
+
+fn lag(status: &Value) -> String {
+    match status["lag"].as_i64() {
+        Some(lag) if status["lag_is_exact"] == false => format!("at most {lag}"),
+        Some(lag) => lag.to_string(),
+        None => "unknown".to_owned(),
+    }
 }
 
 pub(super) fn status(status: &Value) -> anyhow::Result<()> {
     let [name, version, state] = ["name", "version", "state"].map(|field| cell(status, field));
-    let lag = status["lag"]
-        .as_i64()
-        .map_or_else(|| "unknown".to_owned(), |lag| lag.to_string());
+    let lag = lag(status);
     let owner = status["owner"]
         .as_str()
         .map(|it| format!(", runs as {}", printable(it)))

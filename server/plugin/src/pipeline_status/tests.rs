@@ -44,6 +44,7 @@ fn caught_up(name: &str, input: &str, stage: Stage) -> StageStatus {
             upstream: Vec::new(),
         },
         ends: Some(vec![Offset::new(10); 2]),
+        unread_records: None,
     }
 }
 
@@ -156,8 +157,26 @@ fn the_lag_is_zero_only_if_no_record_is_unread_or_waits() {
     for (number, (change, lag)) in cases.into_iter().enumerate() {
         let mut status = status();
         change(&mut status);
-        assert_eq!(status.lag(), lag, "case {number}");
+        assert_eq!(status.lag().map(|it| it.records), lag, "case {number}");
     }
+}
+
+#[test]
+fn offsets_without_records_are_no_lag_but_keep_a_running_pipeline_from_zero() {
+    let (mut status, exactly) = (status(), |records| {
+        Some(RecordCount {
+            records,
+            is_exact: true,
+        })
+    });
+    task(&mut status, 1, 0).position = Some(Offset::new(2));
+    assert_eq!(status.lag(), Some(RecordCount::at_most(8)));
+    status.stages[1].unread_records = exactly(3);
+    assert_eq!(status.lag(), exactly(3));
+    status.stages[1].unread_records = exactly(0);
+    assert_eq!(status.lag(), Some(RecordCount::at_most(1)));
+    Arc::make_mut(&mut status.stages[1].processor.deployed.deployment).paused = true;
+    assert_eq!(status.lag(), exactly(0));
 }
 
 #[test]
@@ -270,4 +289,17 @@ fn stages_are_listed_upstream_first() {
         (it.name.as_str(), stage.step_range().unwrap())
     });
     assert_eq!(Vec::from_iter(found), [("p.source", 0..=1), ("p.count", 2..=2)]);
+}
+
+#[test]
+fn a_task_that_cannot_start_makes_the_counts_incomplete() {
+    let mut status = status();
+    let is_incomplete = |it: &PipelineStatus| it.warnings(NOW).iter().any(|it| it.1.code == "incomplete_counts");
+    progress(&mut status, 1, 0).closes_at_ms = Some(120);
+    task(&mut status, 1, 0).phase = TaskPhase::BackingOff {
+        reason: "no right".to_owned(),
+    };
+    assert!(!is_incomplete(&status) && status.steps()[2].waiting.is_none());
+    task(&mut status, 1, 0).stage = None;
+    assert!(is_incomplete(&status));
 }

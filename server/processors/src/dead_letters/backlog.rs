@@ -10,15 +10,13 @@ use model::{Offset, TopicPartition};
 use plugin::ProcessorName;
 use plugin::dead_letter::RedriveProgress;
 
+use crate::counter::Counter;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 
 const FETCH_RECORDS_MAX: i64 = 10_000;
 /// How long records that are known to exist may take to be committed.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(5);
-/// How much one request reads to count dead letters.
-const COUNTED_OFFSETS_MAX: i64 = 100_000;
-const COUNTED_BYTES_MAX: usize = 16 << 20;
 
 /// The dead letters after a processor's last redrive.
 #[derive(Default)]
@@ -66,45 +64,9 @@ impl Backlog {
     pub async fn count(&self, client: &Client, context: &CallContext) -> i64 {
         let (mut counter, mut count) = (Counter::new(client, context), 0i64);
         for (partition, offsets) in &self.pending {
-            count = count.saturating_add(counter.count(partition, offsets.clone()).await);
+            count = count.saturating_add(counter.count(partition, offsets.clone(), |_| true).await.records);
         }
         count
-    }
-}
-
-/// Counts the committed records in ranges. Once it has read as much as it may, each further offset counts as a record.
-pub(super) struct Counter<'a> {
-    client: &'a Client,
-    context: &'a CallContext,
-    offsets_left: i64,
-    bytes_left: usize,
-}
-
-impl<'a> Counter<'a> {
-    pub(super) fn new(client: &'a Client, context: &'a CallContext) -> Self {
-        Counter {
-            client,
-            context,
-            offsets_left: COUNTED_OFFSETS_MAX,
-            bytes_left: COUNTED_BYTES_MAX,
-        }
-    }
-
-    pub(super) async fn count(&mut self, partition: &TopicPartition, offsets: Range<i64>) -> i64 {
-        let end = offsets.end.min(offsets.start.saturating_add(self.offsets_left));
-        let mut scan = Scan::new(self.client, self.context, partition, offsets.start..end);
-        let (mut count, mut next) = (0i64, offsets.start);
-        while next < end && scan.size_bytes < self.bytes_left {
-            match scan.next().await {
-                Ok(Some(record)) => (count, next) = (count + 1, record.offset.get() + 1),
-                Ok(None) => next = end,
-                // That concerns only a request that needs these records.
-                Err(_) => break,
-            }
-        }
-        self.offsets_left -= next - offsets.start;
-        self.bytes_left = self.bytes_left.saturating_sub(scan.size_bytes);
-        count + offsets.end - next
     }
 }
 

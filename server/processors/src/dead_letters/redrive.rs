@@ -24,9 +24,10 @@ use plugin::ProcessorName;
 use plugin::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
 use plugin::running::Deployed;
 
-use super::backlog::{Backlog, Counter, Scan};
+use super::backlog::{Backlog, Scan};
 use super::letter::{Letter, copied_offset};
 use crate::changes::{Copies, Writer};
+use crate::counter::Counter;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 use crate::written::written_bounds;
@@ -153,7 +154,7 @@ impl<'a> Redrive<'a> {
                 .select(&partition, offsets.start..end.clamp(offsets.start, offsets.end), limit)
                 .await?;
             redrive.outcome.held_because = redrive.outcome.held_because.max(hold);
-            let count = counter.count(&partition, next..offsets.end).await;
+            let count = counter.count(&partition, next..offsets.end, |_| true).await.records;
             let left = if hold.is_some() {
                 &mut redrive.outcome.held
             } else {

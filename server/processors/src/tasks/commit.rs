@@ -35,8 +35,8 @@ const INLINE_RECORDS_MAX: usize = 10_000;
 const MISSING_TOPIC_PAUSE: Duration = Duration::from_millis(500);
 
 impl Job {
-    /// Waits until all records are acknowledged. Returns the number of results that their topic has rejected.
-    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<u64, Halt> {
+    /// Waits until all records are acknowledged. Returns the output of each result that could not be written.
+    pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<Vec<u32>, Halt> {
         if delivery.has_records() {
             self.begin_transaction();
         }
@@ -80,19 +80,20 @@ impl Job {
             let record = ResultEncoder { emit, last: None }.record(&result);
             letters.push(self.refuse(&result, record, &self.deployment.output, &reason));
         }
-        for (output, results) in self.by_output(results) {
+        let mut refused = Vec::new();
+        for (index, (output, results)) in (0..).zip(self.by_output(results)) {
             self.deliver_results(output, results, emit, &mut letters).await?;
+            refused.resize(letters.len() - before, index);
         }
         if let Some(header) = progress {
             self.deliver_progress(header).await?;
         }
-        let refused = (letters.len() - before) as u64;
         self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
         if let Some(topic) = &self.deployment.late_topic {
             self.deliver_letters(topic, late.iter().map(|row| sender.late(row)).collect())
                 .await?;
         }
-        self.refused += refused;
+        self.refused += refused.len() as u64;
         self.log_refusals(&refusals);
         self.entry.note_skipped(&refusals);
         Ok(refused)
@@ -220,7 +221,13 @@ impl Job {
         let is_sealed = result.output == 0 && self.deployment.stage.as_ref().is_some_and(|it| it.writes_as.is_some());
         record.headers.pop_if(|header| is_sealed && header.key == STAGE_HEADER);
         self.log(Level::Warn, format!("dead letter: {reason}"), Vec::new());
-        self.entry.results().reject(reason);
+        let step = self
+            .deployment
+            .stage
+            .as_ref()
+            .and_then(|it| it.sender_of(result.output));
+        let blamed = step.map(|(index, kind)| plugin::stage::blame(index, kind, reason));
+        self.entry.results().reject(blamed.as_deref().unwrap_or(reason));
         self.sender().refused_result(result, record, output, reason)
     }
 

@@ -29,11 +29,7 @@ impl Job {
             .stage
             .as_ref()
             .filter(|it| it.is_repartitioned() && *topic == self.deployment.input);
-        let pipeline = stage.and_then(|it| {
-            self.parts
-                .deployments
-                .pipeline(&plugin::pipeline::PipelineName::new(&it.pipeline).ok()?)
-        });
+        let pipeline = stage.and_then(|_| self.pipeline());
         pipeline.map_or_else(|| topic.clone(), |it| it.record.from.clone())
     }
 

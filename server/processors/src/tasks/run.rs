@@ -302,7 +302,11 @@ impl Job {
         self.follow_upstream(&mut task);
         self.input_epochs = inputs.epochs();
         inputs.report_gaps(&mut task);
-        if let Err(halt) = self.check_tables() {
+        let checked = match &read {
+            Read::Rows(steps) => self.check_key_schemas(steps).await,
+            _ => Ok(()),
+        };
+        if let Err(halt) = checked.and_then(|()| self.check_tables()) {
             self.flush(task, size).await?;
             return Err(halt);
         }
@@ -469,7 +473,7 @@ impl Job {
         let (mut next, emit) = (Next::Proceed, task.options().definition.emit());
         for effect in effects {
             match effect {
-                Effect::Deliver(delivery) => task.note_rejected_results(self.deliver(delivery, emit).await?),
+                Effect::Deliver(delivery) => task.note_rejected_results(&self.deliver(delivery, emit).await?),
                 Effect::Commit(commit) => {
                     // Deleting a processor also deletes its changelog.
                     let layout = self.parts.placement.layout();

@@ -12,6 +12,7 @@ use model::causes::describe;
 use model::{Monotonic, Offset, Timestamp, TopicName};
 use pipeline::run::Resources;
 use plugin::logs::Level;
+use plugin::pipeline::{DeployedPipeline, PipelineName};
 use plugin::running::{DeploymentError, TaskStatus};
 use plugin::schemas::Decoder;
 use plugin::stage::{LookupTable, Order, Source, StageSteps, Writer};
@@ -40,6 +41,7 @@ const SAMPLED_RESULTS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct StageRun {
     pub(super) tables: Vec<Arc<Table>>,
+    pub(super) checks_keys_at: Monotonic,
     /// The input has no records below this offset.
     trimmed: Offset,
     trims_at: Monotonic,
@@ -145,6 +147,11 @@ impl Resources for TaskResources<'_> {
 }
 
 impl Job {
+    pub(super) fn pipeline(&self) -> Option<DeployedPipeline> {
+        let name = PipelineName::new(&self.deployment.stage.as_ref()?.pipeline).ok()?;
+        self.parts.deployments.pipeline(&name)
+    }
+
     pub(super) fn set_writer_partitions(&self, task: &mut Task) {
         for Writer { input, .. } in writers(&self.deployment) {
             let count = self.parts.placement.layout().topic(input.as_str());

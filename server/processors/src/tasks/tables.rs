@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
+use super::key_schemas::may_name_schema;
 use super::run::{Halt, Job};
 use super::supervisor::TaskParts;
 use crate::follower::await_layout;
@@ -72,6 +73,7 @@ struct Entries {
     size_bytes: usize,
     /// The partitions that have not been read to their end yet. They may have an older value for a key that is deleted.
     loading: usize,
+    may_have_key_schemas: bool,
 }
 
 struct Version {
@@ -152,6 +154,11 @@ impl Tables {
 }
 
 impl Table {
+    pub(super) fn may_have_key_schemas(&self) -> bool {
+        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
+        entries.may_have_key_schemas
+    }
+
     fn has_reached(&self, partition: PartitionIndex, end: Offset) -> bool {
         let progress = self.contents.progress.borrow();
         progress.positions.get(&partition).is_some_and(|next| *next >= end)
@@ -279,6 +286,7 @@ impl Entries {
     /// It copies the record, which shares its memory with a whole fetch.
     fn put(&mut self, partition: PartitionIndex, record: &Record) {
         let Some(key) = record.key.as_deref() else { return };
+        self.may_have_key_schemas |= may_name_schema(Some(key), record.headers.iter().map(|it| &it.key[..]));
         let new = || (Box::from(key), Vec::with_capacity(1));
         let (key, mut versions) = self.keys.remove_entry(key).unwrap_or_else(new);
         self.size_bytes -= size_bytes(&key, &versions);

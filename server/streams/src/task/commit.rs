@@ -11,9 +11,9 @@ use model::{Monotonic, Offset, Timestamp};
 
 use super::operator::Core;
 use super::schedule::Action;
-use super::stage::Staging;
+use super::stage::{Staging, with_rejected_results};
 use super::step::Step;
-use super::{Commit, Effect};
+use super::{Commit, Effect, TaskOptions};
 use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
 use crate::store::StoreError;
 
@@ -244,13 +244,19 @@ impl Core {
 }
 
 impl Commit {
-    pub(super) fn count_rejected_results(&mut self, count: u64) {
+    pub(super) fn count_rejected_results(&mut self, options: &TaskOptions, outputs: &[u32]) {
+        if outputs.is_empty() {
+            return;
+        }
         // Each commit begins with its progress record.
         let value = &mut self.changelog[0].value;
         let decoded = value.take().and_then(|it| Progress::decode(it).ok());
         let mut progress = decoded.expect("the task has just encoded its progress");
         if let Some(tally) = &mut progress.tally {
-            tally.counts.rejected_results += count;
+            tally.counts.rejected_results += outputs.len() as u64;
+        }
+        if let (Some(encoded), Some(options)) = (&mut progress.stage, &options.stage) {
+            *encoded = with_rejected_results(encoded, &options.stage, outputs);
         }
         *value = Some(progress.encode());
     }

@@ -217,7 +217,7 @@ impl Restoration {
             operator: operator(core, plugin).ok_or(RestoreError::OtherPlugin)?,
             is_inherited,
             idle: Idle::default(),
-            rejected_results: 0,
+            rejected_results: Vec::new(),
             attempt: 0,
             state: TaskState::Running,
         })

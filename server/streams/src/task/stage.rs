@@ -23,7 +23,8 @@ mod source;
 mod steps;
 mod topic_front;
 
-pub use envelope::STAGE_HEADER;
+pub(super) use counts::with_rejected_results;
+pub use envelope::{STAGE_HEADER, is_progress};
 pub(super) use results::ResultCounts;
 pub(super) use running::{advance_time, finish_record};
 pub use silence::SILENT_AFTER;
@@ -33,7 +34,7 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use model::{Offset, Timestamp, TopicName};
 use plugin::operation::JoinKind;
-use plugin::stage::{Source, StageProgress, StageSteps};
+use plugin::stage::{Source, Stage, StageProgress, StageSteps};
 use plugin::state::SharedState;
 use plugin::{Batch, CallError, Output, Rejection, Transform};
 
@@ -137,6 +138,10 @@ impl Staging {
         bytes.freeze()
     }
 
+    pub(super) fn reject_results(&mut self, stage: &Stage, outputs: &[u32]) {
+        self.counts.reject_results(stage, outputs);
+    }
+
     pub(super) fn has_state(&self) -> bool {
         self.counts.state.is_some()
     }
@@ -230,6 +235,7 @@ impl Staging {
             waits_for: sequencer.and_then(Sequencer::laggard),
             waiting_records: sequencer.map_or(0, Sequencer::waiting_records) as u64,
             read_offset: sequencer.map_or(self.position, Sequencer::first_unread).get(),
+            has_read_ahead: sequencer.is_some_and(|it| it.first_unread() < it.frontier),
             is_held: false,
             withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),
         }

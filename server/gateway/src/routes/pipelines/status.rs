@@ -35,6 +35,7 @@ pub(crate) struct PipelineSummary {
     state: ProcessorState,
     #[schema(required)]
     lag: Option<i64>,
+    lag_is_exact: bool,
     from: String,
     to: String,
     #[schema(value_type = ProcessorGuarantee)]
@@ -50,7 +51,8 @@ impl PipelineSummary {
             name: status.name.to_string(),
             version: record.version,
             state: worst_state(status),
-            lag: status.lag(),
+            lag: status.lag().map(|it| it.records),
+            lag_is_exact: status.lag().is_some_and(|it| it.is_exact),
             from: record.from.to_string(),
             to: record.to.to_string(),
             guarantee: record.guarantee,
@@ -71,6 +73,8 @@ pub(crate) struct PipelineStatus {
     /// the request.
     #[schema(required)]
     lag: Option<i64>,
+    /// If false, `lag` is an upper bound, as for a large backlog or during a transaction.
+    lag_is_exact: bool,
     from: String,
     to: String,
     #[schema(value_type = ProcessorGuarantee)]
@@ -92,7 +96,7 @@ pub(crate) struct PipelineStatus {
 /// A reason why the results of a pipeline are missing or wrong.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PipelineFault {
-    /// As for a processor, or `unfinished_change`.
+    /// As for a processor, or `unfinished_change` or `incomplete_counts`.
     code: &'static str,
     title: String,
     detail: String,
@@ -153,9 +157,10 @@ pub(crate) struct PipelineProcessor {
     name: String,
     input: String,
     state: ProcessorState,
-    /// The offsets that it has not read, and the records that wait for their turn.
+    /// The records that it has not read, and those that wait for their turn.
     #[schema(required)]
     lag: Option<i64>,
+    lag_is_exact: bool,
     dead_letter_topic: String,
     /// The indexes of its steps, or of the step for which it only prepares records. Null without steps.
     #[schema(required)]
@@ -211,7 +216,8 @@ impl PipelineProcessor {
             name: deployed.name.to_string(),
             input: deployed.deployment.input.to_string(),
             state: state_of(stage),
-            lag: stage.lag(),
+            lag: stage.lag().map(|it| it.records),
+            lag_is_exact: stage.lag().is_some_and(|it| it.is_exact),
             dead_letter_topic: deployed.name.dead_letter_topic().to_string(),
             first_step: steps.as_ref().map(|it| *it.start()),
             last_step: steps.as_ref().map(|it| *it.end()),
@@ -274,7 +280,8 @@ pub(crate) async fn status(
         name: name.to_string(),
         version: record.version,
         state: worst_state(&found),
-        lag: found.lag(),
+        lag: found.lag().map(|it| it.records),
+        lag_is_exact: found.lag().is_some_and(|it| it.is_exact),
         from: record.from.to_string(),
         to: record.to.to_string(),
         guarantee: record.guarantee,

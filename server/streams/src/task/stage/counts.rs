@@ -1,8 +1,8 @@
 //! The counts of a stage's steps. A step without state receives what the one before has passed, so only the exceptions are kept.
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::checksum::crc32c;
-use plugin::stage::{CountChange, Fate, Stage, Step, StepCounts};
+use plugin::stage::{Action, CountChange, Fate, Stage, Step, StepCounts};
 
 /// The first number of the stored counts. Those in another format are not restored.
 const FORMAT: u32 = 1;
@@ -65,6 +65,30 @@ impl Counts {
         shown
     }
 
+    /// Counts results that could not be written as rejected by the step that has sent them. `outputs` has one entry for each.
+    pub(super) fn reject_results(&mut self, stage: &Stage, outputs: &[u32]) {
+        for &output in outputs {
+            let ends_with_state = output == 0 && stage.after.is_empty();
+            if let Some(state) = self.state.as_mut().filter(|_| ends_with_state) {
+                (state.passed, state.rejected) = (state.passed.saturating_sub(1), state.rejected + 1);
+                self.after.entered = self.after.entered.saturating_sub(1);
+                continue;
+            }
+            // Several steps may route to one topic, and a result does not say which of them has.
+            let has_sent = |(counts, step): &(&mut Exceptions, &Step)| match &step.action {
+                Action::Route(branches) if output > 0 => {
+                    counts.routed > 0 && branches.iter().any(|it| it.output == output)
+                }
+                _ => output == 0,
+            };
+            let all = self.before.steps.iter_mut().chain(&mut self.after.steps);
+            if let Some((counts, _)) = all.zip(stage.steps()).filter(has_sent).last() {
+                counts.routed -= u64::from(output > 0);
+                counts.rejected += 1;
+            }
+        }
+    }
+
     pub(super) fn put(&self, bytes: &mut BytesMut) {
         bytes.put_u32(FORMAT);
         self.before.put(bytes);
@@ -90,6 +114,19 @@ impl Counts {
         }
         Some(())
     }
+}
+
+/// Like [`Counts::reject_results`], for the counts at the end of a progress record that this task has encoded.
+pub(in crate::task) fn with_rejected_results(encoded: &[u8], stage: &Stage, outputs: &[u32]) -> Bytes {
+    let (mut counts, mut bytes) = (Counts::new(stage), BytesMut::new());
+    // The steps alone decide the size.
+    counts.put(&mut bytes);
+    let (cursor, stored) = encoded.split_at(encoded.len() - bytes.len());
+    counts.restore(stored).expect("the task has just encoded its counts");
+    counts.reject_results(stage, outputs);
+    bytes = cursor.into();
+    counts.put(&mut bytes);
+    bytes.freeze()
 }
 
 fn read_numbers<const N: usize>(bytes: &mut &[u8]) -> Option<[u64; N]> {
@@ -181,7 +218,6 @@ impl ListCounts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use plugin::stage::Action;
 
     fn list(kinds: &str) -> ListCounts {
         let action = |kind| match kind {

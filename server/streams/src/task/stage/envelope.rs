@@ -12,6 +12,7 @@
 use std::cmp::Reverse;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use model::record_batch::Record;
 use model::{Offset, Timestamp, TopicName};
 use plugin::{Header, Row};
 
@@ -115,6 +116,13 @@ impl Envelope {
             joined_at,
         })
     }
+}
+
+/// Whether a record of a repartition topic only passes on its writer's progress.
+#[must_use]
+pub fn is_progress(record: &Record) -> bool {
+    let header = record.headers.last().filter(|it| it.key == STAGE_HEADER);
+    matches!(header.and_then(|it| it.value.as_deref()), Some([kind, ..]) if kind & !HAS_JOINED == PROGRESS)
 }
 
 impl SourceId {

@@ -1,0 +1,73 @@
+//! Halts a pipeline that takes keys for text, if they turn out to have a schema.
+//!
+//! A plan refuses that too. But a serializer registers its schema with its first record, which often comes after the pipeline.
+
+use std::time::Duration;
+
+use pipeline::file::Pipeline;
+use registry::Wanted;
+use schemas::store::{Code, Deleted, Which};
+use schemas::{Framed, Part, SchemaKey};
+
+use super::rows::Step;
+use super::run::{Halt, Job};
+
+/// Binary keys can look as if they named a schema. The registry is asked about them this often.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Job {
+    pub(super) async fn check_key_schemas(&mut self, steps: &[Step]) -> Result<(), Halt> {
+        let now = client::clock::monotonic();
+        let Some(stage) = self
+            .deployment
+            .stage
+            .as_ref()
+            .filter(|_| self.stage.checks_keys_at <= now)
+        else {
+            return Ok(());
+        };
+        let tables = self.stage.tables.iter().filter(|it| it.may_have_key_schemas());
+        let mut topics = Vec::from_iter(tables.map(|it| &it.topic));
+        if !stage.is_repartitioned()
+            && steps[0]
+                .batch
+                .rows()
+                .any(|row| may_name_schema(row.key(), row.headers().map(|it| it.0)))
+        {
+            topics.push(&self.deployment.input);
+        }
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let parsed = self
+            .pipeline()
+            .and_then(|it| Pipeline::parse(&stage.pipeline, it.record.text.as_bytes()).ok());
+        let mut uses = parsed.map(|it| it.key_uses()).unwrap_or_default();
+        uses.retain(|it| topics.contains(&&it.topic));
+        for used in uses {
+            let subject = Part::Key.subject(used.topic.as_str());
+            match self
+                .parts
+                .registry
+                .load(&[Wanted::Version(subject.clone(), Which::Latest)])
+                .await
+            {
+                Ok(store) if store.versions(&subject, Deleted::Hidden).is_ok() => {
+                    return Err(Halt::Again(used.error(&subject).to_string()));
+                }
+                // A worker without a registry knows no schemas.
+                Err(error) if error.code != Code::NotPermitted => return Err(Halt::Again(error.to_string())),
+                _ => {}
+            }
+        }
+        self.stage.checks_keys_at = now.plus(CHECK_INTERVAL);
+        Ok(())
+    }
+}
+
+#[inline]
+pub(super) fn may_name_schema<'a>(key: Option<&[u8]>, mut header_names: impl Iterator<Item = &'a [u8]>) -> bool {
+    // A small 64-bit number looks like the id 0, which no schema has.
+    let has_prefix = |key| Framed::of(key, None).is_some_and(|it| it.key != SchemaKey::Id(0));
+    key.is_some_and(|key| has_prefix(key) || header_names.any(|it| it == Part::Key.header()))
+}

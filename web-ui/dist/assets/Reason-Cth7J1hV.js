@@ -1,1 +1,0 @@
-import{Vn as e,Yt as t}from"./shared-DpzTHY-2.js";import{l as n,n as r}from"./describe-dl7e5Dec.js";function i({text:i}){let[a]=e();return t(n(r(i),a))}export{i as t};
