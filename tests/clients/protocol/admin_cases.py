@@ -160,7 +160,8 @@ def alter_configs_replaces_all_values_of_a_resource_or_none(broker):
         ([replacement(topic, valid, ("colour", "red"))], Error.INVALID_CONFIG),
         ([replacement(topic, valid, ("retention.ms", None))], Error.INVALID_REQUEST),
         ([replacement(topic, valid, valid)], Error.INVALID_REQUEST),
-        ([replacement(topic, valid), replacement(topic)], Error.INVALID_REQUEST),
+        # Kafka does not answer this one.
+        *([([replacement(topic, valid), replacement(topic)], Error.INVALID_REQUEST)] if broker.is_millstream else []),
         ([replacement(topic, valid, kind=99)], Error.INVALID_REQUEST),
         ([replacement(name("missing"), valid)], Error.UNKNOWN_TOPIC_OR_PARTITION),
     ]:
