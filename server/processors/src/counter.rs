@@ -20,7 +20,7 @@ pub(crate) struct Counter<'a> {
     context: &'a CallContext,
     pub(crate) offsets_left: i64,
     bytes_left: usize,
-    until: Instant,
+    time_left: Duration,
 }
 
 impl<'a> Counter<'a> {
@@ -30,7 +30,7 @@ impl<'a> Counter<'a> {
             context,
             offsets_left: OFFSETS_MAX,
             bytes_left: BYTES_MAX,
-            until: Instant::now() + TIME_MAX,
+            time_left: TIME_MAX,
         }
     }
 
@@ -42,12 +42,13 @@ impl<'a> Counter<'a> {
         counts: fn(&Record) -> bool,
     ) -> RecordCount {
         let (mut count, mut limits) = (RecordCount::ZERO, FetchLimits::default());
+        let until = Instant::now() + self.time_left;
         while !offsets.is_empty() && self.offsets_left > 0 && self.bytes_left > 0 {
             let start = Offset::new(offsets.start);
             let fetching = self
                 .client
                 .fetch_step(self.context, partition, Start::Offset(start), &limits);
-            match timeout_at(self.until, fetching).await {
+            match timeout_at(until, fetching).await {
                 Ok(Ok(fetched)) if fetched.next > start => {
                     let wanted = fetched
                         .records
@@ -70,6 +71,7 @@ impl<'a> Counter<'a> {
             }
             tokio::task::yield_now().await;
         }
+        self.time_left = until.saturating_duration_since(Instant::now());
         count.plus(RecordCount::at_most(offsets.end - offsets.start))
     }
 }

@@ -341,6 +341,8 @@ def a_plan_refuses_a_computed_key_for_keys_with_a_schema():
     assert f"{table}-key" in computed.problem(422, "invalid_pipeline")["errors"][0]["message"]
     equal(plan({"lookup": {"topic": table, "key": "key", "as": "found"}}).json["warnings"], [])
     assert f"{name}-key" in plan({"filter": "key == 'a'"}).problem(422, "invalid_pipeline")["errors"][0]["message"]
+    join = {"join": {"topic": table, "key": "key", "as": "found"}}
+    equal(["have a schema" in it.text for it in (plan(join), plan({"key": "value.zone"}, join))], [False, True])
     equal(plan({"filter": "key != null"}, {"set": {"id": "base64.encode(key)"}}).json["warnings"], [])
     equal(plan({"key": "value.zone"}, {"filter": "key == 'a'"}).json["warnings"], [])
 

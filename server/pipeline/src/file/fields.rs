@@ -80,8 +80,10 @@ impl Pipeline {
                 }
                 Body::Stateless(Action::Key(key)) if is_key(key) => continue,
                 Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
-                Body::Join(join) if join.key.is_none() && !is_stored => add(&join.topic, true),
-                Body::Join(join) if join.key.is_some() && is_stored => add(self.from(), true),
+                Body::Join(join) if join.key.as_ref().is_none_or(is_key) && !is_stored => add(&join.topic, true),
+                Body::Join(join) if join.key.as_ref().is_some_and(|it| !is_key(it)) && is_stored => {
+                    add(self.from(), true)
+                }
                 // A module can read any key, and choose another.
                 Body::Wasm(_) => break,
                 _ => {}

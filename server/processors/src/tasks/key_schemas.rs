@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use model::TopicName;
 use pipeline::file::Pipeline;
 use registry::Wanted;
 use schemas::store::{Code, Deleted, Which};
@@ -18,23 +19,24 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 impl Job {
     pub(super) async fn check_key_schemas(&mut self, steps: &[Step]) -> Result<(), Halt> {
         let now = client::clock::monotonic();
-        let Some(stage) = self
-            .deployment
-            .stage
-            .as_ref()
-            .filter(|_| self.stage.checks_keys_at <= now)
-        else {
+        let is_due = |topic: &TopicName| self.stage.checks_keys_at.get(topic).is_none_or(|at| *at <= now);
+        let Some(stage) = &self.deployment.stage else {
             return Ok(());
         };
-        let tables = self.stage.tables.iter().filter(|it| it.may_have_key_schemas());
-        let mut topics = Vec::from_iter(tables.map(|it| &it.topic));
+        let tables = self
+            .stage
+            .tables
+            .iter()
+            .filter(|it| is_due(&it.topic) && it.may_have_key_schemas());
+        let mut topics = Vec::from_iter(tables.map(|it| it.topic.clone()));
         if !stage.is_repartitioned()
+            && is_due(&self.deployment.input)
             && steps[0]
                 .batch
                 .rows()
                 .any(|row| may_name_schema(row.key(), row.headers().map(|it| it.0)))
         {
-            topics.push(&self.deployment.input);
+            topics.push(self.deployment.input.clone());
         }
         if topics.is_empty() {
             return Ok(());
@@ -43,7 +45,7 @@ impl Job {
             .pipeline()
             .and_then(|it| Pipeline::parse(&stage.pipeline, it.record.text.as_bytes()).ok());
         let mut uses = parsed.map(|it| it.key_uses()).unwrap_or_default();
-        uses.retain(|it| topics.contains(&&it.topic));
+        uses.retain(|it| topics.contains(&it.topic));
         for used in uses {
             let subject = Part::Key.subject(used.topic.as_str());
             match self
@@ -60,7 +62,9 @@ impl Job {
                 _ => {}
             }
         }
-        self.stage.checks_keys_at = now.plus(CHECK_INTERVAL);
+        for topic in topics {
+            self.stage.checks_keys_at.insert(topic, now.plus(CHECK_INTERVAL));
+        }
         Ok(())
     }
 }

@@ -41,7 +41,7 @@ const SAMPLED_RESULTS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct StageRun {
     pub(super) tables: Vec<Arc<Table>>,
-    pub(super) checks_keys_at: Monotonic,
+    pub(super) checks_keys_at: BTreeMap<TopicName, Monotonic>,
     /// The input has no records below this offset.
     trimmed: Offset,
     trims_at: Monotonic,

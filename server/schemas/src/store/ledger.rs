@@ -32,6 +32,7 @@ struct Entry {
     all: Ids,
     /// What `all` was before a loss. A new schema gets a higher id, so it does not make up for a lost one.
     before_loss: Option<Ids>,
+    missing: usize,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -64,9 +65,14 @@ impl Ledger {
             });
         for (name, context) in &store.contexts {
             let entry = self.contexts.entry(name.clone()).or_default();
-            let expected = if has_grown { entry.before_loss } else { Some(entry.all) };
-            let missing = expected.map_or(0, |it| it.missing(store, name));
-            entry.before_loss = expected.filter(|_| missing > 0);
+            let mut expected = entry.before_loss.unwrap_or_default();
+            // A permanent deletion does not add to an earlier loss.
+            expected.count -= expected.missing(store, name).saturating_sub(entry.missing);
+            if !has_grown && entry.all.missing(store, name) > expected.missing(store, name) {
+                expected = entry.all;
+            }
+            let missing = expected.missing(store, name);
+            (entry.before_loss, entry.missing) = ((missing > 0).then_some(expected), missing);
             entry.all = Ids {
                 highest: context.highest_id,
                 count: context.by_id.len() + missing,

@@ -79,11 +79,27 @@ fn a_backup_that_replaces_a_newer_version_is_a_loss_too() {
 }
 
 #[test]
+fn permanent_deletions_during_a_loss_do_not_prolong_it() {
+    let (mut ledger, backup) = three_schemas();
+    let mut topic = restarted(&ledger, &backup.records[..1]);
+    register(&mut topic, "dddd");
+    for _ in 0..2 {
+        assert_eq!(update(&mut ledger, &topic, ("new", 0, 2)), 2);
+    }
+    for (subject, is_permanent) in [("a", false), ("a", true), ("dddd", false), ("dddd", true)] {
+        topic.change(|it| it.delete_subject(subject, is_permanent)).unwrap();
+    }
+    assert_eq!(update(&mut ledger, &topic, ("new", 0, 7)), 2);
+    topic.append(backup.records.into_iter().skip(1));
+    assert_eq!(update(&mut ledger, &topic, ("new", 0, 9)), 0);
+}
+
+#[test]
 fn the_stored_form_stays() {
     let stored = json!({
         "read": {"topic_id": "old", "start_offset": 0, "end_offset": 3},
         "overwritten": 0,
-        "contexts": {".": {"all": {"highest": 3, "count": 3}, "before_loss": null}},
+        "contexts": {".": {"all": {"highest": 3, "count": 3}, "before_loss": null, "missing": 0}},
     });
     assert_eq!(serde_json::from_value::<Ledger>(stored).unwrap(), three_schemas().0);
 }
