@@ -45,7 +45,9 @@ class Writer(Actor):
         self._spare_ids = itertools.cycle(f"{name}-spare-{number}" for number in range(SPARE_IDS))
         self._numbers = itertools.count()
         cycles = (random.sample(list(weights), sum(weights.values()), counts=weights.values()) for _ in itertools.count())
-        self._endings = itertools.chain(list(weights), itertools.chain.from_iterable(cycles))
+        # The faults begin once each ending has worked. On a busy machine, the first attempt can run into its timeout.
+        first = iter(lambda: next((it for it in weights if it in self.untried), None), None)
+        self._endings = itertools.chain(first, itertools.chain.from_iterable(cycles))
 
     def step(self):
         try:
