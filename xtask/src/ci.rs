@@ -104,7 +104,17 @@ fn excerpt(output: &str) -> String {
 fn run_stage(root: &Path, stage: &Stage, log: &Path) -> anyhow::Result<()> {
     let output = File::create(log).with_context(|| format!("create {}", log.display()))?;
     let uses_build = stage.needs.contains(&"build") && std::env::var_os("MILLSTREAM").is_none();
-    let status = Command::new("timeout")
+    let mut command = Command::new("timeout");
+    // Cargo sets these for this program. The build script of ring watches them, so each new checkout would compile ring again.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_MANIFEST_", "CARGO_PKG_"]
+            .iter()
+            .any(|it| name.to_string_lossy().starts_with(it))
+        {
+            command.env_remove(name);
+        }
+    }
+    let status = command
         .args(["--kill-after=30", &stage.limit_seconds.to_string()])
         .args(stage.command)
         .envs(stage.environment.iter().copied())

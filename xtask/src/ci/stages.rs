@@ -68,7 +68,8 @@ pub(super) const CI: &[Stage] = &[
             "login schema digit first_ security_policy edit_loses",
         ],
     ),
-    Stage::black_box("suites", 1800, &["tests/run", "--skip", "browser"]),
+    Stage::black_box("http", 1200, &["tests/run", "http"]),
+    Stage::black_box("suites", 1200, &["tests/run", "--skip", "browser", "--skip", "http"]),
     Stage::black_box("chaos", 900, &["tests/chaos/run", "--seconds", "90"]),
     Stage::black_box("cluster", 1200, &["tests/cluster/run"]),
     // `cargo xtask soak acceptance` also tests the packages.
@@ -83,8 +84,6 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("hostile-fields", 600, &["tests/acceptance/hostile-fields.py"])
         .linted()
         .after(&["set-up", "build", "tests"]),
-    // `cargo xtask soak workers` also runs the long scenarios.
-    Stage::black_box("workers", 900, &["tests/cluster/run", "results_are_exact"]),
     Stage::black_box("poison", 600, &["tests/acceptance/poison.py"]),
     Stage::black_box("wasm-refusals", 300, &["tests/acceptance/wasm-refusals.py"]),
     Stage::black_box("kill-9", 300, &["tests/acceptance/kill9.py", "--rounds", "3"]),

@@ -1,7 +1,7 @@
 //! `soak log [--seeds N] [--from S]`: runs the storage simulations in release mode with many more seeds than the tests
 //! use. It prints progress, and a command that reproduces each failure.
 //!
-//! A simulation is a test that takes its seeds from `tests/support/seeds.rs`. [`SIMULATIONS`] lists them.
+//! A simulation is a test that takes its seeds from `tests/log/seeds.rs`. [`SIMULATIONS`] lists them.
 
 use std::process::{Command, Output};
 use std::time::Instant;
@@ -10,7 +10,7 @@ use anyhow::{Context, bail, ensure};
 
 use crate::{console, root};
 
-/// A file of `server/storage/tests`, and those of its tests that run seeds.
+/// A file of `server/storage/tests/log`, and those of its tests that run seeds.
 struct Simulation {
     file: &'static str,
     tests: &'static [&'static str],
@@ -51,9 +51,9 @@ const FAILED: &str = "failed with STORAGE_SEED=";
 pub(super) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let (from, count) = parse(arguments)?;
     let build = ["test", "--release", "--quiet", "--package", "storage", "--no-run"];
-    let files = SIMULATIONS.iter().flat_map(|simulation| ["--test", simulation.file]);
     let status = Command::new("cargo")
-        .args(build.into_iter().chain(files))
+        .args(build)
+        .args(["--test", "log"])
         .current_dir(root::path()?)
         .status()
         .context("build the simulations")?;
@@ -107,7 +107,7 @@ fn soak(file: &str, test: &str, from: u64, to: u64, failures: &mut Vec<String>) 
             let Some(seed) = failed_seed(&output) else {
                 bail!("{test}:\n{}", text(&output));
             };
-            let again = format!("STORAGE_SEED={seed} cargo test --release --package storage --test {file} {test}");
+            let again = format!("STORAGE_SEED={seed} cargo test --release --package storage --test log {file}::{test}");
             console::error(&again);
             failures.push(again);
             ensure!(failures.len() < FAILURES_MAX, "{FAILURES_MAX} seeds failed");
@@ -125,8 +125,8 @@ fn soak(file: &str, test: &str, from: u64, to: u64, failures: &mut Vec<String>) 
 
 fn run_seeds(file: &str, test: &str, seeds: &str) -> anyhow::Result<Output> {
     Command::new("cargo")
-        .args(["test", "--release", "--quiet", "--package", "storage", "--test", file])
-        .args(["--", "--exact", test])
+        .args(["test", "--release", "--quiet", "--package", "storage", "--test", "log"])
+        .args(["--", "--exact", &format!("{file}::{test}")])
         .env("STORAGE_SEEDS", seeds)
         .env_remove("STORAGE_SEED")
         .current_dir(root::path()?)
@@ -149,7 +149,7 @@ fn text(output: &Output) -> String {
 mod tests {
     use super::*;
 
-    const FOLDER: &str = "server/storage/tests";
+    const FOLDER: &str = "server/storage/tests/log";
     /// The minimum total number of seeds that `make test` runs in the storage simulations.
     const SEEDS_IN_TESTS_MIN: u64 = 500;
 
@@ -163,7 +163,7 @@ mod tests {
         for entry in std::fs::read_dir(root::path().unwrap().join(FOLDER)).unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();
             if let Some(file) = name.strip_suffix(".rs")
-                && source(&name).contains("mod seeds;")
+                && source(&name).contains("crate::seeds::")
             {
                 assert!(SIMULATIONS.iter().any(|known| known.file == file), "{name}");
             }

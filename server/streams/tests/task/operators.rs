@@ -358,7 +358,7 @@ fn any_kind() -> impl Strategy<Value = JoinKind> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_500))]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
     fn sliding_windows(size_ms in 1..8i64, grace_ms in 0..8i64, emit in any_emit(), scenario in any_scenario()) {

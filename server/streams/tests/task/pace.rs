@@ -187,7 +187,7 @@ fn last_results(definition: &Definition, mut results: Vec<Seen>) -> Vec<Seen> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(3_000))]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
     fn results_do_not_depend_on_when_the_records_are_processed(

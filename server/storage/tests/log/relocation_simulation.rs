@@ -6,8 +6,7 @@
 //! or not at all, and is never recreated.
 //! Odd seeds write transactions too, and check what a `read_committed` consumer sees.
 //!
-//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test relocation_simulation` runs only that seed.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test log relocation_simulation` runs only that seed.
 
 use std::path::{Path, PathBuf};
 
@@ -23,13 +22,8 @@ use storage::relocation::{
 };
 use storage::{AppendAs, Disk, LogDirectory, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Wait};
 
-#[path = "support/ledger.rs"]
-mod ledger;
-#[path = "support/seeds.rs"]
-mod seeds;
-
-use ledger::{Ledger, MARKER_VALUE, marker};
-use seeds::{Random, each_seed};
+use crate::ledger::{Ledger, MARKER_VALUE, marker};
+use crate::seeds::{Random, each_seed};
 
 const SEEDS: u64 = 250;
 const CRASHES_PER_SEED: usize = 5;

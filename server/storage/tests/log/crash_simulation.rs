@@ -4,8 +4,7 @@
 //! unexpected records or duplicate batches. Opening the log again must give the same result.
 //! Odd seeds write transactions too, and check what a `read_committed` consumer sees.
 //!
-//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test crash_simulation` runs only that seed.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test log crash_simulation` runs only that seed.
 
 use std::path::Path;
 
@@ -17,13 +16,8 @@ use storage::{
     Start, SyncHandle, Wait,
 };
 
-#[path = "support/ledger.rs"]
-mod ledger;
-#[path = "support/seeds.rs"]
-mod seeds;
-
-use ledger::{Ledger, MARKER_VALUE, marker};
-use seeds::{Random, each_seed};
+use crate::ledger::{Ledger, MARKER_VALUE, marker};
+use crate::seeds::{Random, each_seed};
 
 const SEEDS: u64 = 400;
 const CRASHES_PER_SEED: usize = 4;

@@ -6,8 +6,7 @@
 //! compares the results with the originals. A second set of runs writes transactions, and checks what a `read_committed`
 //! consumer sees after the flip and after a repair.
 //!
-//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test damage_simulation` runs only that seed.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test log damage_simulation` runs only that seed.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -24,13 +23,8 @@ use storage::disk::{File, OpenMode};
 use storage::log_directory::{MetaProperties, format};
 use storage::{AppendAs, Disk, LogDirectory, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Wait};
 
-#[path = "support/ledger.rs"]
-mod ledger;
-#[path = "support/seeds.rs"]
-mod seeds;
-
-use ledger::{Ledger, marker};
-use seeds::{Random, each_seed};
+use crate::ledger::{Ledger, marker};
+use crate::seeds::{Random, each_seed};
 
 const SEEDS: u64 = 400;
 const ROOT: &str = "/d";

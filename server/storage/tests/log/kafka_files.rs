@@ -3,7 +3,6 @@
 //! `segment.ms=3000`).
 //!
 //! Millstream must open it, and must write identical bytes for the same batches.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -21,7 +20,7 @@ const END: Offset = Offset::new(120);
 
 macro_rules! golden {
     ($($name:literal),* $(,)?) => {
-        &[$(($name, include_bytes!(concat!("golden/gold-0/", $name)))),*]
+        &[$(($name, include_bytes!(concat!("../golden/gold-0/", $name)))),*]
     };
 }
 

@@ -1,5 +1,4 @@
 //! Tests the durability of newly created logs, with a power loss at each disk call.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::path::Path;
 

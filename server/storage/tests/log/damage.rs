@@ -1,5 +1,4 @@
 //! Tests for handling known corruption, and for detecting it in data that is not being read.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::io::IoSlice;
 use std::ops::ControlFlow;

@@ -1,7 +1,6 @@
 //! Aborted transactions, the last stable offset and markers, case by case. The simulations cover crashes.
 //!
 //! Apache Kafka 4.4.0 wrote `golden/transactions-0` from [`KAFKAS`], and gave the answers that are expected here.
-#![cfg(test)]
 
 use std::collections::BTreeMap;
 use std::io::IoSlice;
@@ -21,10 +20,7 @@ use storage::{
     SimDisk, Start, Wait,
 };
 
-#[path = "support/ledger.rs"]
-mod ledger;
-
-use ledger::{Ledger, marker};
+use crate::ledger::{Ledger, marker};
 
 const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -34,7 +30,7 @@ const KAFKAS: &str = "1 2 a1 3 1 | c1 2 a4 | a3 a2 1 a1 2 c2 3";
 
 macro_rules! golden {
     ($($name:literal),* $(,)?) => {
-        &[$((concat!("000000000000000000", $name), include_bytes!(concat!("golden/transactions-0/000000000000000000", $name)))),*]
+        &[$((concat!("000000000000000000", $name), include_bytes!(concat!("../golden/transactions-0/000000000000000000", $name)))),*]
     };
 }
 

@@ -1,5 +1,4 @@
 //! Corrupt segments are repaired with a peer's batches, also across a crash.
-#![cfg(test)]
 
 use std::ops::ControlFlow;
 use std::path::Path;

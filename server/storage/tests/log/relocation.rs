@@ -1,5 +1,4 @@
 //! Tests that moving a log to another directory preserves its state. Crash tests are in `relocation_simulation.rs`.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

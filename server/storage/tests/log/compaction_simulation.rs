@@ -5,8 +5,7 @@
 //! value has reappeared.
 //! Odd seeds write transactions too, and check what a `read_committed` consumer sees.
 //!
-//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test compaction_simulation` runs only that seed.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
+//! A failure prints its seed. `STORAGE_SEED=n cargo test -p storage --test log compaction_simulation` runs only that seed.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -17,13 +16,8 @@ use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 use storage::compaction::{CleaningLimits, CompactionOptions};
 use storage::{AppendAs, Disk, LogOptions, Origin, PartitionLog, ReadRequest, Recovery, SimDisk, Start, Wait};
 
-#[path = "support/ledger.rs"]
-mod ledger;
-#[path = "support/seeds.rs"]
-mod seeds;
-
-use ledger::{Ledger, marker};
-use seeds::{Random, each_seed};
+use crate::ledger::{Ledger, marker};
+use crate::seeds::{Random, each_seed};
 
 const SEEDS: u64 = 48;
 const CRASHES_PER_SEED: usize = 5;

@@ -1,5 +1,4 @@
 //! Applies the same operations to a log and to a plain list, and checks that they agree.
-#![allow(clippy::unwrap_used, reason = "a test ends where it is surprised")]
 
 use std::path::Path;
 
@@ -10,10 +9,7 @@ use storage::{
     AppendAs, Disk, Durability, LogOptions, Origin, PartitionLog, ReadError, ReadRequest, SimDisk, Start, Wait,
 };
 
-#[path = "support/ledger.rs"]
-mod ledger;
-
-use ledger::{Ledger, MARKER_VALUE, marker};
+use crate::ledger::{Ledger, MARKER_VALUE, marker};
 
 const DIRECTORY: &str = "/t-0";
 
