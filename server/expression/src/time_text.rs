@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use crate::time::{duration_text, parse_duration, parse_timestamp, timestamp_text};
+use crate::time::{parse_duration, parse_timestamp, timestamp_text};
 use crate::value::Value;
 
 const DATE_BYTES: usize = "2026-01-31".len();
@@ -40,12 +40,12 @@ pub(crate) fn sort_key(bytes: &[u8]) -> (Cow<'_, [u8]>, Option<i128>, &[u8]) {
     }
 }
 
-/// The one spelling of a time with a zone, or of a duration.
+/// The one spelling of a time with a zone. Ids such as `12m` and `012m` look like equal durations, and must stay distinct.
 pub(crate) fn usual_form(text: &str) -> Option<String> {
     let zoned = may_be_time(text)
         .then(|| instant(text))?
         .filter(|_| without_zone(text) != text);
-    zoned.map(timestamp_text).or_else(|| duration(text).map(duration_text))
+    zoned.map(timestamp_text)
 }
 
 #[inline]

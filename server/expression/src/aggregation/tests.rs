@@ -97,6 +97,7 @@ fn min_and_max_compare_times_in_text_as_times_in_any_order() {
 fn functions_give_the_results_of_sql() {
     for (source, values, expected) in [
         ("count()", "1 null 2", "3"),
+        ("count_distinct(value)", r#""12m" "012m" "720s""#, "3"),
         (
             "count_distinct(value)",
             r#""2026-03-01T10:00:00.000Z" "2026-03-01T11:00:00+01:00" "2026-03-01T11:00:00Z""#,
