@@ -26,10 +26,19 @@ pub(crate) fn compare(left: &Value<'_>, right: &Value<'_>) -> Option<Ordering> {
     }
 }
 
+/// Whether the values are different texts that must not be equal as durations, such as the ids `720s` and `12m`.
+#[inline]
+pub(crate) fn are_different_words(left: &Value<'_>, right: &Value<'_>) -> bool {
+    matches!((left, right), (Value::Text(left), Value::Text(right)) if is_seconds(left) != is_seconds(right))
+}
+
 /// Orders all texts, so that `min` and `max` do not depend on the order of the records, even if only some are times.
 pub(crate) fn sort_key(bytes: &[u8]) -> (Cow<'_, [u8]>, Option<i128>, &[u8]) {
     let text = std::str::from_utf8(bytes).ok().filter(|it| may_be_time(it));
-    match (text.and_then(instant), text.and_then(duration)) {
+    match (
+        text.and_then(instant),
+        text.filter(|it| is_seconds(it)).and_then(duration),
+    ) {
         (Some(nanos), _) => (
             timestamp_text(nanos).bytes().take(DATE_BYTES).collect(),
             Some(nanos),
@@ -67,9 +76,10 @@ fn compare_texts(left: &str, right: &str) -> Option<Ordering> {
         // `2026-01-31T00:30:00+01:00` is not before `2026-01-31`: a time without a zone is in the zone of the other.
         Some(_) if [left, right].iter().any(|it| without_zone(it) == *it) => by(|it| instant(without_zone(it))),
         Some(order) => Some(order),
+        None if is_seconds(left) || is_seconds(right) => by(duration),
         // Without a fraction, `10:30` and `10:30:00` may be different lengths of time.
-        None if left.contains('.') || right.contains('.') => by(time_of_day).or_else(|| by(duration)),
-        None => by(duration),
+        None if left.contains('.') || right.contains('.') => by(time_of_day),
+        None => None,
     }
 }
 
@@ -86,6 +96,15 @@ fn without_zone(text: &str) -> &str {
 
 fn time_of_day(text: &str) -> Option<i128> {
     matches!(text.as_bytes(), [_, _, b':', ..]).then(|| parse_timestamp(&format!("1970-01-01T{text}Z")))?
+}
+
+/// Whether the text is a duration as Protobuf and expressions write it, such as `90s` or `-0.500s`.
+fn is_seconds(text: &str) -> bool {
+    match text.strip_prefix('-').unwrap_or(text).as_bytes() {
+        [b'0', b'0'..=b'9', ..] => false,
+        [b'0'..=b'9', rest @ .., b's'] => rest.iter().all(|it| it.is_ascii_digit() || *it == b'.'),
+        _ => false,
+    }
 }
 
 fn duration(text: &str) -> Option<i128> {

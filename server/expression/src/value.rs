@@ -259,7 +259,7 @@ impl<'a> Value<'a> {
     /// Values of different types differ, unless they have an [order](Value::order).
     pub(crate) fn equals(&self, other: &Value<'_>, budget: &Budget, depth: usize) -> Result<bool, Error> {
         if let Some(order) = self.order(other) {
-            return Ok(order.is_eq());
+            return Ok(order.is_eq() && !time_text::are_different_words(self, other));
         }
         if self.type_name() != other.type_name() {
             return Ok(false);

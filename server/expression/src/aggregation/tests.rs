@@ -78,7 +78,8 @@ fn min_and_max_compare_times_in_text_as_times_in_any_order() {
             "2026-01-31T10:00:00.500Z",
         ],
         ["2026-01-31T11:00:00+05:00", "2026-01-31T09:00:00Z", "2026-01-31T10"],
-        ["900ms", "9.500s", "1m30s"],
+        ["0.900s", "9.500s", "90s"],
+        ["012m", "11x", "9h"],
     ]
     .map(|texts| texts.map(|it| format!("{it:?}")))
     {
