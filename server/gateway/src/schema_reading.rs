@@ -18,6 +18,8 @@ use crate::schema_access::SchemaUser;
 
 /// The different schemas in one page of records.
 const SCHEMAS_MAX: usize = 1000;
+/// A zero and the id.
+const ID_PREFIX_BYTES: usize = 5;
 /// A few bytes can decode to megabytes.
 const PAGE_BYTES_MAX: usize = 64 << 20;
 
@@ -59,7 +61,14 @@ impl Decoders {
         records: &[Record],
     ) -> Result<Self, Problem> {
         let (mut keys, mut has_header) = (BTreeSet::new(), false);
+        let mut last_id = None;
         for record in records {
+            // Most records begin with the same id as the one before.
+            let prefix = stored(record, part).and_then(<[u8]>::first_chunk::<ID_PREFIX_BYTES>);
+            let id = prefix.filter(|it| it[0] == 0 && record.headers.is_empty());
+            if std::mem::replace(&mut last_id, id) == id && id.is_some() {
+                continue;
+            }
             keys.extend(framed(record, part).map(|it| it.key));
             has_header |= header(record, part).is_some();
         }
@@ -234,6 +243,7 @@ fn header(record: &Record, part: Part) -> Option<&[u8]> {
         .as_deref()
 }
 
+#[inline(always)]
 fn framed(record: &Record, part: Part) -> Option<Framed<'_>> {
     Framed::of(stored(record, part)?, header(record, part))
 }

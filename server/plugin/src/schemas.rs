@@ -108,6 +108,7 @@ impl Batch {
         wanted().find(Row::may_name_schema)?;
         let (mut decode, mut json, mut flaws) = (decoder.begin(only), Vec::new(), BTreeMap::new());
         let mut builder = BatchBuilder::new(self.input(), self.partition(), self.row(0).offset());
+        builder.reserve(self.len(), 0);
         for row in wanted() {
             json.clear();
             let outcome = row.value().and_then(|it| decode(it, row.schema_header(), &mut json));

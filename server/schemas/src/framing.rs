@@ -113,15 +113,20 @@ impl FromStr for Guid {
 }
 
 /// Reads a zigzag varint, as Avro's numbers and Protobuf's message indexes are written.
-#[inline]
+#[inline(always)]
 pub(crate) fn read_zigzag(bytes: &mut &[u8]) -> Option<i64> {
     let (raw, rest) = match **bytes {
         [low @ ..0x80, ref rest @ ..] => (u64::from(low), rest),
         [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
-        _ => (prost::encoding::decode_varint(bytes).ok()?, *bytes),
+        _ => read_long_varint(bytes)?,
     };
     *bytes = rest;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
+}
+
+#[inline(never)]
+fn read_long_varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
+    Some((prost::encoding::decode_varint(&mut bytes).ok()?, bytes))
 }
 
 pub(crate) fn write_zigzag(out: &mut Vec<u8>, value: i64) {

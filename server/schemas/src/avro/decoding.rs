@@ -53,16 +53,37 @@ impl Avro {
 }
 
 impl<'a> Decoder<'a> {
-    /// Filters and validation pass over most fields, so the common ones cost no call.
-    #[inline(always)]
+    #[inline]
     fn value(&mut self, at: usize, depth: usize) -> Converted {
-        self.budget
-            .spend(depth, self.out.as_ref().map_or(0, |it| it.len() - self.start))?;
-        let of = &self.avro.types[at];
-        match self.out.is_none().then(|| skipped(&of.kind, self.rest)).flatten() {
-            Some(rest) => self.rest = rest,
-            None => self.any_value(of, depth)?,
+        match self.out.as_ref().map(|it| it.len() - self.start) {
+            Some(bytes) => {
+                self.budget.spend(depth, bytes)?;
+                self.any_value(&self.avro.types[at], depth)
+            }
+            None => self.pass_over(at, depth),
         }
+    }
+
+    /// Checks a value without writing it. Filters and validation do so for most fields, so the common ones cost no call.
+    #[inline(always)]
+    fn pass_over(&mut self, at: usize, depth: usize) -> Converted {
+        self.budget.spend(depth, 0)?;
+        let of = &self.avro.types[at];
+        match skipped(&of.kind, self.rest) {
+            Some(rest) => self.rest = rest,
+            None => self.pass_over_any(of, depth)?,
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn pass_over_any(&mut self, of: &'a Type, depth: usize) -> Converted {
+        let aside = self.out.take();
+        match of.kind {
+            Kind::Array(items) => self.items(|it, index| it.pass_over(items, depth + 1).at_index(index))?,
+            _ => self.any_value(of, depth)?,
+        }
+        self.out = aside;
         Ok(())
     }
 
@@ -102,17 +123,19 @@ impl<'a> Decoder<'a> {
 
     fn record(&mut self, record: &Record, only: Option<&[String]>, depth: usize) -> Converted {
         self.put(b"{");
-        let mut comma: &[u8] = b"";
+        let mut is_first = true;
         for field in &record.fields {
-            let aside = self
-                .out
-                .take_if(|_| only.is_some_and(|it| !it.iter().any(|it| it.bytes().eq(field.name.bytes()))));
-            if let Some(out) = &mut self.out {
-                out.extend_from_slice(std::mem::replace(&mut comma, b","));
-                out.extend_from_slice(&field.label);
+            match &mut self.out {
+                Some(out) if only.is_none_or(|it| it.contains(&field.name)) => {
+                    if !std::mem::take(&mut is_first) {
+                        out.push(b',');
+                    }
+                    out.extend_from_slice(&field.label);
+                    self.value(field.type_at, depth + 1)
+                }
+                _ => self.pass_over(field.type_at, depth + 1),
             }
-            self.value(field.type_at, depth + 1).in_field(&field.name)?;
-            self.out = self.out.take().or(aside);
+            .in_field(&field.name)?;
         }
         self.put(b"}");
         Ok(())
@@ -134,18 +157,26 @@ impl<'a> Decoder<'a> {
 
     fn blocks(&mut self, [open, close]: [u8; 2], item: impl Fn(&mut Self, usize) -> Converted) -> Converted {
         self.put(&[open]);
+        self.items(|it, index| {
+            it.put(if index > 0 { b"," } else { b"" });
+            item(it, index)
+        })?;
+        self.put(&[close]);
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn items(&mut self, item: impl Fn(&mut Self, usize) -> Converted) -> Converted {
         let mut index = 0;
         while let Some(count) = Some(self.long()?).filter(|it| *it != 0) {
             if count < 0 {
                 let _size_bytes = self.long()?;
             }
             for _ in 0..count.unsigned_abs() {
-                self.put(if index > 0 { b"," } else { b"" });
                 item(self, index)?;
                 index += 1;
             }
         }
-        self.put(&[close]);
         Ok(())
     }
 
@@ -188,7 +219,7 @@ impl<'a> Decoder<'a> {
         chosen.ok_or_else(|| refuse(format_args!("the schema has no {what} with the index {index}")))
     }
 
-    #[inline]
+    #[inline(always)]
     fn long(&mut self) -> Converted<i64> {
         read_zigzag(&mut self.rest).ok_or_else(|| refuse("the bytes end inside a number, or it is too long"))
     }
@@ -226,6 +257,9 @@ impl<'a> Decoder<'a> {
 fn skipped<'a>(kind: &Kind, bytes: &'a [u8]) -> Option<&'a [u8]> {
     let after_number = |bytes_max| bytes.get(bytes.iter().take(bytes_max).position(|it| *it < 0x80)? + 1..);
     match (kind, bytes) {
+        (Kind::Int | Kind::Long, [..0x80, rest @ ..] | [_, ..0x80, rest @ ..] | [_, _, ..0x80, rest @ ..]) => {
+            Some(rest)
+        }
         (Kind::Int, _) => after_number(4),
         (Kind::Long, _) => after_number(9),
         (Kind::Boolean, [0 | 1, rest @ ..]) => Some(rest),
