@@ -6,10 +6,12 @@ import http.client
 import itertools
 import json
 import struct
+import subprocess
 import threading
 
+import harness
 import wire
-from cluster import Node, until, until_equal
+from cluster import WAIT_SECONDS, Node, until, until_equal
 from processors import at_once
 from steps.errors import TRANSIENT, succeeds
 from steps.group import Group
@@ -180,9 +182,13 @@ def lost_schemas_stay_a_fault_and_keep_their_ids_through_restarts(cluster, admin
     def expect_faults(count):
         until_equal(count, lambda: str(first.api("GET", "cluster/health")["faults"]).count("lacks 2 of"), "the reports of the loss")
 
+    def topic_command(*arguments, text=None):
+        command = [harness.binary(), "--bootstrap", first.bootstrap, "topic", *arguments]
+        return subprocess.run(command, input=text, stdout=subprocess.PIPE, check=True, timeout=WAIT_SECONDS).stdout
+
     equal([1, 2], [register(it, f"old{it.id}", f"old{it.id}") for it in nodes], "the first ids")
     equal(2, len(first.api("GET", "/subjects")), "the number of subjects")
-    backup = Topic(cluster, TOPIC).read_pairs()
+    backup = topic_command("consume", TOPIC, "--exit", "-o", "json")
     absent.stop()
     admin.delete(Topic(cluster, TOPIC))
     first.kill()
@@ -195,7 +201,7 @@ def lost_schemas_stay_a_fault_and_keep_their_ids_through_restarts(cluster, admin
     contains(first.request("GET", "topics/orders/records?from=earliest&value_format=schema")[1], "has lost schemas")
     first.api("PUT", "pipelines/copy", {"from": "orders", "steps": [{"map": "value.old1"}], "to": "copy"})
     until(lambda: first.api("GET", "pipelines/copy/status")["faults"], "the task waits", lambda it: "has lost schemas" in str(it))
-    Topic(cluster, TOPIC).append(wire.batch_of(backup))
+    topic_command("produce", TOPIC, "-f", "json", text=backup)
     until_equal([1], lambda: [it["value"] for it in first.api("GET", "topics/copy/records?from=earliest")["records"]], "the results")
     until(lambda: first.api("GET", "cluster/health")["faults"], "the fault ends", lambda it: "lost_schemas" not in str(it))
 

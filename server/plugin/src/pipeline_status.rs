@@ -31,28 +31,28 @@ pub struct StageStatus {
     /// position, so no record is in neither lag.
     pub ends: Option<Vec<Offset>>,
     /// The records at the offsets of [`StageStatus::unread`]. `None` if they were not counted.
-    pub unread_records: Option<RecordCount>,
+    pub unread_records: Option<UnreadCount>,
 }
 
 /// A number of records. It is never too low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RecordCount {
+pub struct UnreadCount {
     pub records: i64,
     pub is_exact: bool,
 }
 
-impl RecordCount {
-    pub const ZERO: Self = RecordCount::at_most(0);
+impl UnreadCount {
+    pub const ZERO: Self = UnreadCount::at_most(0);
 
     #[must_use]
     pub const fn at_most(records: i64) -> Self {
         let is_exact = records == 0;
-        RecordCount { records, is_exact }
+        UnreadCount { records, is_exact }
     }
 
     #[must_use]
     pub fn plus(self, other: Self) -> Self {
-        RecordCount {
+        UnreadCount {
             records: self.records.saturating_add(other.records),
             is_exact: self.is_exact && other.is_exact,
         }
@@ -86,15 +86,15 @@ pub type Finding<'a> = (Option<&'a ProcessorName>, Fault);
 impl PipelineStatus {
     /// The sum over all stages. `None` if that of one is unknown.
     #[must_use]
-    pub fn lag(&self) -> Option<RecordCount> {
+    pub fn lag(&self) -> Option<UnreadCount> {
         if self.record.unfinished.is_some() || self.stages.is_empty() {
             return None;
         }
         let mut stages = self.stages.iter();
-        let sum = stages.try_fold(RecordCount::ZERO, |sum, stage| Some(sum.plus(stage.lag()?)))?;
+        let sum = stages.try_fold(UnreadCount::ZERO, |sum, stage| Some(sum.plus(stage.lag()?)))?;
         // Programs wait for 0 before they read the results, and an unread progress record or marker can still close a window.
         let is_unsettled = sum.records == 0 && self.stages.iter().any(StageStatus::is_reading);
-        Some(if is_unsettled { RecordCount::at_most(1) } else { sum })
+        Some(if is_unsettled { UnreadCount::at_most(1) } else { sum })
     }
 
     #[must_use]
@@ -198,7 +198,7 @@ impl StageStatus {
 
     /// The records that it has not read, and those that it has read and that wait for their turn.
     #[must_use]
-    pub fn lag(&self) -> Option<RecordCount> {
+    pub fn lag(&self) -> Option<UnreadCount> {
         let offsets = self
             .unread()?
             .iter()
@@ -209,13 +209,13 @@ impl StageStatus {
             .tasks
             .iter()
             .flat_map(|it| &it.stage)
-            .map(|it| RecordCount {
+            .map(|it| UnreadCount {
                 records: it.waiting_records.cast_signed(),
                 is_exact: !it.has_read_ahead,
             });
         Some(waiting.fold(
-            self.unread_records.unwrap_or(RecordCount::at_most(offsets)),
-            RecordCount::plus,
+            self.unread_records.unwrap_or(UnreadCount::at_most(offsets)),
+            UnreadCount::plus,
         ))
     }
 

@@ -175,14 +175,15 @@ impl Stage {
         self.before.iter().chain(&self.after)
     }
 
-    /// The index and the kind of the step whose records go to this output. `None` if there are no steps.
+    /// The index and the kind of the step whose records go to this output. `None` unless there is exactly one.
     #[must_use]
     pub fn sender_of(&self, output: u32) -> Option<(u16, &'static str)> {
         let routes_there =
             |step: &&Step| matches!(&step.action, Action::Route(all) if all.iter().any(|it| it.output == output));
         let named = |step: &Step| (step.index, step.action.kind());
         match (output, &self.state) {
-            (1.., _) => self.steps().filter(routes_there).last().map(named),
+            (1.., _) if self.steps().filter(routes_there).count() > 1 => None,
+            (1.., _) => self.steps().find(routes_there).map(named),
             (0, Some(state)) if self.after.is_empty() => Some((state.index, state.action.kind())),
             (0, _) => self.steps().last().map(named),
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{CallContext, Client, Error, FetchLimits, Isolation, Start};
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
-use plugin::pipeline_status::RecordCount;
+use plugin::pipeline_status::UnreadCount;
 use tokio::time::{Instant, timeout_at};
 
 /// How much one request reads.
@@ -40,8 +40,8 @@ impl<'a> Counter<'a> {
         partition: &TopicPartition,
         mut offsets: Range<i64>,
         counts: fn(&Record) -> bool,
-    ) -> RecordCount {
-        let (mut count, mut limits) = (RecordCount::ZERO, FetchLimits::default());
+    ) -> UnreadCount {
+        let (mut count, mut limits) = (UnreadCount::ZERO, FetchLimits::default());
         let until = Instant::now() + self.time_left;
         while !offsets.is_empty() && self.offsets_left > 0 && self.bytes_left > 0 {
             let start = Offset::new(offsets.start);
@@ -72,6 +72,6 @@ impl<'a> Counter<'a> {
             tokio::task::yield_now().await;
         }
         self.time_left = until.saturating_duration_since(Instant::now());
-        count.plus(RecordCount::at_most(offsets.end - offsets.start))
+        count.plus(UnreadCount::at_most(offsets.end - offsets.start))
     }
 }

@@ -8,7 +8,7 @@ use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::ProcessorName;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
-use plugin::pipeline_status::{PipelineStatus, RecordCount, StageStatus};
+use plugin::pipeline_status::{PipelineStatus, StageStatus, UnreadCount};
 use plugin::placement::Placement;
 use plugin::report::ReportKey;
 use plugin::running::ProcessorStatus;
@@ -132,7 +132,7 @@ impl Plugins {
 }
 
 /// A backlog that is too large to count is not read at all. Otherwise each poll of the status would slow its pipeline down.
-async fn count_unread(counter: &mut Counter<'_>, stage: &StageStatus) -> Option<RecordCount> {
+async fn count_unread(counter: &mut Counter<'_>, stage: &StageStatus) -> Option<UnreadCount> {
     if stage.lag()?.records > counter.offsets_left {
         return None;
     }
@@ -140,7 +140,7 @@ async fn count_unread(counter: &mut Counter<'_>, stage: &StageStatus) -> Option<
         true => |it| !streams::task::is_progress(it),
         false => |_| true,
     };
-    let (input, mut sum) = (&stage.processor.deployed.deployment.input, RecordCount::ZERO);
+    let (input, mut sum) = (&stage.processor.deployed.deployment.input, UnreadCount::ZERO);
     for (index, offsets) in stage.unread()? {
         sum = sum.plus(counter.count(&input.partition(index), offsets, counts).await);
     }

@@ -50,6 +50,7 @@ impl LedgerFile {
             file.write_all(&serde_json::to_vec(&current)?)?;
             file.sync_all()?;
             fs::rename(&temporary, &self.path)?;
+            self.path.parent().map_or(Ok(()), |it| File::open(it)?.sync_all())?;
             *saved = current;
         }
         Ok(())

@@ -164,17 +164,17 @@ fn the_lag_is_zero_only_if_no_record_is_unread_or_waits() {
 #[test]
 fn offsets_without_records_are_no_lag_but_keep_a_running_pipeline_from_zero() {
     let (mut status, exactly) = (status(), |records| {
-        Some(RecordCount {
+        Some(UnreadCount {
             records,
             is_exact: true,
         })
     });
     task(&mut status, 1, 0).position = Some(Offset::new(2));
-    assert_eq!(status.lag(), Some(RecordCount::at_most(8)));
+    assert_eq!(status.lag(), Some(UnreadCount::at_most(8)));
     status.stages[1].unread_records = exactly(3);
     assert_eq!(status.lag(), exactly(3));
     status.stages[1].unread_records = exactly(0);
-    assert_eq!(status.lag(), Some(RecordCount::at_most(1)));
+    assert_eq!(status.lag(), Some(UnreadCount::at_most(1)));
     Arc::make_mut(&mut status.stages[1].processor.deployed.deployment).paused = true;
     assert_eq!(status.lag(), exactly(0));
 }

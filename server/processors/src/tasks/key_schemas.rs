@@ -19,9 +19,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 impl Job {
     pub(super) async fn check_key_schemas(&mut self, steps: &[Step]) -> Result<(), Halt> {
         let now = client::clock::monotonic();
-        let is_due = |topic: &TopicName| self.stage.checks_keys_at.get(topic).is_none_or(|at| *at <= now);
         let Some(stage) = &self.deployment.stage else {
             return Ok(());
+        };
+        if self.stage.key_uses.is_none() {
+            let parsed = self
+                .pipeline()
+                .and_then(|it| Pipeline::parse(&stage.pipeline, it.record.text.as_bytes()).ok());
+            self.stage.key_uses = parsed.map(|it| it.key_uses());
+        }
+        let uses = self.stage.key_uses.as_deref().unwrap_or_default();
+        let is_due = |topic: &TopicName| {
+            uses.iter().any(|it| it.topic == *topic) && self.stage.checks_keys_at.get(topic).is_none_or(|at| *at <= now)
         };
         let tables = self
             .stage
@@ -38,15 +47,7 @@ impl Job {
         {
             topics.push(self.deployment.input.clone());
         }
-        if topics.is_empty() {
-            return Ok(());
-        }
-        let parsed = self
-            .pipeline()
-            .and_then(|it| Pipeline::parse(&stage.pipeline, it.record.text.as_bytes()).ok());
-        let mut uses = parsed.map(|it| it.key_uses()).unwrap_or_default();
-        uses.retain(|it| topics.contains(&it.topic));
-        for used in uses {
+        for used in uses.iter().filter(|it| topics.contains(&it.topic)) {
             let subject = Part::Key.subject(used.topic.as_str());
             match self
                 .parts

@@ -41,6 +41,8 @@ const SAMPLED_RESULTS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct StageRun {
     pub(super) tables: Vec<Arc<Table>>,
+    /// `None` until the pipeline's text has been read.
+    pub(super) key_uses: Option<Vec<pipeline::file::fields::KeyUse>>,
     pub(super) checks_keys_at: BTreeMap<TopicName, Monotonic>,
     /// The input has no records below this offset.
     trimmed: Offset,

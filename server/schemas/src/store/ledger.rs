@@ -107,6 +107,9 @@ impl Ledger {
 
 impl Ids {
     fn missing(self, store: &Store, context: &str) -> usize {
+        if self.count == 0 {
+            return 0;
+        }
         let later = (Bound::Excluded(self.highest), Bound::Unbounded);
         let ids = store.contexts.get(context).map(|it| &it.by_id);
         self.count

@@ -229,6 +229,27 @@ mod tests {
     }
 
     #[test]
+    fn a_refused_result_counts_as_rejected_in_a_progress_record_that_is_already_encoded() {
+        let stage = Stage {
+            pipeline: "p".into(),
+            source: plugin::stage::Source::Topic { time: None },
+            before: vec![Step {
+                index: 0,
+                action: Action::Filter(String::new()),
+            }],
+            state: None,
+            after: Vec::new(),
+            writes_as: None,
+        };
+        let (mut counts, mut bytes) = (Counts::new(&stage), BytesMut::from("cursor"));
+        counts.before.entered = 5;
+        counts.put(&mut bytes);
+        let changed = with_rejected_results(&bytes, &stage, &[0, 0]);
+        counts.restore(changed.strip_prefix(b"cursor").unwrap()).unwrap();
+        assert_eq!((counts.show()[0].passed, counts.show()[0].rejected), (3, 2));
+    }
+
+    #[test]
     fn the_counts_after_an_edit_still_end_with_the_records_that_were_passed_on() {
         let (mut stored, mut bytes) = (list("rf"), BytesMut::new());
         (stored.entered, stored.steps[1].dropped) = (10, 3);

@@ -237,6 +237,24 @@ mod tests {
 
     /// This format is persisted.
     #[test]
+    fn a_stored_record_tells_whether_it_only_passes_on_progress() {
+        for (envelope, bytes) in examples() {
+            let header = model::record_batch::RecordHeader {
+                key: STAGE_HEADER.into(),
+                value: Some(bytes.into()),
+            };
+            let record = Record {
+                offset: Offset::ZERO,
+                timestamp: Timestamp::from_millis(0),
+                key: None,
+                value: None,
+                headers: vec![header],
+            };
+            assert_eq!(is_progress(&record), matches!(envelope.content, Content::Progress(_)));
+        }
+    }
+
+    #[test]
     fn the_bytes_stay() {
         for (envelope, bytes) in examples() {
             assert_eq!(envelope.header(&mut BytesMut::new()).value.unwrap(), bytes);
