@@ -203,7 +203,10 @@ impl Authorizer {
     /// # Errors
     /// If the caller or its rights may have been deleted without this node's knowledge.
     pub fn check_lease(&self, caller: &CallContext, now: impl FnOnce() -> Monotonic) -> Result<(), Outdated> {
-        let checked = self.lease().map_or(Ok(()), |it| it.check(now()));
+        let checked = self
+            .lease()
+            .filter(|it| !it.is_held())
+            .map_or(Ok(()), |it| it.check(now()));
         checked.or_else(|outdated| {
             let is_exempt = match &self.logins {
                 Some(it) => it.trusted.contains(&caller.principal) || !it.accounts.has_user(&caller.principal.name),

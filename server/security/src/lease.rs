@@ -51,6 +51,12 @@ impl Lease {
         self.ends_at_ms.store(NEVER, Ordering::SeqCst);
     }
 
+    /// Whether it cannot end, so that a request need not read the clock.
+    #[inline]
+    pub(crate) fn is_held(&self) -> bool {
+        self.ends_at_ms.load(Ordering::SeqCst) == NEVER
+    }
+
     #[must_use]
     pub fn has_ended(&self, now: Monotonic) -> bool {
         millis(now.since_start()) >= self.ends_at_ms.load(Ordering::SeqCst)

@@ -3,7 +3,7 @@
 //! Each access has one slot, and replaces what is there. Names that are chosen to collide therefore only cost a full check.
 
 use std::net::IpAddr;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use crate::authorizer::{Operation, Resource};
 use crate::caller::{CallContext, Interface, Principal};
@@ -65,6 +65,7 @@ impl<'a> Access<'a> {
         Some(Access { facts, principal, name })
     }
 
+    #[inline(always)]
     fn slot(&self) -> usize {
         let mix = |hash: u64, word: u64| (hash.rotate_left(23) ^ word).wrapping_mul(MULTIPLIER);
         let text = |hash: u64, text: &str| {
@@ -99,8 +100,15 @@ impl Recent {
 
     pub(crate) fn contains(&self, access: &Access<'_>) -> bool {
         let slot = self.0[access.slot()].read().unwrap_or_else(PoisonError::into_inner);
-        slot.as_ref()
-            .is_some_and(|it| it.facts == access.facts && it.principal == *access.principal && it.name == access.name)
+        // The requests of one connection share their principal's texts.
+        let same = |one: &Arc<str>, other: &Arc<str>| Arc::ptr_eq(one, other) || one == other;
+        let Principal { kind, name } = access.principal;
+        slot.as_ref().is_some_and(|it| {
+            it.facts == access.facts
+                && same(&it.principal.kind, kind)
+                && same(&it.principal.name, name)
+                && it.name == access.name
+        })
     }
 
     pub(crate) fn insert(&self, access: &Access<'_>) {
