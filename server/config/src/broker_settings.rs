@@ -91,6 +91,8 @@ pub struct HttpListener {
 pub struct FetchSettings {
     pub response_bytes_max: u32,
     pub request_partitions_max: usize,
+    /// The fetch sessions of consumers.
+    pub sessions_max: usize,
 }
 
 /// The node-wide storage settings.
@@ -156,6 +158,31 @@ pub struct GroupSettings {
     pub offset_commit_timeout: Duration,
 }
 
+/// Groups of the consumer protocol (KIP-848).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConsumerGroupSettings {
+    pub is_enabled: bool,
+    pub size_max: usize,
+    pub session_timeout_max: Duration,
+    /// `uniform` or `range`, the default first.
+    pub assignors: Vec<&'static str>,
+    /// Whether a group with members can change from the classic protocol, and back to it.
+    pub upgrades: bool,
+    pub downgrades: bool,
+}
+
+/// Share groups (KIP-932).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShareGroupSettings {
+    pub size_max: usize,
+    pub session_timeout_max: Duration,
+    pub sessions_max: usize,
+    pub updates_per_snapshot: usize,
+    pub write_timeout: Duration,
+    pub dead_letter_prefix: String,
+    pub creates_dead_letter_topics: bool,
+}
+
 /// The limits of the transaction coordinator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TransactionSettings {
@@ -190,6 +217,10 @@ pub struct BrokerSettings {
     pub log: LogSettings,
     pub replication: ReplicationSettings,
     pub groups: GroupSettings,
+    pub consumer_groups: ConsumerGroupSettings,
+    pub share_groups: ShareGroupSettings,
+    pub(crate) group_defaults: crate::GroupOptions,
+    pub(crate) group_values: BrokerValues,
     pub offsets_topic: InternalTopicSettings,
     pub transactions: TransactionSettings,
     pub transaction_topic: InternalTopicSettings,
@@ -243,11 +274,16 @@ impl BrokerSettings {
             connections: connections(values)?,
             fetch: FetchSettings {
                 response_bytes_max: values.count("fetch.max.bytes")?,
+                sessions_max: values.count("max.incremental.fetch.session.cache.slots")?,
                 request_partitions_max: values.count("max.request.partition.size.limit")?,
             },
             log: log(values)?,
             replication: replication(values)?,
             groups: groups(values)?,
+            consumer_groups: consumer_groups(values)?,
+            share_groups: share_groups(values)?,
+            group_defaults: crate::GroupOptions::read(&Configs::new(), values),
+            group_values: values.of_groups(),
             offsets_topic: InternalTopicSettings {
                 partitions: values.count("offsets.topic.num.partitions")?,
                 replication_factor: factor(values, "offsets.topic.replication.factor")?,
@@ -448,6 +484,50 @@ fn groups(values: &BrokerValues) -> Result<GroupSettings, ConfigError> {
         offset_retention: Duration::from_secs(minutes.saturating_mul(60)),
         offset_retention_check_interval: millis(values, "offsets.retention.check.interval.ms")?,
         offset_commit_timeout: millis(values, "offsets.commit.timeout.ms")?,
+    })
+}
+
+fn consumer_groups(values: &BrokerValues) -> Result<ConsumerGroupSettings, ConfigError> {
+    let policy = values
+        .text("group.consumer.migration.policy")?
+        .unwrap_or_default()
+        .to_lowercase();
+    // An assignor can also be named by its Java class.
+    let short_name = |name: &String| {
+        if name.to_lowercase().contains("range") {
+            "range"
+        } else {
+            "uniform"
+        }
+    };
+    Ok(ConsumerGroupSettings {
+        is_enabled: values
+            .list("group.coordinator.rebalance.protocols")?
+            .iter()
+            .any(|it| it == "consumer"),
+        size_max: values.count("group.consumer.max.size")?,
+        session_timeout_max: millis(values, "group.consumer.max.session.timeout.ms")?,
+        assignors: values
+            .list("group.consumer.assignors")?
+            .iter()
+            .map(short_name)
+            .collect(),
+        upgrades: ["bidirectional", "upgrade"].contains(&policy.as_str()),
+        downgrades: ["bidirectional", "downgrade"].contains(&policy.as_str()),
+    })
+}
+
+fn share_groups(values: &BrokerValues) -> Result<ShareGroupSettings, ConfigError> {
+    Ok(ShareGroupSettings {
+        size_max: values.count("group.share.max.size")?,
+        session_timeout_max: millis(values, "group.share.max.session.timeout.ms")?,
+        sessions_max: values.count("group.share.max.share.sessions")?,
+        updates_per_snapshot: values.count("share.coordinator.snapshot.update.records.per.snapshot")?,
+        write_timeout: millis(values, "share.coordinator.write.timeout.ms")?,
+        dead_letter_prefix: values
+            .text("errors.deadletterqueue.topic.name.prefix")?
+            .unwrap_or_default(),
+        creates_dead_letter_topics: values.boolean("errors.deadletterqueue.auto.create.topics.enable")?,
     })
 }
 

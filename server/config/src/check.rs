@@ -70,7 +70,7 @@ impl Check {
             (Check::NonEmptyText, Value::Text(text)) if text.is_empty() => {
                 invalid("String must be non-empty".to_owned())
             }
-            (Check::OffsetReset, Value::Text(text)) if !is_offset_reset(text) => invalid(format!(
+            (Check::OffsetReset, Value::Text(text)) if crate::OffsetReset::parse(text).is_none() => invalid(format!(
                 "Invalid value `{text}` for configuration {name}. The value must be either 'earliest', 'latest' or of \
                  the format 'by_duration:<PnDTnHnMn.nS>'."
             )),
@@ -158,47 +158,31 @@ fn check_voters(name: &str, entries: &[String]) -> Result<(), ConfigError> {
     )))
 }
 
-fn is_offset_reset(text: &str) -> bool {
-    match text.strip_prefix("by_duration:") {
-        Some(duration) => is_duration(duration),
-        None => text == "earliest" || text == "latest",
-    }
-}
-
-/// Whether `text` is a non-negative ISO 8601 duration of the form `PnDTnHnMn.nS`. Signed components are rejected.
-fn is_duration(text: &str) -> bool {
-    let Some(text) = text.strip_prefix(['P', 'p']) else {
-        return false;
-    };
-    let (days, time) = match text.find(['T', 't']) {
-        Some(at) => (&text[..at], Some(&text[at + 1..])),
-        None => (text, None),
-    };
-    let parts_follow = |mut rest: &str, units: &[u8]| {
-        let mut next = 0;
+/// Reads a non-negative ISO 8601 duration of the form `PnDTnHnMn.nS`. Signed components are rejected.
+pub(crate) fn iso_duration(text: &str) -> Option<std::time::Duration> {
+    let seconds_of = |mut rest: &str, units: &[(u8, f64)]| {
+        let (mut units, mut sum) = (units.iter(), 0.0);
         while !rest.is_empty() {
-            let Some(at) = rest.find(|character: char| !character.is_ascii_digit() && character != '.') else {
-                return false;
-            };
-            let unit = rest.as_bytes()[at].to_ascii_uppercase();
-            let Some(index) = units[next..].iter().position(|each| *each == unit) else {
-                return false;
-            };
+            let at = rest.find(|character: char| !character.is_ascii_digit() && character != '.')?;
+            let (unit, seconds) = units.find(|it| it.0 == rest.as_bytes()[at].to_ascii_uppercase())?;
             let number = &rest[..at];
             let whole = number.split('.').next().unwrap_or_default();
-            let fraction_fits = number.len() == whole.len() || (unit == b'S' && number.matches('.').count() == 1);
+            let fraction_fits = number.len() == whole.len() || *unit == b'S';
             if whole.is_empty() || whole.len() > 18 || number.len() > whole.len() + 10 || !fraction_fits {
-                return false;
+                return None;
             }
-            next += index + 1;
+            sum += number.parse::<f64>().ok()? * seconds;
             rest = &rest[at + 1..];
         }
-        true
+        Some(sum)
     };
-    match time {
-        Some(time) => !time.is_empty() && parts_follow(days, b"D") && parts_follow(time, b"HMS"),
-        None => !days.is_empty() && parts_follow(days, b"D"),
-    }
+    let text = text
+        .strip_prefix(['P', 'p'])
+        .filter(|it| !it.is_empty() && !it.ends_with(['T', 't']))?;
+    let (days, time) = text.split_once(['T', 't']).unwrap_or((text, ""));
+    let seconds =
+        seconds_of(days, &[(b'D', 86_400.0)])? + seconds_of(time, &[(b'H', 3600.0), (b'M', 60.0), (b'S', 1.0)])?;
+    std::time::Duration::try_from_secs_f64(seconds).ok()
 }
 
 #[cfg(test)]
@@ -208,12 +192,12 @@ mod tests {
     #[test]
     fn durations_are_those_of_java_without_signs() {
         for good in ["PT1H", "P1D", "PT0.5S", "P2DT3H4M5.678S", "pt5m", "PT0S"] {
-            assert!(is_duration(good), "{good}");
+            assert!(iso_duration(good).is_some(), "{good}");
         }
         for bad in [
             "", "P", "PT", "P1Y", "-PT1H", "PT-1H", "PT1M1H", "PT.5S", "1H", "PT1.5H", "P1DT", "PTé",
         ] {
-            assert!(!is_duration(bad), "{bad}");
+            assert!(iso_duration(bad).is_none(), "{bad}");
         }
     }
 }

@@ -130,12 +130,19 @@ impl BrokerConfigs {
 }
 
 /// Effective broker values by name, read as types.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub(crate) struct BrokerValues {
     texts: Configs,
 }
 
 impl BrokerValues {
+    /// The defaults and bounds of groups, which include no secret.
+    pub(crate) fn of_groups(&self) -> Self {
+        let mut texts = self.texts.clone();
+        texts.retain(|name, _| name.starts_with("group."));
+        BrokerValues { texts }
+    }
+
     pub(crate) fn texts(&self) -> &Configs {
         &self.texts
     }

@@ -14,6 +14,7 @@ mod definition;
 mod describe;
 mod error;
 mod group_checks;
+mod group_options;
 mod keys;
 mod layers;
 mod listeners;
@@ -27,14 +28,16 @@ mod value;
 pub use address::Address;
 pub use alter::{Change, Changed, Operation, Target, alter, check_broker, check_topic, replace};
 pub use broker_settings::{
-    BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, FetchSettings, GroupSettings, HttpListener,
-    InternalTopicSettings, LogSettings, NodeRoles, QuorumSettings, ReplicationSettings, TransactionSettings, Voter,
+    BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, ConsumerGroupSettings, FetchSettings, GroupSettings,
+    HttpListener, InternalTopicSettings, LogSettings, NodeRoles, QuorumSettings, ReplicationSettings,
+    ShareGroupSettings, TransactionSettings, Voter,
 };
 pub use check::Check;
 pub use compatibility::compatibility_table;
 pub use definition::{DefaultValue, Importance, KeyDefinition, KeySupport, Kind, UpdateMode};
 pub use describe::{ConfigEntry, ConfigSource, ConfigSynonym, Described, describe};
 pub use error::{AlterError, ConfigError};
+pub use group_options::{GroupOptions, MemberTiming, OffsetReset};
 pub use keys::{Scope, all, lookup};
 pub use layers::{BrokerConfigs, Configs};
 pub use listeners::{Endpoint, Listener, ListenerSettings, SecurityProtocol};

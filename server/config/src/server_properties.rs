@@ -23,12 +23,6 @@ use file::parse_properties;
 pub use file::decode_text;
 pub use single_node::DEFAULT_LOG_DIRECTORY;
 
-/// Keys without effect that Kafka's own file for a single node sets to 1.
-const SHARE_TOPIC_REPLICAS: [&str; 2] = [
-    "share.coordinator.state.topic.min.isr",
-    "share.coordinator.state.topic.replication.factor",
-];
-
 /// One `key=value` setting from the command line.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Setting {
@@ -171,8 +165,6 @@ impl ServerProperties {
         let (mut notices, is_secured) = (Vec::new(), protection::asks_for_security(&self.values));
         for (name, value) in &self.values {
             match names::notice(name) {
-                // One replica is what a single node has anyway.
-                Ok(_) if value == "1" && SHARE_TOPIC_REPLICAS.contains(&name.as_str()) => {}
                 Ok(_) if name == "replica.selector.class" && !["", RACK_AWARE_SELECTOR].contains(&value.as_str()) => {
                     notices.push(Notice::NotApplicable(name.clone()));
                 }

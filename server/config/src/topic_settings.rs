@@ -104,6 +104,8 @@ pub struct TopicSettings {
     pub timestamp_after_max: Option<Duration>,
     pub compression: CompressionType,
     pub min_insync_replicas: u32,
+    /// Whether share groups may write their dead letters to the topic.
+    pub takes_dead_letters: bool,
     pub leader_throttled_replicas: ThrottledReplicas,
     pub follower_throttled_replicas: ThrottledReplicas,
     pub flush_messages: Option<u64>,
@@ -173,6 +175,7 @@ impl TopicSettings {
                 .bound("message.timestamp.after.max.ms")
                 .map(Duration::from_millis),
             compression: values.compression(),
+            takes_dead_letters: values.boolean("errors.deadletterqueue.group.enable"),
             min_insync_replicas: values.u32("min.insync.replicas"),
             leader_throttled_replicas: values.throttled("leader.replication.throttled.replicas"),
             follower_throttled_replicas: values.throttled("follower.replication.throttled.replicas"),

@@ -48,7 +48,43 @@ pub fn split(request: Request, version: i16, partitions: i32) -> Targets {
     if let Some(key) = key_of(&request, version) {
         return Targets::Some(vec![(coordinator_partition(key, partitions), request)]);
     }
+    macro_rules! by_group {
+        ($request:ident) => {
+            by_partition(
+                std::mem::take(&mut $request.group_ids),
+                Text::clone,
+                partitions,
+                |ids| {
+                    let mut part = $request.clone();
+                    part.group_ids = ids;
+                    part
+                },
+            )
+        };
+    }
+    macro_rules! by_share_partition {
+        ($request:ident) => {{
+            let mut parts = Vec::new();
+            for mut topic in std::mem::take(&mut $request.topics) {
+                for it in std::mem::take(&mut topic.partitions) {
+                    let key = crate::share::coordinator_key(&$request.group_id, (topic.topic_id, it.partition));
+                    let (mut part, mut topic) = ($request.clone(), topic.clone());
+                    topic.partitions.push(it);
+                    part.topics.push(topic);
+                    parts.push((coordinator_partition(&key, partitions), part.into()));
+                }
+            }
+            Targets::Some(parts)
+        }};
+    }
     match request {
+        Request::ConsumerGroupDescribe(mut it) => by_group!(it),
+        Request::ShareGroupDescribe(mut it) => by_group!(it),
+        Request::InitializeShareGroupState(mut it) => by_share_partition!(it),
+        Request::ReadShareGroupState(mut it) => by_share_partition!(it),
+        Request::WriteShareGroupState(mut it) => by_share_partition!(it),
+        Request::DeleteShareGroupState(mut it) => by_share_partition!(it),
+        Request::ReadShareGroupStateSummary(mut it) => by_share_partition!(it),
         Request::OffsetFetch(mut request) => {
             let groups = std::mem::take(&mut request.groups);
             let id = |group: &OffsetFetchRequestGroup| group.group_id.clone();
@@ -93,6 +129,10 @@ pub(crate) fn key_of(request: &Request, version: i16) -> Option<&Text> {
         Request::LeaveGroup(it) => &it.group_id,
         Request::OffsetCommit(it) => &it.group_id,
         Request::TxnOffsetCommit(it) => &it.group_id,
+        Request::ConsumerGroupHeartbeat(it) => &it.group_id,
+        Request::ShareGroupHeartbeat(it) => &it.group_id,
+        Request::AlterShareGroupOffsets(it) => &it.group_id,
+        Request::DeleteShareGroupOffsets(it) => &it.group_id,
         Request::OffsetDelete(it) => &it.group_id,
         Request::OffsetFetch(it) if version < OFFSET_FETCH_GROUPS_VERSION => &it.group_id,
         Request::InitProducerId(it) => it.transactional_id.as_ref()?,
@@ -127,42 +167,34 @@ fn by_partition<Group, Part: Into<Request>>(
 /// Merges the partial responses to one request. A list keeps the first error.
 #[must_use]
 pub fn merge(answers: impl IntoIterator<Item = Response>) -> Option<Response> {
-    answers.into_iter().reduce(|whole, part| match (whole, part) {
-        (Response::OffsetFetch(mut whole), Response::OffsetFetch(part)) => {
-            whole.groups.extend(part.groups);
-            whole.into()
+    answers.into_iter().reduce(|mut whole, part| {
+        macro_rules! by_api {
+            ($($api:ident $list:ident),+; $($listing:ident $listed:ident),+; $($state:ident),+) => {
+                match (&mut whole, part) {
+                    $((Response::$api(whole), Response::$api(part)) => whole.$list.extend(part.$list),)+
+                    $((Response::$listing(whole), Response::$listing(part)) => {
+                        if whole.error_code == ErrorCode::None.code() {
+                            whole.error_code = part.error_code;
+                        }
+                        whole.$listed.extend(part.$listed);
+                    })+
+                    $((Response::$state(whole), Response::$state(part)) => for topic in part.results {
+                        match whole.results.last_mut().filter(|it| it.topic_id == topic.topic_id) {
+                            Some(last) => last.partitions.extend(topic.partitions),
+                            None => whole.results.push(topic),
+                        }
+                    },)+
+                    _ => {}
+                }
+            };
         }
-        (Response::DescribeGroups(mut whole), Response::DescribeGroups(part)) => {
-            whole.groups.extend(part.groups);
-            whole.into()
+        by_api! {
+            OffsetFetch groups, DescribeGroups groups, ConsumerGroupDescribe groups, ShareGroupDescribe groups, DeleteGroups results,
+            AddPartitionsToTxn results_by_transaction, DescribeTransactions transaction_states;
+            ListGroups groups, ListTransactions transaction_states;
+            InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState, ReadShareGroupStateSummary
         }
-        (Response::DeleteGroups(mut whole), Response::DeleteGroups(part)) => {
-            whole.results.extend(part.results);
-            whole.into()
-        }
-        (Response::ListGroups(mut whole), Response::ListGroups(part)) => {
-            if whole.error_code == ErrorCode::None.code() {
-                whole.error_code = part.error_code;
-            }
-            whole.groups.extend(part.groups);
-            whole.into()
-        }
-        (Response::AddPartitionsToTxn(mut whole), Response::AddPartitionsToTxn(part)) => {
-            whole.results_by_transaction.extend(part.results_by_transaction);
-            whole.into()
-        }
-        (Response::DescribeTransactions(mut whole), Response::DescribeTransactions(part)) => {
-            whole.transaction_states.extend(part.transaction_states);
-            whole.into()
-        }
-        (Response::ListTransactions(mut whole), Response::ListTransactions(part)) => {
-            if whole.error_code == ErrorCode::None.code() {
-                whole.error_code = part.error_code;
-            }
-            whole.transaction_states.extend(part.transaction_states);
-            whole.into()
-        }
-        (whole, _) => whole,
+        whole
     })
 }
 

@@ -7,13 +7,15 @@
 //!   does not need it. The resulting generation, members and assignments are written as one record before any member
 //!   receives its assignment.
 //!
-//! Each request or decision has its own file. The classic protocol is in [`classic`].
+//! Each request or decision has its own file. The classic protocol is in [`classic`]. Consumer groups and share groups are in
+//! `modern`, whose records take effect at once.
 
 pub(crate) mod classic;
 pub mod config;
 mod delete_groups;
 mod describe_groups;
 mod list_groups;
+mod modern;
 pub mod offset_commit;
 mod offset_delete;
 mod offset_expiry;
@@ -27,4 +29,6 @@ mod txn_offset_commit;
 mod writes;
 
 pub use config::GroupConfig;
+pub use modern::HeartbeatContext;
+pub use modern::share_offsets::{ShareGroupTopics, ShareWork};
 pub use shard::GroupShard;

@@ -1,4 +1,4 @@
-//! Coordinators: groups, offsets and transactions as state replayed from a log.
+//! Coordinators: groups, offsets, transactions and queues as state replayed from a log.
 //!
 //! A coordinator owns one partition of an internal topic. It appends each decision to that partition and confirms it to
 //! the client only after the records are committed. Its logic is a [`Shard`], and a [`Runner`] connects that to
@@ -11,11 +11,12 @@ pub mod group;
 mod loader;
 mod runner;
 pub mod shard;
+pub mod share;
 mod timers;
 pub mod transaction;
 
 pub use group::GroupShard;
 pub use loader::{LoadError, Loader};
 pub use runner::{Log, PartialWrite, Runner};
-pub use shard::{Call, Effect, Now, Producer, Record, Shard, Token, TopicLookup, WriteId, refusal};
+pub use shard::{Call, Effect, Now, PartitionId, Producer, Record, Shard, Token, TopicLookup, WriteId, refusal};
 pub use transaction::TransactionShard;

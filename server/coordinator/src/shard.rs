@@ -22,6 +22,7 @@ use bytes::Bytes;
 use model::{ErrorCode, Monotonic, Offset, ProducerEpoch, ProducerId, Timestamp, Uuid};
 use protocol::{Request, Response};
 
+use crate::group::HeartbeatContext;
 use crate::transaction::Markers;
 
 /// A view of the cluster's current topics.
@@ -30,9 +31,44 @@ pub trait TopicLookup {
     fn id(&self, name: &str) -> Option<Uuid>;
     /// `None` if there is no topic of that id.
     fn name(&self, id: Uuid) -> Option<String>;
-    /// Whether the partition exists. False for an unknown topic or an invalid index.
-    fn has_partition(&self, name: &str, partition: i32) -> bool;
+    /// The number of partitions. 0 if there is no topic of that name.
+    fn partitions(&self, name: &str) -> i32;
+
+    fn has_partition(&self, name: &str, partition: i32) -> bool {
+        (0..self.partitions(name)).contains(&partition)
+    }
 }
+
+/// A topic's id and a partition's index, as a client has sent them.
+pub type PartitionId = (Uuid, i32);
+
+/// The partitions must be sorted.
+pub(crate) fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a PartitionId>) -> Vec<(Uuid, Vec<i32>)> {
+    let all = Vec::from_iter(partitions);
+    all.chunk_by(|one, next| one.0 == next.0)
+        .map(|of| (of[0].0, of.iter().map(|it| it.1).collect()))
+        .collect()
+}
+
+/// Sorted partitions as a list of structs with `topic_id` and `partitions`. Each message has its own type for them.
+macro_rules! topic_rows {
+    ($($row:ident)::+, $partitions:expr) => {
+        Vec::from_iter($crate::shard::by_topic($partitions).into_iter().map(|(topic_id, partitions)| {
+            $($row)::+ { topic_id, partitions, ..Default::default() }
+        }))
+    };
+}
+
+/// The partitions in such a list.
+macro_rules! from_topics {
+    ($rows:expr) => {
+        $rows
+            .iter()
+            .flat_map(|row| row.partitions.iter().map(|it| (row.topic_id, *it)))
+    };
+}
+
+pub(crate) use {from_topics, topic_rows};
 
 /// A request with its context. It is authorized, and of an API and version that the shard serves.
 #[derive(Clone, Copy)]
@@ -46,9 +82,10 @@ pub struct Call<'a> {
     pub connection: u64,
     /// An unused id, if the shard has asked for one with [`NEEDS_PRODUCER_ID`](crate::transaction::NEEDS_PRODUCER_ID).
     pub new_producer_id: Option<ProducerId>,
-    /// Random bytes, new ones for each JoinGroup.
+    /// Random bytes, new ones for each request that may need a member id.
     pub entropy: [u8; 16],
     pub topics: &'a dyn TopicLookup,
+    pub heartbeat: Option<&'a HeartbeatContext<'a>>,
 }
 
 /// The two clocks at one moment: timestamps in records come from the wall clock, timeouts from the monotonic one.

@@ -32,6 +32,12 @@ impl<Key: Ord + Clone> Timers<Key> {
         self.by_key.insert(key, due);
     }
 
+    pub(crate) fn set_if_absent(&mut self, key: Key, deadline: Monotonic) {
+        if !self.by_key.contains_key(&key) {
+            self.set(key, deadline);
+        }
+    }
+
     pub(crate) fn cancel(&mut self, key: &Key) {
         if let Some(due) = self.by_key.remove(key) {
             self.by_due.remove(&due);

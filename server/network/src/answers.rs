@@ -151,7 +151,7 @@ impl Answers {
     pub(crate) fn push(&mut self, asked: RequestIdentity, answer: Answer) {
         let weight = match (&answer, asked.api_key) {
             (Answer::Later(_), _) => Weight::Later,
-            (_, ApiKey::Fetch) => Weight::Ready(READY_ANSWERS_MAX),
+            (_, ApiKey::Fetch | ApiKey::ShareFetch) => Weight::Ready(READY_ANSWERS_MAX),
             _ => Weight::Ready(1),
         };
         match weight {

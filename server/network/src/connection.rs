@@ -223,6 +223,7 @@ impl<N: Dispatch> Connection<N> {
 
     async fn serve(&mut self, seat: Seat) -> Result<(), ConnectionError> {
         let served = self.serve_requests(seat).await;
+        self.node.closed(self.number);
         if served.as_ref().err().is_none_or(ConnectionError::is_caused_by_request) {
             self.finish().await?;
             self.await_client_close().await;

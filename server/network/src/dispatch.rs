@@ -126,6 +126,9 @@ pub trait Dispatch: Send + Sync + 'static {
         false
     }
 
+    /// Ends the sessions of a connection that takes no more requests.
+    fn closed(&self, _connection: u64) {}
+
     /// Removes what the caller may not do from a request. [`Dispatch::dispatch`] calls this first.
     fn judge(&self, context: &RequestContext, request: &mut Request) -> Verdict {
         let names = |id| self.topic_name(id);

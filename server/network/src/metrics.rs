@@ -246,7 +246,7 @@ fn is_routine(api_key: ApiKey, error: ErrorCode) -> bool {
     match (api_key, error) {
         (ApiKey::Produce, _) => error == ErrorCode::NotLeaderOrFollower,
         (ApiKey::ApiVersions, ErrorCode::UnsupportedVersion)
-        | (ApiKey::ConsumerGroupDescribe, ErrorCode::GroupIdNotFound)
+        | (ApiKey::ConsumerGroupDescribe | ApiKey::ShareGroupDescribe, ErrorCode::GroupIdNotFound)
         | (_, ErrorCode::MemberIdRequired | ErrorCode::RebalanceInProgress) => true,
         _ => error.is_retriable(),
     }

@@ -40,6 +40,7 @@ mod reader;
 mod refusal;
 mod request;
 pub mod schema;
+pub mod share;
 mod tagged_fields;
 mod text;
 mod writer;

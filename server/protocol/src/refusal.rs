@@ -33,7 +33,7 @@ use crate::messages::{
     unregister_broker_response::*, unregister_controller_response::*, update_features_response::UpdateFeaturesResponse,
     update_raft_voter_response::UpdateRaftVoterResponse, vote_response::VoteResponse, write_txn_markers_response::*,
 };
-use crate::{Request, Response, Text};
+use crate::{Request, Response, Text, messages};
 
 /// A struct whose other fields have their defaults. A field without a value copies the variable of its name.
 macro_rules! new {
@@ -54,6 +54,7 @@ impl Request {
         with_one_code(self, version, code.code(), &message)
             .or_else(|| by_partition(self, version, code.code(), &message))
             .or_else(|| by_name(self, version, code.code(), &message))
+            .or_else(|| of_modern_groups(self, code.code(), &message))
     }
 }
 
@@ -284,6 +285,60 @@ fn by_name(request: &Request, version: i16, error_code: i16, message: &Option<Te
         Request::FindCoordinator(it) => new!(FindCoordinatorResponse { coordinators: each(&it.coordinator_keys, |it| {
             new!(Coordinator { key: it.clone(), error_code, error_message, node_id: -1, port: -1 })
         })}).into(),
+        _ => return None,
+    })
+}
+
+#[rustfmt::skip]
+fn of_modern_groups(request: &Request, error_code: i16, message: &Option<Text>) -> Option<Response> {
+    use messages::{
+        alter_share_group_offsets_response::*, consumer_group_describe_response as consumer_groups, delete_share_group_offsets_response::*,
+        describe_share_group_offsets_response::*, share_group_describe_response as share_groups,
+    };
+    let (error_message, is_about_topics) = (message.clone(), error_code == ErrorCode::TopicAuthorizationFailed.code());
+    macro_rules! whole {
+        ($module:ident::$response:ident) => { new!(messages::$module::$response { error_code, error_message }).into() };
+    }
+    macro_rules! state {
+        ($request:ident, $module:ident::$response:ident, $result:ident) => {
+            new!(messages::$module::$response { results: each(&$request.topics, |topic| {
+                let partitions = each(&topic.partitions, |it| new!(messages::$module::PartitionResult { partition: it.partition, error_code, error_message }));
+                new!(messages::$module::$result { topic_id: topic.topic_id, partitions })
+            })}).into()
+        };
+    }
+    Some(match request {
+        Request::ConsumerGroupHeartbeat(_) => whole!(consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse),
+        Request::ShareGroupHeartbeat(_) => whole!(share_group_heartbeat_response::ShareGroupHeartbeatResponse),
+        Request::ShareFetch(_) => whole!(share_fetch_response::ShareFetchResponse),
+        Request::ShareAcknowledge(_) => whole!(share_acknowledge_response::ShareAcknowledgeResponse),
+        Request::ConsumerGroupDescribe(it) => new!(consumer_groups::ConsumerGroupDescribeResponse {
+            groups: each(&it.group_ids, |it| new!(consumer_groups::DescribedGroup { group_id: it.clone(), error_code, error_message }))
+        }).into(),
+        Request::ShareGroupDescribe(it) => new!(share_groups::ShareGroupDescribeResponse {
+            groups: each(&it.group_ids, |it| new!(share_groups::DescribedGroup { group_id: it.clone(), error_code, error_message }))
+        }).into(),
+        Request::DescribeShareGroupOffsets(it) => new!(DescribeShareGroupOffsetsResponse {
+            groups: each(&it.groups, |it| new!(DescribeShareGroupOffsetsResponseGroup { group_id: it.group_id.clone(), error_code, error_message }))
+        }).into(),
+        Request::AlterShareGroupOffsets(it) if is_about_topics => new!(AlterShareGroupOffsetsResponse { responses: each(&it.topics, |topic| {
+            let partitions = each(&topic.partitions, |it| {
+                new!(AlterShareGroupOffsetsResponsePartition { partition_index: it.partition_index, error_code, error_message })
+            });
+            new!(AlterShareGroupOffsetsResponseTopic { topic_name: topic.topic_name.clone(), partitions })
+        })}).into(),
+        Request::AlterShareGroupOffsets(_) => new!(AlterShareGroupOffsetsResponse { error_code, error_message }).into(),
+        Request::DeleteShareGroupOffsets(it) if is_about_topics => new!(DeleteShareGroupOffsetsResponse {
+            responses: each(&it.topics, |it| new!(DeleteShareGroupOffsetsResponseTopic { topic_name: it.topic_name.clone(), error_code, error_message }))
+        }).into(),
+        Request::DeleteShareGroupOffsets(_) => new!(DeleteShareGroupOffsetsResponse { error_code, error_message }).into(),
+        Request::InitializeShareGroupState(it) => state!(it, initialize_share_group_state_response::InitializeShareGroupStateResponse, InitializeStateResult),
+        Request::ReadShareGroupState(it) => state!(it, read_share_group_state_response::ReadShareGroupStateResponse, ReadStateResult),
+        Request::WriteShareGroupState(it) => state!(it, write_share_group_state_response::WriteShareGroupStateResponse, WriteStateResult),
+        Request::DeleteShareGroupState(it) => state!(it, delete_share_group_state_response::DeleteShareGroupStateResponse, DeleteStateResult),
+        Request::ReadShareGroupStateSummary(it) => {
+            state!(it, read_share_group_state_summary_response::ReadShareGroupStateSummaryResponse, ReadStateSummaryResult)
+        }
         _ => return None,
     })
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use model::{ErrorCode, Uuid};
 use protocol::messages::produce_request::ProduceRequest;
+use protocol::share::is_sessionless;
 use protocol::{ApiKey, Request, Response, Text};
 
 use crate::authorizer::Operation::{self, *};
@@ -17,6 +18,7 @@ use crate::standard_policy::is_reserved;
 const TOPIC_CONFIG: i8 = 2;
 const GROUP_CONFIG: i8 = 32;
 const TRANSACTION_KEY: i8 = 1;
+const SHARE_KEY: i8 = 2;
 /// Only the nodes fetch `__cluster_metadata`.
 const METADATA_TOPIC_ID: Uuid = Uuid::from_bytes(1u128.to_be_bytes());
 const CONSUMER_REPLICA_ID: i32 = -1;
@@ -85,6 +87,7 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         Request::IncrementalAlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
         Request::AlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
 
+        Request::FindCoordinator(it) if it.key_type == SHARE_KEY => needs.right(ClusterAction, Cluster),
         Request::FindCoordinator(it) => {
             for key in it.coordinator_keys.iter().chain((version < 4).then_some(&it.key)) {
                 needs.right(Describe, if it.key_type == TRANSACTION_KEY { TransactionalId(key) } else { Group(key) });
@@ -110,6 +113,32 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         Request::DescribeGroups(it) => it.groups.iter().for_each(|id| needs.right(Describe, Group(id))),
         Request::ConsumerGroupDescribe(it) => it.group_ids.iter().for_each(|id| needs.right(Describe, Group(id))),
         Request::DeleteGroups(it) => it.groups_names.iter().for_each(|id| needs.right(Delete, Group(id))),
+        // A pattern matches only the topics that its caller may describe.
+        Request::ConsumerGroupHeartbeat(it) => needs.subscription(&it.group_id, it.subscribed_topic_names.as_deref()),
+
+        Request::ShareGroupHeartbeat(it) => needs.subscription(&it.group_id, it.subscribed_topic_names.as_deref()),
+        Request::ShareGroupDescribe(it) => it.group_ids.iter().for_each(|id| needs.right(Describe, Group(id))),
+        // A request names only some topics of its session, so the handler judges those of a session.
+        Request::ShareFetch(it) => {
+            needs.right(Read, Group(it.group_id.as_deref().unwrap_or_default()));
+            it.topics.iter().filter(|_| is_sessionless(&it.unknown_tagged_fields)).for_each(|it| needs.topic(Read, "", it.topic_id));
+        }
+        Request::ShareAcknowledge(it) => {
+            needs.right(Read, Group(it.group_id.as_deref().unwrap_or_default()));
+            it.topics.iter().filter(|_| is_sessionless(&it.unknown_tagged_fields)).for_each(|it| needs.topic(Read, "", it.topic_id));
+        }
+        // `Authorizer::filter` judges the topics.
+        Request::DescribeShareGroupOffsets(it) => it.groups.iter().for_each(|it| needs.right(Describe, Group(&it.group_id))),
+        Request::AlterShareGroupOffsets(it) => {
+            needs.right(Read, Group(&it.group_id));
+            it.topics.iter().for_each(|it| needs.right(Read, Topic(&it.topic_name)));
+        }
+        Request::DeleteShareGroupOffsets(it) => {
+            needs.right(Delete, Group(&it.group_id));
+            it.topics.iter().for_each(|it| needs.right(Read, Topic(&it.topic_name)));
+        }
+        Request::InitializeShareGroupState(_) | Request::ReadShareGroupState(_) | Request::WriteShareGroupState(_)
+        | Request::DeleteShareGroupState(_) | Request::ReadShareGroupStateSummary(_) => needs.right(ClusterAction, Cluster),
 
         Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) => needs.right(Describe, Cluster),
         Request::CreateAcls(_) | Request::DeleteAcls(_) | Request::AlterUserScramCredentials(_) => needs.right(Alter, Cluster),
@@ -168,6 +197,14 @@ impl<'a> Needs<'a> {
             .topic_data
             .iter()
             .for_each(|it| self.topic(Write, &it.name, it.topic_id));
+    }
+
+    fn subscription(&mut self, group_id: &str, topics: Option<&[Text]>) {
+        self.right(Read, Group(group_id));
+        topics
+            .into_iter()
+            .flatten()
+            .for_each(|it| self.right(Describe, Topic(it)));
     }
 
     /// A request that has both a name and an id needs the right for both.
@@ -306,8 +343,29 @@ impl Authorizer {
             true => names(id).is_some_and(|name| self.allows(caller, Describe, Topic(&name))),
             false => self.allows(caller, Describe, Topic(name)),
         };
+        let denied = ErrorCode::TopicAuthorizationFailed.code();
+        macro_rules! hide_groups {
+            ($groups:expr, $($assignment:ident),+) => {
+                for group in $groups {
+                    let assignments = group.members.iter().flat_map(|it| [$(&it.$assignment),+]);
+                    if !assignments.flat_map(|it| &it.topic_partitions).all(|it| shows(&it.topic_name, it.topic_id)) {
+                        (group.group_id, group.error_code) = (std::mem::take(group).group_id, denied);
+                        group.error_message = Some("the group reads a topic that the caller may not describe".into());
+                    }
+                }
+            };
+        }
         match response {
             _ if self.allows_all(caller) => {}
+            Response::ConsumerGroupDescribe(it) => hide_groups!(&mut it.groups, assignment, target_assignment),
+            Response::ShareGroupDescribe(it) => hide_groups!(&mut it.groups, assignment),
+            Response::DescribeShareGroupOffsets(it) => {
+                for group in &mut it.groups {
+                    group.topics.retain(|it| {
+                        shows(&it.topic_name, it.topic_id) || it.partitions.iter().any(|it| it.error_code == denied)
+                    });
+                }
+            }
             Response::ListGroups(it) if !self.allows(caller, Describe, Cluster) => {
                 it.groups
                     .retain(|it| self.allows(caller, Describe, Group(&it.group_id)));

@@ -47,6 +47,11 @@ macro_rules! divisible {
             IncrementalAlterConfigs resources responses,
             FindCoordinator coordinator_keys coordinators,
             DescribeGroups groups groups,
+            ConsumerGroupDescribe group_ids groups,
+            ShareGroupDescribe group_ids groups,
+            DescribeShareGroupOffsets groups groups,
+            AlterShareGroupOffsets topics responses,
+            DeleteShareGroupOffsets topics responses,
             DeleteGroups groups_names results,
             DescribeTransactions transactional_ids transaction_states,
             AddPartitionsToTxn v3_and_below_topics results_by_topic_v3_and_below

@@ -30,6 +30,8 @@ pub enum FaultKind {
     CorruptRecords,
     TruncatedRecords,
     LostSchemas,
+    /// A share group cannot store its progress or its dead letters.
+    StalledQueue,
     DuplicateAddress,
     OfflineDirectory,
     FullDisk,
@@ -75,6 +77,7 @@ impl FaultKind {
             FaultKind::StrayPartitions => "stray_partitions",
             FaultKind::UnenforcedAcls => "unenforced_acls",
             FaultKind::LostSchemas => "lost_schemas",
+            FaultKind::StalledQueue => "stalled_queue",
             FaultKind::Certificate => "certificate",
             FaultKind::UnenforcedValidator => "unenforced_validator",
             FaultKind::Processor => "processor_fault",

@@ -17,7 +17,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 12] = [
+const KINDS: [FaultKind; 13] = [
     FaultKind::OutdatedAcls,
     FaultKind::OfflineDirectory,
     FaultKind::TruncatedRecords,
@@ -30,6 +30,7 @@ const KINDS: [FaultKind; 12] = [
     FaultKind::UnenforcedAcls,
     FaultKind::Certificate,
     FaultKind::LostSchemas,
+    FaultKind::StalledQueue,
 ];
 
 impl ClusterFault {

@@ -8,6 +8,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("1000")
         .at_least(0)
         .synonyms(&[same("group.consumer.assignment.interval.ms")])
+        .in_effect()
         .doc("The interval between assignment updates for this consumer group."),
     boolean("consumer.assignor.offload.enable")
         .default("true")
@@ -18,22 +19,27 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("5000")
         .at_least(1)
         .synonyms(&[same("group.consumer.heartbeat.interval.ms")])
+        .in_effect()
         .doc("The heartbeat interval for this consumer group."),
     int("consumer.session.timeout.ms")
         .default("45000")
         .at_least(1)
         .synonyms(&[same("group.consumer.session.timeout.ms")])
+        .in_effect()
         .doc("The session timeout for this consumer group. A member that sends no heartbeat for this long is removed."),
     boolean("errors.deadletterqueue.copy.record.enable")
         .default("false")
+        .in_effect()
         .doc("Whether a dead-letter record includes the original record."),
     string("errors.deadletterqueue.topic.name")
         .default("")
+        .in_effect()
         .doc("The dead-letter topic of this share group. Empty disables it."),
     int("share.assignment.interval.ms")
         .default("1000")
         .at_least(0)
         .synonyms(&[same("group.share.assignment.interval.ms")])
+        .in_effect()
         .doc("The interval between assignment updates for this share group."),
     boolean("share.assignor.offload.enable")
         .default("true")
@@ -43,38 +49,46 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     string("share.auto.offset.reset")
         .default("latest")
         .check(Check::OffsetReset)
+        .in_effect()
         .doc("The position at which a new share group starts reading."),
     int("share.delivery.count.limit")
         .default("5")
         .at_least(2)
         .synonyms(&[same("group.share.delivery.count.limit")])
+        .in_effect()
         .doc("The limit on delivery attempts per record for this share group."),
     int("share.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
         .synonyms(&[same("group.share.heartbeat.interval.ms")])
+        .in_effect()
         .doc("The heartbeat interval for this share group."),
     string("share.isolation.level")
         .default("read_uncommitted")
         .check(Check::OneOf(&["read_committed", "read_uncommitted"]))
+        .in_effect()
         .doc("Whether records of open and aborted transactions are delivered."),
     int("share.partition.max.record.locks")
         .default("2000")
         .at_least(100)
         .synonyms(&[same("group.share.partition.max.record.locks")])
+        .in_effect()
         .doc("The limit on locked records per partition for this share group."),
     int("share.record.lock.duration.ms")
         .default("30000")
         .at_least(1000)
         .synonyms(&[same("group.share.record.lock.duration.ms")])
+        .in_effect()
         .doc("The record lock duration for this share group."),
     boolean("share.renew.acknowledge.enable")
         .default("true")
+        .in_effect()
         .doc("Whether members may extend a record's lock."),
     int("share.session.timeout.ms")
         .default("45000")
         .at_least(1)
         .synonyms(&[same("group.share.session.timeout.ms")])
+        .in_effect()
         .doc("The session timeout for this share group. A member that sends no heartbeat for this long is removed."),
     long("streams.acceptable.recovery.lag")
         .default("10000")

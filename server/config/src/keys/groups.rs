@@ -7,15 +7,18 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     boolean("errors.deadletterqueue.auto.create.topics.enable")
         .default("false")
         .cluster_wide()
+        .in_effect()
         .doc("Whether dead-letter topics of share groups are created automatically."),
     string("errors.deadletterqueue.topic.name.prefix")
         .default("dlq.")
         .cluster_wide()
+        .in_effect()
         .doc("The required prefix of dead-letter topic names."),
     int("group.consumer.assignment.interval.ms")
         .default("1000")
         .at_least(0)
         .cluster_wide()
+        .in_effect()
         .doc("The default interval between assignment updates for consumer groups."),
     boolean("group.consumer.assignor.offload.enable")
         .default("true")
@@ -25,26 +28,32 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     list("group.consumer.assignors")
         .default("uniform,range")
         .check(Check::SomeEntries)
+        .in_effect()
         .doc("The assignors available to consumer groups. The first is the default."),
     int("group.consumer.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
+        .in_effect()
         .doc("The default heartbeat interval for consumer groups."),
     int("group.consumer.max.assignment.interval.ms")
         .default("15000")
         .at_least(0)
+        .in_effect()
         .doc("The maximum interval between assignment updates that can be set for a consumer group."),
     int("group.consumer.max.heartbeat.interval.ms")
         .default("15000")
         .at_least(1)
+        .in_effect()
         .doc("The maximum heartbeat interval that can be set for a consumer group."),
     int("group.consumer.max.session.timeout.ms")
         .default("60000")
         .at_least(1)
+        .in_effect()
         .doc("The maximum session timeout that can be set for a consumer group."),
     int("group.consumer.max.size")
         .default("2147483647")
         .at_least(1)
+        .in_effect()
         .doc("The maximum number of members in a consumer group."),
     string("group.consumer.migration.policy")
         .default("bidirectional")
@@ -54,18 +63,22 @@ pub(super) const KEYS: &[KeyDefinition] = &[
             "UPGRADE",
             "BIDIRECTIONAL",
         ]))
+        .in_effect()
         .doc("Whether groups may change between the classic and the consumer protocol while they run."),
     int("group.consumer.min.assignment.interval.ms")
         .default("0")
         .at_least(0)
+        .in_effect()
         .doc("The minimum interval between assignment updates that can be set for a consumer group."),
     int("group.consumer.min.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
+        .in_effect()
         .doc("The minimum heartbeat interval that can be set for a consumer group."),
     int("group.consumer.min.session.timeout.ms")
         .default("45000")
         .at_least(1)
+        .in_effect()
         .doc("The minimum session timeout that can be set for a consumer group."),
     int("group.consumer.regex.refresh.interval.ms")
         .default("600000")
@@ -75,6 +88,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("group.consumer.session.timeout.ms")
         .default("45000")
         .at_least(1)
+        .in_effect()
         .doc(
             "The default session timeout for consumer groups. A member that sends no heartbeat for this long is \
              removed.",
@@ -97,6 +111,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     list("group.coordinator.rebalance.protocols")
         .default("classic,consumer,streams")
         .check(Check::SomeEntriesOf(&["consumer", "classic", "share", "streams"]))
+        .in_effect()
         .doc("The enabled group protocols."),
     int("group.coordinator.threads")
         .default("4")
@@ -125,6 +140,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("1000")
         .at_least(0)
         .cluster_wide()
+        .in_effect()
         .doc("The default interval between assignment updates for share groups."),
     boolean("group.share.assignor.offload.enable")
         .default("true")
@@ -134,10 +150,12 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     list("group.share.assignors")
         .default("simple")
         .check(Check::SomeEntries)
+        .in_effect()
         .doc("The assignors available to share groups."),
     int("group.share.delivery.count.limit")
         .default("5")
         .between(2, 10)
+        .in_effect()
         .doc("The default limit on delivery attempts per record for share groups."),
     string("group.share.dlq.manager.class.name")
         .default("org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
@@ -147,6 +165,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("group.share.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
+        .in_effect()
         .doc("The default heartbeat interval for share groups."),
     int("group.share.initialize.retry.interval.ms")
         .default("30000")
@@ -157,62 +176,77 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("group.share.max.assignment.interval.ms")
         .default("15000")
         .at_least(0)
+        .in_effect()
         .doc("The maximum interval between assignment updates that can be set for a share group."),
     int("group.share.max.delivery.count.limit")
         .default("10")
         .between(5, 25)
+        .in_effect()
         .doc("The maximum limit on delivery attempts per record that can be set for a share group."),
     int("group.share.max.heartbeat.interval.ms")
         .default("15000")
         .at_least(1)
+        .in_effect()
         .doc("The maximum heartbeat interval that can be set for a share group."),
     int("group.share.max.partition.max.record.locks")
         .default("4000")
         .between(2000, 10_000)
+        .in_effect()
         .doc("The maximum limit on locked records per partition that can be set for a share group."),
     int("group.share.max.record.lock.duration.ms")
         .default("60000")
         .between(30_000, 3_600_000)
+        .in_effect()
         .doc("The maximum record lock duration that can be set for a share group."),
     int("group.share.max.session.timeout.ms")
         .default("60000")
         .at_least(1)
+        .in_effect()
         .doc("The maximum session timeout that can be set for a share group."),
     int("group.share.max.share.sessions")
         .default("2000")
         .at_least(1)
+        .in_effect()
         .doc("The maximum number of share sessions on a broker."),
     int("group.share.max.size")
         .default("200")
         .between(1, 1000)
+        .in_effect()
         .doc("The maximum number of members in a share group."),
     int("group.share.min.assignment.interval.ms")
         .default("0")
         .at_least(0)
+        .in_effect()
         .doc("The minimum interval between assignment updates that can be set for a share group."),
     int("group.share.min.delivery.count.limit")
         .default("2")
         .between(2, 5)
+        .in_effect()
         .doc("The minimum limit on delivery attempts per record that can be set for a share group."),
     int("group.share.min.heartbeat.interval.ms")
         .default("5000")
         .at_least(1)
+        .in_effect()
         .doc("The minimum heartbeat interval that can be set for a share group."),
     int("group.share.min.partition.max.record.locks")
         .default("100")
         .between(100, 2000)
+        .in_effect()
         .doc("The minimum limit on locked records per partition that can be set for a share group."),
     int("group.share.min.record.lock.duration.ms")
         .default("15000")
         .between(1000, 30_000)
+        .in_effect()
         .doc("The minimum record lock duration that can be set for a share group."),
     int("group.share.min.session.timeout.ms")
         .default("45000")
         .at_least(1)
+        .in_effect()
         .doc("The minimum session timeout that can be set for a share group."),
     int("group.share.partition.max.record.locks")
         .default("2000")
         .between(100, 10_000)
+        .in_effect()
         .doc("The default limit on locked records per partition for share groups."),
     string("group.share.persister.class.name")
         .default("org.apache.kafka.server.share.persister.DefaultStatePersister")
@@ -222,10 +256,15 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("group.share.record.lock.duration.ms")
         .default("30000")
         .between(1000, 3_600_000)
+        .in_effect()
         .doc("The default record lock duration for share groups."),
-    int("group.share.session.timeout.ms").default("45000").at_least(1).doc(
-        "The default session timeout for share groups. A member that sends no heartbeat for this long is removed.",
-    ),
+    int("group.share.session.timeout.ms")
+        .default("45000")
+        .at_least(1)
+        .in_effect()
+        .doc(
+            "The default session timeout for share groups. A member that sends no heartbeat for this long is removed.",
+        ),
     long("group.streams.acceptable.recovery.lag")
         .default("10000")
         .at_least(0)
@@ -397,6 +436,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("share.coordinator.snapshot.update.records.per.snapshot")
         .default("500")
         .between(0, 500)
+        .in_effect()
         .doc("The number of update records between snapshots."),
     int("share.coordinator.state.topic.compression.codec")
         .default("0")
@@ -406,11 +446,13 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("2")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("The min.insync.replicas of the share state topic."),
     int("share.coordinator.state.topic.num.partitions")
         .default("50")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("The partition count of the share state topic."),
     int("share.coordinator.state.topic.prune.interval.ms")
         .default("300000")
@@ -422,11 +464,13 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("3")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("The replication factor of the share state topic."),
     int("share.coordinator.state.topic.segment.bytes")
         .default("104857600")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("The segment size of the share state topic."),
     int("share.coordinator.threads")
         .default("1")
@@ -437,5 +481,6 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .default("5000")
         .at_least(1)
         .high()
+        .in_effect()
         .doc("How long a write of the share coordinator waits for the replicas."),
 ];

@@ -72,6 +72,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
     int("max.incremental.fetch.session.cache.slots")
         .default("1000")
         .at_least(0)
+        .in_effect()
         .doc("The maximum number of cached incremental fetch sessions."),
     int("max.request.partition.size.limit")
         .default("2000")

@@ -42,6 +42,7 @@ pub(super) const KEYS: &[KeyDefinition] = &[
         .doc("How long tombstones are kept in a compacted log."),
     boolean("errors.deadletterqueue.group.enable")
         .default("false")
+        .in_effect()
         .doc("Whether share groups may write their dead letters to this topic."),
     long("file.delete.delay.ms")
         .default("60000")

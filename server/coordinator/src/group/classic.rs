@@ -15,7 +15,7 @@
 pub(super) mod group;
 mod heartbeat;
 mod join;
-mod leave;
+pub(super) mod leave;
 pub(super) mod member;
 mod member_expiry;
 mod rebalance;
@@ -25,7 +25,6 @@ mod sync;
 use std::time::Duration;
 
 use model::ErrorCode;
-use protocol::messages::join_group_response::JoinGroupResponse;
 use protocol::messages::leave_group_request::LeaveGroupRequest;
 use protocol::messages::leave_group_response::LeaveGroupResponse;
 use protocol::{Response, Text};
@@ -34,12 +33,12 @@ use self::group::ClassicGroup;
 use self::member::MemberId;
 use super::config::GroupConfig;
 use super::records::GroupRecord;
-use super::shard::TimerKey;
+use super::shard::{TimerKey, respond};
 use super::writes::{AfterCommit, Undo, Writes};
 use crate::shard::{Effect, Now, Token, WriteId};
 use crate::timers::Timers;
 
-pub(super) use self::join::Join;
+pub(super) use self::join::{Join, KNOWN_MEMBER_ID_VERSION};
 pub(super) use self::sync::{check as sync_check, refusal as sync_refusal};
 
 /// One group and the shard state that a request or timer can change.
@@ -53,9 +52,18 @@ pub(super) struct Classic<'a> {
     pub(super) effects: &'a mut Vec<Effect>,
 }
 
-/// The response to a pending join when the partition moves to another broker.
-pub(super) fn join_refusal(error: ErrorCode, version: i16) -> JoinGroupResponse {
-    join::refusal(Text::new(), error, version)
+impl ClassicGroup {
+    /// Responds to all pending joins and syncs.
+    pub(super) fn fail_waiting(&mut self, error: ErrorCode, effects: &mut Vec<Effect>) {
+        for member in self.members.values_mut() {
+            if let Some(it) = member.awaiting_join.take() {
+                respond(effects, it.token, join::refusal(Text::new(), error, it.version));
+            }
+            if let Some(token) = member.awaiting_sync.take() {
+                respond(effects, token, sync::refusal(error));
+            }
+        }
+    }
 }
 
 /// The LeaveGroup response for an unknown group.
@@ -67,7 +75,7 @@ pub(super) fn leave_refusal(request: &LeaveGroupRequest, version: i16) -> LeaveG
 }
 
 impl Classic<'_> {
-    /// Rebalances a loaded group that exceeds the current size limit. Excess members are rejected when they rejoin.
+    /// Rebalances a group that was downgraded, or loaded with too many members. Excess members are rejected when they rejoin.
     #[must_use]
     pub(super) fn begin_rebalance(&mut self) -> Option<GroupRecord> {
         self.prepare_rebalance()
@@ -90,14 +98,9 @@ impl Classic<'_> {
         for id in Vec::from_iter(ids.filter(is_new).cloned()) {
             self.remove_member(&id, error);
         }
-        let Some(before) = before else {
+        if before.is_none() {
             self.timers.cancel(&TimerKey::Join(self.group_id.clone()));
-            return self.timers.cancel(&TimerKey::Sync(self.group_id.clone()));
-        };
-        for (id, member) in &before.members {
-            if !self.group.members.contains_key(id) {
-                self.set_timer(self.session_key(id), member.session_timeout());
-            }
+            self.timers.cancel(&TimerKey::Sync(self.group_id.clone()));
         }
     }
 

@@ -19,6 +19,17 @@ pub struct GroupConfig {
     pub offsets_retention: Duration,
     /// `offsets.retention.check.interval.ms`
     pub offsets_retention_check_interval: Duration,
+    /// `group.consumer.max.size`
+    pub consumer_size_max: usize,
+    /// `group.share.max.size`
+    pub share_size_max: usize,
+    /// The greater of `group.consumer.max.session.timeout.ms` and `group.share.max.session.timeout.ms`
+    pub modern_session_timeout_max: Duration,
+    /// `group.consumer.assignors`
+    pub assignors: Vec<&'static str>,
+    /// `group.consumer.migration.policy`
+    pub upgrades: bool,
+    pub downgrades: bool,
 }
 
 impl Default for GroupConfig {
@@ -31,6 +42,12 @@ impl Default for GroupConfig {
             offset_metadata_units_max: 4096,
             offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
             offsets_retention_check_interval: Duration::from_secs(10 * 60),
+            consumer_size_max: i32::MAX as usize,
+            share_size_max: 200,
+            modern_session_timeout_max: Duration::from_secs(60),
+            assignors: vec!["uniform", "range"],
+            upgrades: true,
+            downgrades: true,
         }
     }
 }

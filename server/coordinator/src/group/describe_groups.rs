@@ -19,7 +19,10 @@ impl GroupShard {
             let group = self.groups.get(group_id).filter(|group| group.is_stored());
             DescribedGroup {
                 group_id: group_id.clone(),
-                ..group.map_or_else(|| unknown(group_id, version), describe)
+                ..group.map_or_else(
+                    || unknown(group_id, self.modern.contains_key(group_id), version),
+                    describe,
+                )
             }
         });
         DescribeGroupsResponse {
@@ -58,14 +61,19 @@ fn describe(group: &ClassicGroup) -> DescribedGroup {
     }
 }
 
-fn unknown(group_id: &str, version: i16) -> DescribedGroup {
+fn unknown(group_id: &str, is_modern: bool, version: i16) -> DescribedGroup {
     let mut group = DescribedGroup {
         group_state: GroupState::DEAD.into(),
         ..DescribedGroup::default()
     };
     if version >= GROUP_ID_NOT_FOUND_VERSION {
         group.error_code = ErrorCode::GroupIdNotFound.code();
-        group.error_message = Some(format!("Group {group_id} not found.").into());
+        let reason = if is_modern {
+            "is not a classic group"
+        } else {
+            "not found"
+        };
+        group.error_message = Some(format!("Group {group_id} {reason}.").into());
     }
     group
 }

@@ -11,16 +11,27 @@ const CLASSIC: &str = "classic";
 
 impl GroupShard {
     pub(super) fn list_groups(&self, request: &ListGroupsRequest) -> ListGroupsResponse {
-        let of_type = passes(&request.types_filter, CLASSIC);
-        let groups = self
-            .groups
+        let classic = self.groups.iter().filter(|(_, group)| group.is_stored());
+        let classic = classic.map(|(id, it)| {
+            (
+                id,
+                it.protocol_type.clone().unwrap_or_default(),
+                it.state().name(),
+                CLASSIC,
+            )
+        });
+        let modern = self
+            .modern
             .iter()
-            .filter(|(_, group)| of_type && group.is_stored() && passes(&request.states_filter, group.state().name()));
-        let groups = groups.map(|(group_id, group)| ListedGroup {
+            .map(|(id, it)| (id, it.kind.name().into(), it.state(), it.kind.name()));
+        let groups = classic
+            .chain(modern)
+            .filter(|(.., state, kind)| passes(&request.states_filter, state) && passes(&request.types_filter, kind));
+        let groups = groups.map(|(group_id, protocol_type, state, kind)| ListedGroup {
             group_id: group_id.clone(),
-            protocol_type: group.protocol_type.clone().unwrap_or_default(),
-            group_state: group.state().name().into(),
-            group_type: CLASSIC.into(),
+            protocol_type,
+            group_state: state.into(),
+            group_type: kind.into(),
             ..ListedGroup::default()
         });
         ListGroupsResponse {

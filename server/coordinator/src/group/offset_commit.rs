@@ -44,7 +44,7 @@ impl GroupShard {
         now: Now,
         effects: &mut Effects,
     ) {
-        if let Err(error) = self.check_commit(request, call.version, false) {
+        if let Err(error) = self.check_commit(request, call, false) {
             respond(effects, token, refusal(call.request, call.version, error));
             return;
         }
@@ -56,12 +56,15 @@ impl GroupShard {
     pub(super) fn check_commit(
         &self,
         request: &OffsetCommitRequest,
-        version: i16,
+        call: &Call<'_>,
         is_transactional: bool,
     ) -> Result<(), ErrorCode> {
+        if let Some(group) = self.modern.get(&request.group_id) {
+            return group.check_committer(request, call, is_transactional);
+        }
         match self.groups.get(&request.group_id) {
             Some(group) => check_committer(group, request, is_transactional),
-            None if request.generation_id_or_member_epoch >= 0 => match version {
+            None if request.generation_id_or_member_epoch >= 0 => match call.version {
                 ..GROUP_ID_NOT_FOUND_VERSION => Err(ErrorCode::IllegalGeneration),
                 _ => Err(ErrorCode::GroupIdNotFound),
             },

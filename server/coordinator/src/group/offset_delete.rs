@@ -7,6 +7,7 @@ use protocol::messages::offset_delete_response::{
 };
 
 use super::classic::group::GroupState;
+use super::modern::group::Kind;
 use super::records::GroupRecord;
 use super::shard::{Effects, GroupShard, respond};
 use super::writes::Undo;
@@ -42,11 +43,22 @@ impl GroupShard {
         if group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
+        if self.modern.get(group_id).is_some_and(|it| it.kind == Kind::Consumer) {
+            return Ok(());
+        }
         let group = self.groups.get(group_id).ok_or(ErrorCode::GroupIdNotFound)?;
         if group.state() != GroupState::Empty && !group.is_consumer_group() {
             return Err(ErrorCode::NonEmptyGroup);
         }
         Ok(())
+    }
+
+    pub(super) fn is_subscribed(&self, group_id: &str, topic: &str) -> bool {
+        self.groups.get(group_id).is_some_and(|it| it.is_subscribed_to(topic))
+            || self
+                .modern
+                .get(group_id)
+                .is_some_and(|it| it.subscribed.contains_key(topic))
     }
 
     fn offset_tombstones(
@@ -58,10 +70,7 @@ impl GroupShard {
         let mut records = Vec::new();
         let mut response = OffsetDeleteResponse::default();
         for topic in &request.topics {
-            let subscribed = self
-                .groups
-                .get(&request.group_id)
-                .is_some_and(|group| group.is_subscribed_to(&topic.name));
+            let subscribed = self.is_subscribed(&request.group_id, &topic.name);
             let partitions = topic.partitions.iter().map(|partition| {
                 let index = partition.partition_index;
                 let error = match call.topics.has_partition(&topic.name, index) {

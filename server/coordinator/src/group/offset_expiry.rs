@@ -4,8 +4,9 @@
 //! - For an empty group, when the last member left.
 //! - For an active consumer group, at the commit. Only offsets of unsubscribed topics expire.
 //! - For a group that never had members, at the commit.
+//! - For a group of the consumer protocol, at the later of the commit and the time when the last member left.
 //!
-//! Other groups with members keep all offsets.
+//! Other groups with members keep all offsets. A share group never expires.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,7 @@ use protocol::Text;
 
 use super::classic::group::{ClassicGroup, GroupState};
 use super::config::TOMBSTONES_PER_WRITE_MAX;
+use super::modern::group::Kind;
 use super::offset_commit::plus;
 use super::records::{CommittedOffset, GroupRecord};
 use super::shard::{Effects, GroupShard, TimerKey};
@@ -26,6 +28,7 @@ enum Expiry {
     Never,
     FromCommit,
     FromStateChange(Timestamp),
+    FromCommitOrLater(Timestamp),
 }
 
 impl Expiry {
@@ -51,17 +54,26 @@ impl GroupShard {
         let none = BTreeSet::new();
         let mut expired = Vec::new();
         let mut unused = Vec::new();
-        for (group_id, group) in &self.groups {
+        let classic = self
+            .groups
+            .iter()
+            .map(|(id, it)| (id, Expiry::of(it), it.is_unused() && it.is_stored()));
+        let consumers = self.modern.iter().filter(|it| it.1.kind == Kind::Consumer);
+        let consumers = consumers.map(|(id, it)| match it.members.is_empty() {
+            true => (id, Expiry::FromCommitOrLater(it.target_time), true),
+            false => (id, Expiry::FromCommit, false),
+        });
+        for (group_id, expiry, is_unused) in classic.chain(consumers) {
             let (offsets, all) =
-                self.expired_offsets(group_id, group, pending.get(group_id).unwrap_or(&none), now.wall);
+                self.expired_offsets(group_id, expiry, pending.get(group_id).unwrap_or(&none), now.wall);
             expired.extend(offsets);
-            if all && group.is_unused() && group.is_stored() {
+            if all && is_unused {
                 unused.push(group_id.clone());
             }
         }
         // Group tombstones follow the offset tombstones in the log.
         self.append_tombstones(expired, effects);
-        self.delete_unused(&unused, effects);
+        self.delete_unused(&unused, now, effects);
         self.schedule_offset_expiry(now);
     }
 
@@ -69,18 +81,17 @@ impl GroupShard {
     fn expired_offsets(
         &self,
         group_id: &Text,
-        group: &ClassicGroup,
+        expiry: Expiry,
         pending: &BTreeSet<(Text, i32)>,
         now: Timestamp,
     ) -> (Vec<GroupRecord>, bool) {
         if !self.offsets.has_group(group_id) {
             return (Vec::new(), pending.is_empty());
         }
-        let expiry = Expiry::of(group);
         let mut all = pending.is_empty();
         let mut tombstones = Vec::new();
         for (topic, partitions) in self.offsets.topics(group_id) {
-            let in_use = group.is_subscribed_to(topic);
+            let in_use = self.is_subscribed(group_id, topic);
             for (partition, offset) in partitions {
                 let busy = in_use || pending.contains(&(topic.clone(), *partition));
                 if busy || !self.is_expired(offset, expiry, now) {
@@ -104,6 +115,7 @@ impl GroupShard {
             _ if offset.expire_timestamp.is_some() => return offset.expire_timestamp <= Some(now),
             Expiry::FromCommit => offset.commit_timestamp,
             Expiry::FromStateChange(since) => since,
+            Expiry::FromCommitOrLater(since) => since.max(offset.commit_timestamp),
         };
         plus(since, self.config.offsets_retention) <= now
     }
@@ -117,14 +129,12 @@ impl GroupShard {
         }
     }
 
-    fn delete_unused(&mut self, group_ids: &[Text], effects: &mut Effects) {
+    fn delete_unused(&mut self, group_ids: &[Text], now: Now, effects: &mut Effects) {
         for chunk in group_ids.chunks(TOMBSTONES_PER_WRITE_MAX) {
-            let records = chunk.iter().map(|group_id| GroupRecord::Group {
-                group_id: group_id.clone(),
-                value: None,
-            });
-            let records = records.collect();
-            let groups = chunk.iter().filter_map(|group_id| self.take_group(group_id)).collect();
+            let (mut records, mut groups) = Default::default();
+            chunk
+                .iter()
+                .for_each(|it| self.delete_group(it, now, &mut records, &mut groups));
             self.writes.append(records, AfterCommit::Nothing, groups, effects);
         }
     }

@@ -107,6 +107,17 @@ fn are_other_topics(one: Uuid, other: Uuid) -> bool {
 impl GroupShard {
     pub(super) fn offset_fetch(&self, request: &OffsetFetchRequest, call: &Call<'_>) -> OffsetFetchResponse {
         let groups = groups(request, call.version).into_iter().map(|group| {
+            if let Some(Err(error)) = self
+                .modern
+                .get(&group.group_id)
+                .map(|it| it.check_reader(group.member_id.as_deref(), group.member_epoch))
+            {
+                return OffsetFetchResponseGroup {
+                    group_id: group.group_id,
+                    error_code: error.code(),
+                    ..Default::default()
+                };
+            }
             let mut topics: Vec<_> = match group.topics {
                 Some(topics) => topics
                     .iter()

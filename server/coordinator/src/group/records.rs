@@ -15,12 +15,14 @@ use bytes::Bytes;
 use model::{LeaderEpoch, Timestamp, Uuid};
 use protocol::internal_records::group_coordinator::group_metadata_value::MemberMetadata;
 use protocol::internal_records::group_coordinator::{
-    GroupMetadataKey, GroupMetadataValue, Key, LegacyOffsetCommitValue, OffsetCommitKey, OffsetCommitValue,
+    GroupMetadataKey, GroupMetadataValue, Key, LegacyOffsetCommitValue, OffsetCommitKey, OffsetCommitValue, Value,
 };
 use protocol::internal_records::prefixed::{decode_versioned, encode_versioned};
 use protocol::{DecodeError, EncodeError, Message, Text};
 
 use super::classic::member::MemberId;
+use super::modern::group::Kind;
+use super::modern::records::Change;
 use crate::shard::{Record, ReplayError};
 
 /// The highest key type decoded here. Higher types belong to other kinds of groups.
@@ -31,7 +33,7 @@ const OFFSET_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_VERSION: i16 = 3;
 
 /// A record that a shard writes and replays.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum GroupRecord {
     /// A `None` value deletes the offset.
     Offset {
@@ -44,6 +46,11 @@ pub enum GroupRecord {
     Group {
         group_id: Text,
         value: Option<GroupSnapshot>,
+    },
+    Modern {
+        group_id: Text,
+        kind: Kind,
+        change: Change,
     },
 }
 
@@ -94,6 +101,7 @@ impl GroupRecord {
     /// If a string or byte field exceeds the format's length limit.
     pub fn encode(&self) -> Result<Record, EncodeError> {
         let (key, value) = match self {
+            GroupRecord::Modern { group_id, kind, change } => return change.clone().encode(group_id.clone(), *kind),
             GroupRecord::Offset {
                 group_id,
                 topic,
@@ -120,13 +128,13 @@ impl GroupRecord {
         })
     }
 
-    /// `Ok(Err(type))` for a key of a type that is not one of the above.
+    /// `Ok(Err(type))` for a key of an unknown type, or of a streams group.
     ///
     /// # Errors
     /// If the record is of a known type and does not decode.
     pub fn decode(record: &Record) -> Result<Result<Self, i16>, ReplayError> {
         let record_type = record.key_type()?;
-        if !(0..=GROUP_METADATA).contains(&record_type) {
+        if !(0..=GROUP_METADATA).contains(&record_type) && !Change::is_of_type(record_type) {
             return Ok(Err(record_type));
         }
         let key = Key::from_bytes(record.key.clone()).map_err(|source| ReplayError::Decode { what: "key", source })?;
@@ -148,7 +156,11 @@ impl GroupRecord {
                 group_id: key.group,
                 value: value.map(GroupSnapshot::decode).transpose()?,
             },
-            other => return Ok(Err(other.record_type())),
+            key => {
+                let value = value.map(|it| Value::from_bytes(record_type, it.clone())).transpose();
+                let value = value.map_err(|source| ReplayError::Decode { what: "value", source })?;
+                return Ok(Change::decode(key, value.map(|it| it.0)).ok_or(record_type));
+            }
         };
         Ok(Ok(record))
     }

@@ -10,10 +10,11 @@ use super::classic::group::{ClassicGroup, GroupState};
 use super::classic::member::MemberId;
 use super::classic::{Classic, Join, leave_refusal, sync_check, sync_refusal};
 use super::config::{GROUPS_MAX, GroupConfig, WRITES_IN_FLIGHT_MAX};
+use super::modern::group::{Kind, ModernGroup};
 use super::offsets::Offsets;
 use super::records::{GroupRecord, GroupSnapshot};
 use super::transactional_offsets::TransactionalOffsets;
-use super::writes::{AfterCommit, Undo, Write, Writes, fail};
+use super::writes::{AfterCommit, Before, Undo, Write, Writes, fail};
 use crate::shard::{Call, Effect, Now, Record, ReplayError, Replayed, Shard, Token, WriteId, append_error, refusal};
 use crate::timers::Timers;
 
@@ -22,6 +23,8 @@ use crate::timers::Timers;
 pub(super) enum TimerKey {
     /// The session timeout of a member or a pending member id.
     Session(Text, MemberId),
+    /// The deadline for a member of a consumer group to give up partitions, or to join and sync.
+    Rebalance(Text, MemberId),
     /// The deadline for a group's members to join.
     Join(Text),
     /// The deadline for a group's members to sync.
@@ -37,6 +40,8 @@ pub(super) type Effects = Vec<Effect>;
 pub struct GroupShard {
     pub(super) config: GroupConfig,
     pub(super) groups: BTreeMap<Text, ClassicGroup>,
+    /// No id is in both maps.
+    pub(super) modern: BTreeMap<Text, ModernGroup>,
     pub(super) offsets: Offsets,
     pub(super) transactional_offsets: TransactionalOffsets,
     /// The newest connection on which each producer has sent offsets.
@@ -51,6 +56,7 @@ impl GroupShard {
         GroupShard {
             config,
             groups: BTreeMap::new(),
+            modern: BTreeMap::new(),
             offsets: Offsets::default(),
             transactional_offsets: TransactionalOffsets::default(),
             producer_connections: BTreeMap::new(),
@@ -116,6 +122,9 @@ impl GroupShard {
     fn join(&mut self, join: &Join<'_>, group_id: &Text, token: Token, now: Now, effects: &mut Effects) {
         let is_new = !self.groups.contains_key(group_id);
         let checked = match join.check(&self.config) {
+            Ok(()) if self.modern.get(group_id).is_some_and(|it| it.kind == Kind::Share) => {
+                Err(ErrorCode::InconsistentGroupProtocol)
+            }
             // Only a member without an id can create a group.
             Ok(()) if is_new && join.has_member_id() => Err(ErrorCode::UnknownMemberId),
             Ok(()) if is_new && self.groups.len() >= GROUPS_MAX => Err(ErrorCode::CoordinatorNotAvailable),
@@ -133,13 +142,13 @@ impl GroupShard {
             .and_then(|mut group| group.join(join));
         self.append_own(record, effects);
         if is_new {
-            self.store_new_group(group_id, effects);
+            self.store_new_group(group_id, now, effects);
         }
     }
 
     /// Writes a new group's first record, which describes an empty group. Discards the group if its first join was
-    /// rejected.
-    fn store_new_group(&mut self, group_id: &Text, effects: &mut Effects) {
+    /// rejected. It replaces a consumer group without members.
+    fn store_new_group(&mut self, group_id: &Text, now: Now, effects: &mut Effects) {
         let Some(group) = self.groups.get(group_id) else {
             return;
         };
@@ -158,8 +167,12 @@ impl GroupShard {
                 members: Vec::new(),
             }),
         };
-        let (then, undo) = (AfterCommit::Create(group_id.clone()), vec![(group_id.clone(), None)]);
-        let write = self.writes.append(vec![record], then, undo, effects);
+        let (mut records, mut undo) = self.take_modern(group_id, now).unwrap_or_default();
+        records.push(record);
+        undo.push((group_id.clone(), Before::Classic(None)));
+        let write = self
+            .writes
+            .append(records, AfterCommit::Create(group_id.clone()), undo, effects);
         if let Some(group) = self.groups.get_mut(group_id) {
             group.creation = Some(write);
         }
@@ -213,13 +226,27 @@ impl GroupShard {
                 respond(effects, token, self.describe_groups(request, call.version));
             }
             Request::ListGroups(request) => respond(effects, token, self.list_groups(request)),
-            Request::DeleteGroups(request) => self.delete_groups(request, token, effects),
+            Request::DeleteGroups(request) => self.delete_groups(request, token, now, effects),
+            Request::ConsumerGroupDescribe(it) => respond(
+                effects,
+                token,
+                self.describe_consumer_groups(&it.group_ids, call.topics),
+            ),
+            Request::ShareGroupDescribe(it) => {
+                respond(effects, token, self.describe_share_groups(&it.group_ids, call.topics))
+            }
             other => unreachable!("{} is no API of a group coordinator", other.api_key()),
         }
     }
 
     fn timer(&mut self, key: TimerKey, now: Now, effects: &mut Effects) {
         let record = match &key {
+            TimerKey::Session(group_id, id) | TimerKey::Rebalance(group_id, id)
+                if self.modern.contains_key(group_id) =>
+            {
+                return self.modern_member_timed_out(group_id, &id.clone().into(), now, effects);
+            }
+            TimerKey::Rebalance(..) => None,
             TimerKey::Session(group_id, member_id) => self
                 .classic(group_id, now, effects)
                 .and_then(|mut group| group.on_session_timeout(member_id)),
@@ -291,9 +318,12 @@ impl GroupShard {
                 value: Some(snapshot),
             } => {
                 if !live {
+                    self.modern.remove(&group_id);
                     self.groups.insert(group_id, ClassicGroup::from_snapshot(&snapshot));
                 }
             }
+            GroupRecord::Modern { .. } if live => {}
+            GroupRecord::Modern { group_id, kind, change } => drop(self.apply_modern(&group_id, kind, change)),
             GroupRecord::Group { group_id, value: None } => {
                 // The group may have been recreated since the deletion. Its first record then follows later in the log.
                 if self.groups.get(&group_id).is_some_and(ClassicGroup::is_stored) {
@@ -330,9 +360,7 @@ impl GroupShard {
     }
 
     fn write_failed(&mut self, write: Write, error: ErrorCode, now: Now, effects: &mut Effects) {
-        for (group_id, before) in write.undo {
-            self.restore(&group_id, before, error, now, effects);
-        }
+        self.undo(write.undo, error, now, effects);
         match write.then {
             AfterCommit::Respond(token, response) => respond(effects, token, fail(*response, error)),
             AfterCommit::Assign { group_id, .. } => {
@@ -348,30 +376,46 @@ impl GroupShard {
         }
     }
 
-    /// Undoes a failed write in one group. Members that have joined with it get `error`. Committed offsets are kept.
-    fn restore(
-        &mut self,
-        group_id: &Text,
-        before: Option<ClassicGroup>,
-        error: ErrorCode,
-        now: Now,
-        effects: &mut Effects,
-    ) {
-        if let Some(mut group) = self.classic(group_id, now, effects) {
-            group.go_back_to(before.as_ref(), error);
+    /// Undoes changes that will not be written. Members that have joined with them get `error`. Committed offsets are kept.
+    pub(super) fn undo(&mut self, undo: Undo, error: ErrorCode, now: Now, effects: &mut Effects) {
+        let group_ids = BTreeSet::from_iter(undo.iter().map(|it| it.0.clone()));
+        for (group_id, before) in undo.into_iter().rev() {
+            match before {
+                Before::Modern(kind, change) => drop(self.apply_modern(&group_id, kind, change)),
+                Before::Classic(before) => {
+                    if let Some(mut group) = self.classic(&group_id, now, effects) {
+                        group.go_back_to(before.as_deref(), error);
+                    }
+                    self.groups.remove(&group_id);
+                    self.groups.extend(before.map(|it| (group_id, *it)));
+                }
+            }
         }
-        self.groups.remove(group_id);
-        match before {
-            Some(group) => drop(self.groups.insert(group_id.clone(), group)),
-            None if self.offsets.has_group(group_id) => self.keep_committed_group(group_id),
-            None => {}
+        for group_id in &group_ids {
+            self.restore_timers(group_id, now, effects);
+            if let Some(group) = self.modern.get_mut(group_id) {
+                group.local.last_write = Some(self.writes.latest());
+            } else if self.offsets.has_group(group_id) {
+                self.keep_committed_group(group_id);
+            }
         }
+    }
+
+    /// Starts the timers that the members of a group lack after loading, or after an undo.
+    fn restore_timers(&mut self, group_id: &Text, now: Now, effects: &mut Effects) {
+        for (id, member) in self.groups.get(group_id).into_iter().flat_map(|it| &it.members) {
+            self.timers.set_if_absent(
+                TimerKey::Session(group_id.clone(), id.clone()),
+                now.monotonic.plus(member.session_timeout()),
+            );
+        }
+        self.restore_modern_timers(group_id, now, effects);
     }
 
     /// Ensures that a group with offsets exists, unless its tombstone is pending. A join must then create a new group,
     /// which the tombstone does not delete.
     pub(super) fn keep_committed_group(&mut self, group_id: &Text) {
-        if !self.groups.contains_key(group_id) && !self.writes.will_delete(group_id) {
+        if !self.has_group(group_id) && !self.writes.will_delete(group_id) {
             self.groups.insert(group_id.clone(), ClassicGroup::committed_to());
         }
     }
@@ -398,17 +442,8 @@ impl Shard for GroupShard {
     }
 
     fn loaded(&mut self, now: Now, effects: &mut Effects) {
-        let members = self.groups.iter().flat_map(|(group_id, group)| {
-            group
-                .members
-                .keys()
-                .map(|member_id| (group_id.clone(), member_id.clone()))
-        });
-        let members: Vec<_> = members.collect();
-        for (group_id, member_id) in members {
-            if let Some(mut group) = self.classic(&group_id, now, effects) {
-                group.renew_session(&member_id);
-            }
+        for group_id in Vec::from_iter(self.groups.keys().chain(self.modern.keys()).cloned()) {
+            self.restore_timers(&group_id, now, effects);
         }
         let too_great = self
             .groups
@@ -427,17 +462,25 @@ impl Shard for GroupShard {
 
     fn handle(&mut self, token: Token, call: Call<'_>, now: Now, effects: &mut Effects) {
         let only_reads = [
-            ApiKey::Heartbeat,
+            ApiKey::ConsumerGroupDescribe,
+            ApiKey::ShareGroupDescribe,
             ApiKey::OffsetFetch,
             ApiKey::DescribeGroups,
             ApiKey::ListGroups,
         ];
-        if !only_reads.contains(&call.request.api_key()) && self.writes.len() >= WRITES_IN_FLIGHT_MAX {
+        let is_classic_heartbeat =
+            matches!(call.request, Request::Heartbeat(it) if !self.modern.contains_key(&it.group_id));
+        if !only_reads.contains(&call.request.api_key())
+            && !is_classic_heartbeat
+            && self.writes.len() >= WRITES_IN_FLIGHT_MAX
+        {
             let response = refusal(call.request, call.version, ErrorCode::CoordinatorLoadInProgress);
             respond(effects, token, response);
             return;
         }
-        self.dispatch(token, &call, now, effects);
+        if !self.change_modern(token, &call, now, effects) {
+            self.dispatch(token, &call, now, effects);
+        }
         self.settle(now, effects);
     }
 
@@ -446,8 +489,17 @@ impl Shard for GroupShard {
     }
 
     fn on_tick(&mut self, now: Now, effects: &mut Effects) {
+        // A second write must not build on one that can still fail, so a modern group's other timers wait for the next tick.
+        let mut changed = BTreeSet::new();
         for (key, due) in self.timers.due(now.monotonic) {
-            if self.timers.take(&key, due) {
+            let waits = match &key {
+                TimerKey::Session(id, _) | TimerKey::Rebalance(id, _) => {
+                    self.modern.contains_key(id) && !changed.insert(id.clone())
+                }
+                TimerKey::OffsetExpiry => !changed.is_empty(),
+                TimerKey::Join(_) | TimerKey::Sync(_) => false,
+            };
+            if !waits && self.timers.take(&key, due) {
                 self.timer(key, now, effects);
             }
         }
@@ -478,15 +530,8 @@ impl Shard for GroupShard {
                 respond(effects, token, fail(*response, error));
             }
         }
-        let waiting = self.groups.values_mut().flat_map(|group| group.members.values_mut());
-        for member in waiting {
-            if let Some(join) = member.awaiting_join.take() {
-                respond(effects, join.token, super::classic::join_refusal(error, join.version));
-            }
-            if let Some(token) = member.awaiting_sync.take() {
-                respond(effects, token, sync_refusal(error));
-            }
-        }
+        self.groups.values_mut().for_each(|it| it.fail_waiting(error, effects));
+        self.modern.clear();
         self.groups.clear();
         self.offsets = Offsets::default();
         self.timers.clear();

@@ -50,7 +50,7 @@ impl GroupShard {
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
             Some(producer) if !self.is_newest_connection(producer.id, call) => Err(STALE_CONNECTION),
-            Some(producer) => self.check_commit(&plain, plain_call.version, true).map(|()| producer),
+            Some(producer) => self.check_commit(&plain, &plain_call, true).map(|()| producer),
         };
         let producer = match checked {
             Ok(producer) => producer,

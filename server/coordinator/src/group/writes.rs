@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use model::{ErrorCode, Offset, ProducerId};
-use protocol::messages::leave_group_response::LeaveGroupResponse;
-use protocol::messages::offset_delete_response::OffsetDeleteResponse;
 use protocol::{Response, Text};
 
 use super::classic::group::ClassicGroup;
 use super::classic::member::MemberId;
 use super::classic::static_rejoin::StaticRejoin;
+use super::modern::group::Kind;
+use super::modern::records::Change;
 use super::records::GroupRecord;
 use super::transactional_offsets::OffsetKey;
 use crate::shard::{Effect, Producer, Token, WriteId};
@@ -37,8 +37,15 @@ pub(super) enum AfterCommit {
     },
 }
 
-/// The groups that have changed ahead of a write's commit, as they were before. `None` for a group that did not exist.
-pub(super) type Undo = Vec<(Text, Option<ClassicGroup>)>;
+/// What has changed ahead of a write's commit, by group, in the order of the changes.
+pub(super) type Undo = Vec<(Text, Before)>;
+
+#[derive(Debug)]
+pub(super) enum Before {
+    /// `None` if the group did not exist.
+    Classic(Option<Box<ClassicGroup>>),
+    Modern(Kind, Change),
+}
 
 #[derive(Debug)]
 pub(super) struct Write {
@@ -92,13 +99,31 @@ impl Writes {
 
     /// Tracks a marker that is already in the log, so that it takes effect in its order.
     pub(super) fn note_marker(&mut self, producer: ProducerId, commits: bool, end: Offset) {
+        self.wait_for(end, AfterCommit::EndTransaction { producer, commits });
+    }
+
+    /// Responds when the pending writes are committed. There must be one.
+    pub(super) fn respond_after_all(&mut self, token: Token, response: Response) {
+        self.wait_for(Offset::ZERO, AfterCommit::Respond(token, response.into()));
+    }
+
+    pub(super) fn latest(&self) -> WriteId {
+        WriteId(self.issued)
+    }
+
+    /// Whether this write or an earlier one is not committed yet.
+    pub(super) fn is_pending(&self, id: WriteId) -> bool {
+        self.in_flight.front().is_some_and(|oldest| oldest.id <= id)
+    }
+
+    fn wait_for(&mut self, end: Offset, then: AfterCommit) {
         self.issued += 1;
         self.in_flight.push_back(Write {
             id: WriteId(self.issued),
             end: Some(end),
             records: Vec::new(),
             producer: None,
-            then: AfterCommit::EndTransaction { producer, commits },
+            then,
             undo: Undo::new(),
         });
     }
@@ -163,7 +188,18 @@ impl Writes {
 
     /// Whether a tombstone for the group is pending.
     pub(super) fn will_delete(&self, group_id: &str) -> bool {
-        let tombstone = |record: &GroupRecord| matches!(record, GroupRecord::Group { group_id: of, value: None } if **of == *group_id);
+        let tombstone = |record: &GroupRecord| match record {
+            GroupRecord::Group {
+                group_id: of,
+                value: None,
+            }
+            | GroupRecord::Modern {
+                group_id: of,
+                change: Change::Epoch(None),
+                ..
+            } => **of == *group_id,
+            _ => false,
+        };
         self.in_flight.iter().flat_map(|write| &write.records).any(tombstone)
     }
 
@@ -186,12 +222,23 @@ impl Writes {
 /// Converts the prepared response of a failed write to an error response.
 pub(super) fn fail(response: Response, error: ErrorCode) -> Response {
     let error_code = error.code();
+    macro_rules! only_error {
+        ($response:ident) => {{
+            std::mem::take(&mut $response);
+            $response.error_code = error_code;
+            $response.into()
+        }};
+    }
     match response {
-        Response::LeaveGroup(_) => LeaveGroupResponse {
-            error_code,
-            ..LeaveGroupResponse::default()
-        }
-        .into(),
+        Response::JoinGroup(mut it) => only_error!(it),
+        Response::SyncGroup(mut it) => only_error!(it),
+        Response::Heartbeat(mut it) => only_error!(it),
+        Response::LeaveGroup(mut it) => only_error!(it),
+        Response::OffsetDelete(mut it) => only_error!(it),
+        Response::ConsumerGroupHeartbeat(mut it) => only_error!(it),
+        Response::ShareGroupHeartbeat(mut it) => only_error!(it),
+        Response::AlterShareGroupOffsets(mut it) => only_error!(it),
+        Response::DeleteShareGroupOffsets(mut it) => only_error!(it),
         Response::OffsetCommit(mut response) => {
             for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 partition.error_code = error_code;
@@ -204,11 +251,6 @@ pub(super) fn fail(response: Response, error: ErrorCode) -> Response {
             }
             response.into()
         }
-        Response::OffsetDelete(_) => OffsetDeleteResponse {
-            error_code,
-            ..OffsetDeleteResponse::default()
-        }
-        .into(),
         Response::DeleteGroups(mut response) => {
             for result in &mut response.results {
                 result.error_code = error_code;

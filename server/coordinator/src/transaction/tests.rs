@@ -34,8 +34,8 @@ impl TopicLookup for FourPartitions {
         None
     }
 
-    fn has_partition(&self, _: &str, partition: i32) -> bool {
-        (0..4).contains(&partition)
+    fn partitions(&self, _: &str) -> i32 {
+        4
     }
 }
 
@@ -131,6 +131,7 @@ impl World {
             client_address: Ipv4Addr::LOCALHOST.into(),
             connection: self.connection,
             new_producer_id: Some(ProducerId::new(self.requests as i64)),
+            heartbeat: None,
             entropy: [0; 16],
             topics: &FourPartitions,
         };

@@ -36,8 +36,8 @@ impl TopicLookup for Topics {
         topics.find(|(_, own)| **own == id).map(|(name, _)| name.clone())
     }
 
-    fn has_partition(&self, name: &str, partition: i32) -> bool {
-        self.0.contains_key(name) && (0..4).contains(&partition)
+    fn partitions(&self, name: &str) -> i32 {
+        if self.0.contains_key(name) { 4 } else { 0 }
     }
 }
 
@@ -215,6 +215,7 @@ impl World {
             client_address: self.client_address,
             connection: self.connection,
             new_producer_id: None,
+            heartbeat: None,
             entropy: self.entropy.unwrap_or_else(|| u128::from(self.tokens).to_be_bytes()),
             topics: &self.topics,
         };

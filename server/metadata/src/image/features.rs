@@ -5,13 +5,34 @@ use std::collections::BTreeMap;
 use protocol::Text;
 use protocol::internal_records::metadata::FeatureLevelRecord;
 
-use super::ReplayError;
+use super::{Image, ReplayError};
 use crate::MetadataVersion;
 
 /// Levels by feature; a feature at level 0 is absent.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FeaturesImage {
     levels: BTreeMap<Text, i16>,
+}
+
+impl Image {
+    /// Checks that clients may use `group.version` or `share.version`. Millstream finalized both before its brokers served them, so the
+    /// registrations count too. Any broker can become a group's coordinator.
+    ///
+    /// # Errors
+    /// With what the operator must do.
+    pub fn check_enabled(&self, feature: &str) -> Result<(), String> {
+        let mut brokers = self.cluster.brokers.values();
+        match brokers.find(|it| !it.features.iter().any(|it| &*it.feature == feature && it.greatest > 0)) {
+            Some(broker) => Err(format!(
+                "broker {} does not support {feature}; upgrade it, or unregister it if it is gone for good",
+                broker.id
+            )),
+            None if self.features.level(feature) == 0 => Err(format!(
+                "{feature} is 0 in this cluster; raise it with `kafka-features upgrade`"
+            )),
+            None => Ok(()),
+        }
+    }
 }
 
 impl FeaturesImage {
@@ -27,9 +48,9 @@ impl FeaturesImage {
         (MetadataVersion::FEATURE, 7, 33),
         (Self::KRAFT, 0, 1),
         (Self::TRANSACTION, 0, 2),
-        (Self::GROUP, 0, 0),
+        (Self::GROUP, 0, 1),
         (Self::ELIGIBLE_LEADER_REPLICAS, 0, 1),
-        (Self::SHARE, 0, 0),
+        (Self::SHARE, 0, 2),
         (Self::STREAMS, 0, 0),
     ];
 

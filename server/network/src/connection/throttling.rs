@@ -51,6 +51,7 @@ impl<N: Dispatch> Connection<N> {
         let bytes = match request {
             Request::Produce(_) => budget(QuotaKind::ProducedBytes),
             Request::Fetch(it) if is_consumer(it) => budget(QuotaKind::FetchedBytes),
+            Request::ShareFetch(_) => budget(QuotaKind::FetchedBytes),
             _ => None,
         };
         let time = budget(QuotaKind::RequestTime);
@@ -75,6 +76,13 @@ impl<N: Dispatch> Connection<N> {
                 }
                 fetch.max_bytes = fetch.max_bytes.min(budget.quota.burst() as i32);
             }
+            // Its acknowledgements count even if it gets no records.
+            (Some(budget), Request::ShareFetch(fetch)) if !budget.delay().is_zero() => {
+                (fetch.max_records, fetch.max_wait_ms) = (0, 0)
+            }
+            (Some(budget), Request::ShareFetch(fetch)) => {
+                fetch.max_bytes = fetch.max_bytes.min(budget.quota.burst() as i32)
+            }
             (Some(budget), _) => delay = budget.charge(asked.size_bytes),
             (None, _) => {}
         }
@@ -85,10 +93,9 @@ impl<N: Dispatch> Connection<N> {
             return Ok(false);
         };
         if let (Some(budget), Answer::Response(response)) = (&bytes, &answer)
-            && let Response::Fetch(fetched) = &**response
+            && let Some(fetched) = fetched_bytes(response)
         {
-            let partitions = fetched.responses.iter().flat_map(|it| &it.partitions);
-            delay = budget.charge(partitions.flat_map(|it| &it.records).map(|it| it.len()).sum());
+            delay = budget.charge(fetched);
         }
         let for_time = time.map(|it| it.charge_time(decoding + busy));
         self.push_throttled(asked, answer, delay.max(for_time.unwrap_or_default()));
@@ -120,6 +127,26 @@ impl<N: Dispatch> Connection<N> {
         self.idle_timer.heard();
         Ok(true)
     }
+}
+
+fn fetched_bytes(response: &Response) -> Option<usize> {
+    Some(match response {
+        Response::Fetch(it) => it
+            .responses
+            .iter()
+            .flat_map(|it| &it.partitions)
+            .flat_map(|it| &it.records)
+            .map(|it| it.len())
+            .sum(),
+        Response::ShareFetch(it) => it
+            .responses
+            .iter()
+            .flat_map(|it| &it.partitions)
+            .flat_map(|it| &it.records)
+            .map(|it| it.len())
+            .sum(),
+        _ => return None,
+    })
 }
 
 fn is_consumer(fetch: &FetchRequest) -> bool {

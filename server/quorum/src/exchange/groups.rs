@@ -1,4 +1,4 @@
-//! Finds the non-classic groups in the offsets topic from the keys of their group records.
+//! Finds the streams groups in the offsets topic from the keys of their group records.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,15 +13,12 @@ use storage::transfer::PartitionFolder;
 /// The topic that holds the group records.
 pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const LOG_SUFFIX: &str = ".log";
-/// The maximum number of names kept per group type. At this limit the count is a lower bound.
+/// The maximum number of names kept. At this limit the count is a lower bound.
 const NAMES_MAX: usize = 100_000;
 
-/// Group names by group type.
+/// The groups whose protocol is not supported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherGroups {
-    /// Groups that use the consumer protocol (KIP-848).
-    pub consumer: BTreeSet<String>,
-    pub share: BTreeSet<String>,
     pub streams: BTreeSet<String>,
 }
 
@@ -60,13 +57,10 @@ impl OtherGroups {
         };
         while let Ok(Some(record)) = records.next_record() {
             let Some(key) = record.key else { continue };
-            // A type that is newer than this version is not counted.
-            let (names, id) = match Key::from_bytes(bytes::Bytes::copy_from_slice(key)) {
-                Ok(Key::ConsumerGroupMetadata(key)) => (&mut self.consumer, key.group_id),
-                Ok(Key::ShareGroupMetadata(key)) => (&mut self.share, key.group_id),
-                Ok(Key::StreamsGroupMetadata(key)) => (&mut self.streams, key.group_id),
-                _ => continue,
+            let Ok(Key::StreamsGroupMetadata(key)) = Key::from_bytes(bytes::Bytes::copy_from_slice(key)) else {
+                continue;
             };
+            let (names, id) = (&mut self.streams, key.group_id);
             if record.value.is_none() {
                 names.remove(&*id);
             } else if names.len() < NAMES_MAX {

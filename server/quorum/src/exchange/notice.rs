@@ -22,17 +22,8 @@ pub enum Notice {
     /// A Millstream configuration key that Kafka does not support.
     #[error("{key} of {} is omitted: Kafka does not support it", Named(resource))]
     ConfigLeftOut { resource: ConfigResource, key: String },
-    #[error(
-        "{0} groups use the consumer protocol: their offsets remain available, but members must rejoin with the \
-         classic protocol"
-    )]
-    ConsumerGroups(usize),
-    #[error("{0} share groups are kept but not supported")]
-    ShareGroups(usize),
     #[error("{0} groups use the streams protocol: their offsets remain available, but the protocol is not supported")]
     StreamsGroups(usize),
-    #[error("{topic} is kept, but share groups are not supported")]
-    ShareState { topic: String },
     /// Millstream has found corrupt records in the partition.
     #[error(
         "{partition} holds damaged records, which are migrated unchanged: run `millstream log verify` to list them"
@@ -73,10 +64,7 @@ impl Notice {
             Notice::DelegationTokens(_) => "delegation-tokens",
             Notice::ConfigWithoutEffect { .. } => "config-without-effect",
             Notice::ConfigLeftOut { .. } => "config-left-out",
-            Notice::ConsumerGroups(_) => "consumer-groups",
-            Notice::ShareGroups(_) => "share-groups",
             Notice::StreamsGroups(_) => "streams-groups",
-            Notice::ShareState { .. } => "share-state",
             Notice::Damaged { .. } => "damaged",
             Notice::OwnTopic { .. } => "own-topic",
             Notice::Stray { .. } => "stray",

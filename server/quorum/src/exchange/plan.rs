@@ -19,7 +19,6 @@ use super::source::SourceMetadata;
 /// The lowest metadata.version that can store the voter set in the log (3.9-IV0).
 const LEAST_WITH_VOTERS: i16 = 21;
 const REMOTE_STORAGE: &str = "remote.storage.enable";
-const SHARE_TOPIC: &str = "__share_group_state";
 /// The prefixes of Millstream-specific topics and configuration keys.
 const OWN_TOPICS: &str = "__millstream_";
 const OWN_KEYS: &str = "millstream.";
@@ -379,12 +378,7 @@ fn notices_of_import(source: &Source<'_>, notices: &mut Vec<Notice>) {
             key: key.to_string(),
         }));
     }
-    notices.extend(some(source.groups.consumer.len()).map(Notice::ConsumerGroups));
-    notices.extend(some(source.groups.share.len()).map(Notice::ShareGroups));
     notices.extend(some(source.groups.streams.len()).map(Notice::StreamsGroups));
-    notices.extend(image.topics.by_name(SHARE_TOPIC).map(|topic| Notice::ShareState {
-        topic: topic.name.to_string(),
-    }));
 }
 
 fn notices_of_export(image: &Image, notices: &mut Vec<Notice>) {

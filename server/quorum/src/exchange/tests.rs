@@ -6,7 +6,7 @@ use metadata::image::Image;
 use model::record_batch::{BatchBuilder, BatchOptions};
 use model::{ControllerEpoch, DirectoryId, LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid};
 use protocol::Response;
-use protocol::internal_records::group_coordinator::{ConsumerGroupMetadataKey, Key, ShareGroupMetadataKey};
+use protocol::internal_records::group_coordinator::{ConsumerGroupMetadataKey, Key, StreamsGroupMetadataKey};
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_registration_request::BrokerRegistrationRequest;
 use storage::disk::{File, OpenMode, read_small_file};
@@ -54,7 +54,7 @@ fn stopped() -> Stopped {
         "first",
         &[(Some(b"k".to_vec()), Some(b"v".to_vec()))],
     );
-    let share = Key::from(ShareGroupMetadataKey {
+    let streams = Key::from(StreamsGroupMetadataKey {
         group_id: "shared".into(),
     })
     .to_bytes()
@@ -67,7 +67,7 @@ fn stopped() -> Stopped {
     .unwrap()
     .to_vec();
     let groups = [
-        (Some(share), Some(vec![0, 0])),
+        (Some(streams), Some(vec![0, 0])),
         (Some(gone.clone()), Some(vec![0, 0])),
         (Some(gone), None),
     ];
@@ -183,7 +183,7 @@ fn a_node_that_is_started_from_a_taken_directory_knows_what_the_old_one_knew() {
     let before = content(&disk, &directory());
     let plan = take_over(&disk, Direction::Import).unwrap();
     assert_eq!(content(&disk, &directory()), before, "the source stays as it is");
-    assert_eq!(plan.notices, [Notice::ShareGroups(1)]);
+    assert_eq!(plan.notices, [Notice::StreamsGroups(1)]);
     let now = start(&disk, directory_id);
     assert_eq!((&now.topics, &now.configs), (&image.topics, &image.configs));
     assert_eq!(now.features, image.features);
@@ -211,7 +211,7 @@ fn the_files_of_aborted_and_open_transactions_travel_in_both_directions() {
         }
         let plan = take_over(&disk, direction).unwrap();
         assert!(
-            plan.notices.iter().all(|it| *it == Notice::ShareGroups(1)),
+            plan.notices.iter().all(|it| *it == Notice::StreamsGroups(1)),
             "{:?}",
             plan.notices
         );

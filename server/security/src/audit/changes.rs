@@ -32,6 +32,8 @@ pub(crate) fn changes(request: &Request, names: TopicNames<'_>, each: &mut dyn F
         },
         Request::DeleteGroups(it) => it.groups_names.iter().for_each(|id| each(Group(id), Value::Null)),
         Request::OffsetDelete(it) => it.topics.iter().for_each(|topic| each(Group(&it.group_id), json!({"topic": &*topic.name}))),
+        Request::AlterShareGroupOffsets(it) => it.topics.iter().for_each(|topic| each(Group(&it.group_id), json!({"topic": &*topic.topic_name}))),
+        Request::DeleteShareGroupOffsets(it) => it.topics.iter().for_each(|topic| each(Group(&it.group_id), json!({"topic": &*topic.topic_name}))),
 
         Request::CreateAcls(it) => for it in &it.creations {
             let acl = Acl {

@@ -45,8 +45,8 @@ impl TopicLookup for OneTopic {
         Some(Uuid::from_bytes([1; 16]))
     }
 
-    fn has_partition(&self, _: &str, _: i32) -> bool {
-        true
+    fn partitions(&self, _: &str) -> i32 {
+        i32::MAX
     }
 
     fn name(&self, _: Uuid) -> Option<String> {
@@ -238,6 +238,7 @@ impl BrokerHalf {
             client_address: Ipv4Addr::LOCALHOST.into(),
             connection,
             new_producer_id: None,
+            heartbeat: None,
             entropy: [0; 16],
             topics: &OneTopic,
         };

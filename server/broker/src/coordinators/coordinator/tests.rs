@@ -26,8 +26,8 @@ impl TopicLookup for AnyTopic {
         Some(Uuid::from_bytes([1; 16]))
     }
 
-    fn has_partition(&self, _: &str, _: i32) -> bool {
-        true
+    fn partitions(&self, _: &str) -> i32 {
+        i32::MAX
     }
 
     fn name(&self, _: Uuid) -> Option<String> {
@@ -47,6 +47,7 @@ async fn call(coordinator: &Arc<Coordinator<GroupShard>>, request: Request) -> O
                 client_address: Ipv4Addr::LOCALHOST.into(),
                 connection: 0,
                 new_producer_id: None,
+                heartbeat: None,
                 entropy: [0; 16],
                 topics: &AnyTopic,
             },

@@ -22,7 +22,7 @@ use crate::group::records::{GroupRecord, GroupSnapshot, MemberSnapshot};
 use crate::shard::WriteId;
 
 /// The protocol type of consumers, whose subscriptions the coordinator can read.
-const CONSUMER_PROTOCOL: &str = "consumer";
+pub(crate) const CONSUMER_PROTOCOL: &str = "consumer";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupState {

@@ -25,7 +25,7 @@ use crate::shard::Call;
 use crate::shard::Token;
 
 /// The first version that requires a member id before joining.
-const KNOWN_MEMBER_ID_VERSION: i16 = 4;
+pub(in crate::group) const KNOWN_MEMBER_ID_VERSION: i16 = 4;
 
 /// A JoinGroup request with its connection context.
 pub(in crate::group) struct Join<'a> {
@@ -76,7 +76,7 @@ impl<'a> Join<'a> {
     }
 
     /// Generates an id for a new member.
-    pub(super) fn new_member_id(&self) -> MemberId {
+    pub(in crate::group) fn new_member_id(&self) -> MemberId {
         MemberId::generate(self.member_id_prefix(), self.call.entropy)
     }
 
@@ -84,7 +84,7 @@ impl<'a> Join<'a> {
         self.request.group_instance_id.as_deref().unwrap_or(self.call.client_id)
     }
 
-    pub(super) fn join_settings(&self) -> JoinSettings {
+    pub(in crate::group) fn join_settings(&self) -> JoinSettings {
         let rebalance_timeout_ms = match self.call.version {
             0 => self.request.session_timeout_ms,
             _ => self.request.rebalance_timeout_ms,

@@ -137,7 +137,7 @@ impl Member {
     }
 }
 
-fn millis(millis: i32) -> Duration {
+pub(crate) fn millis(millis: i32) -> Duration {
     Duration::from_millis(u64::try_from(millis).unwrap_or(0))
 }
 

@@ -15,7 +15,7 @@ use super::join::{self, Join};
 use super::member::{MemberId, WaitingJoin, client_host};
 use super::sync;
 use crate::group::records::GroupRecord;
-use crate::group::writes::AfterCommit;
+use crate::group::writes::{AfterCommit, Before};
 
 /// The first version that lets the leader skip the assignment.
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
@@ -71,7 +71,7 @@ impl Classic<'_> {
                 let record = self
                     .group
                     .record(self.group_id, &assignments.collect::<BTreeMap<_, _>>());
-                let undo = vec![(self.group_id.clone(), before)];
+                let undo = vec![(self.group_id.clone(), Before::Classic(before.map(Box::new)))];
                 self.writes.append(vec![record], then, undo, self.effects);
                 None
             }

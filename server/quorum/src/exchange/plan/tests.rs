@@ -295,8 +295,7 @@ fn nothing_that_has_no_effect_here_goes_unsaid() {
             topic("__share_group_state", OTHER),
             broker(6, true, OTHER),
         ]);
-        found.groups.share.insert("s".to_owned());
-        found.groups.consumer.insert("c".to_owned());
+        found.groups.streams.insert("s".to_owned());
         let offsets = folder("__consumer_offsets-0.0123456789abcdef0123456789abcdef-stray", None);
         found.inventory.partitions.push(offsets);
         found.inventory.partitions.push(folder("gone-0", Some(OTHER)));
@@ -310,9 +309,7 @@ fn nothing_that_has_no_effect_here_goes_unsaid() {
         "quotas of 1 entities",
         "no.such.key of topic first is kept but has no effect",
         "interval.ms of client metrics subscription subscription",
-        "1 groups use the consumer protocol",
-        "1 share groups",
-        "__share_group_state is kept",
+        "1 groups use the streams protocol",
         "__consumer_offsets-0.0123",
         "/d/readme is omitted: it is not a known part",
     ];
