@@ -5,14 +5,17 @@ mod forgotten;
 mod led;
 mod loading;
 mod markers;
+mod patterns;
+mod shares;
 mod verification;
 
 use std::sync::Arc;
 
+use ::coordinator::share::ShareShard;
 use ::coordinator::{GroupShard, TransactionShard};
 use model::{PartitionIndex, TopicName};
 
-use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::internal_topics::{OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::node::Broker;
 use crate::partitions::Partition;
 use crate::peers::Peers;
@@ -20,24 +23,29 @@ use crate::settings::{group_config, transaction_config};
 pub(crate) use forgotten::abort_forgotten_transactions;
 pub(crate) use led::{Extras, Led};
 pub(crate) use markers::MarkerWriter;
+pub(crate) use shares::{SHARE_STATE_VERSIONS, prune_share_state};
 pub(crate) use verification::{Joining, Verdicts};
 
 /// The coordinators of the partitions that this node leads.
 pub(crate) struct Coordinators {
     broker: Arc<Broker>,
-    peers: Arc<Peers>,
+    pub(crate) peers: Arc<Peers>,
     pub(crate) groups: Arc<Led<GroupShard>>,
     pub(crate) transactions: Led<TransactionShard>,
+    pub(crate) shares: Led<ShareShard>,
+    share_turns: shares::Turns,
     pub(crate) markers: Arc<MarkerWriter>,
 }
 
 impl Coordinators {
     pub(crate) fn new(broker: Arc<Broker>) -> Self {
         let groups = Arc::new(Led::new(broker.clone(), OFFSETS_TOPIC));
-        let peers = Arc::new(Peers::new(broker.clone(), "transactions"));
+        let peers = Arc::new(Peers::new(broker.clone(), "coordinators"));
         Coordinators {
             markers: Arc::new(MarkerWriter::new(broker.clone(), groups.clone(), peers.clone())),
             transactions: Led::new(broker.clone(), TRANSACTIONS_TOPIC),
+            shares: Led::new(broker.clone(), SHARE_TOPIC),
+            share_turns: Default::default(),
             groups,
             peers,
             broker,
@@ -51,6 +59,11 @@ impl Coordinators {
                 let config = group_config(&self.broker.settings());
                 let empty_shard = move || GroupShard::new(config.clone());
                 self.groups.start(partition, None, empty_shard, |_, _| {});
+            }
+            SHARE_TOPIC => {
+                let updates = self.broker.settings().share_groups.updates_per_snapshot;
+                self.shares
+                    .start(partition, None, move || ShareShard::new(updates), |_, _| {});
             }
             TRANSACTIONS_TOPIC => {
                 let (config, log) = (transaction_config(&self.broker.settings()), partition.clone());
@@ -74,6 +87,7 @@ impl Coordinators {
     pub(crate) fn stop(&self, topic: &TopicName, index: PartitionIndex) {
         match topic.as_str() {
             OFFSETS_TOPIC => self.groups.stop(index),
+            SHARE_TOPIC => self.shares.stop(index),
             TRANSACTIONS_TOPIC => self.transactions.stop(index),
             _ => {}
         }
@@ -81,6 +95,7 @@ impl Coordinators {
 
     pub(crate) fn stop_all(&self) {
         self.transactions.stop_all();
+        self.shares.stop_all();
         self.groups.stop_all();
     }
 

@@ -15,11 +15,13 @@ use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
 use security::{Authorizer, Operation, Resource, Verdict};
 
+use crate::consumer_sessions::SESSIONLESS_EPOCH;
+use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
-    list_config_resources, list_offsets, metadata, offset_for_leader_epoch, produce, transactions, txn_offset_commit,
-    write_txn_markers,
+    list_config_resources, list_offsets, metadata, offset_for_leader_epoch, produce, share_fetch, share_offsets,
+    transactions, txn_offset_commit, write_txn_markers,
 };
 use crate::refusals;
 use crate::workers::Workers;
@@ -42,6 +44,8 @@ impl BrokerDispatch {
                 advertised: produce::ADVERTISED,
             },
             plain(ApiKey::Fetch, fetch::VERSIONS),
+            plain(ApiKey::ShareFetch, share_fetch::VERSIONS),
+            plain(ApiKey::ShareAcknowledge, share_fetch::VERSIONS),
             plain(ApiKey::ListOffsets, list_offsets::VERSIONS),
             plain(ApiKey::Metadata, metadata::VERSIONS),
             plain(ApiKey::FindCoordinator, find_coordinator::VERSIONS),
@@ -60,6 +64,9 @@ impl BrokerDispatch {
             plain(ApiKey::WriteTxnMarkers, write_txn_markers::VERSIONS),
         ];
         let of_coordinators = groups::VERSIONS.into_iter().chain(transactions::VERSIONS);
+        let of_coordinators = of_coordinators
+            .chain(share_offsets::VERSIONS)
+            .chain(SHARE_STATE_VERSIONS);
         let others = of_coordinators.chain(security_description::VERSIONS).chain(LOGIN_APIS);
         versions.extend(others.map(|(api_key, range)| plain(api_key, range)));
         versions.extend(
@@ -90,8 +97,20 @@ impl Dispatch for BrokerDispatch {
         let mut verdict = authorizer.judge(&context.caller, request, context.api_version, &names);
         if let Verdict::Partly(refusal) | Verdict::Refused(Some(refusal)) = &mut verdict {
             refusals::complete(&self.workers.broker, &context.caller, refusal);
+            // A session would lack the denied topics, and its client would never hear of them again.
+            if let Request::Fetch(fetch) = request {
+                self.workers.consumer_sessions.close(context.connection);
+                if fetch.session_epoch == 0 {
+                    fetch.session_epoch = SESSIONLESS_EPOCH;
+                }
+            }
         }
         verdict
+    }
+
+    fn closed(&self, connection: u64) {
+        self.workers.consumer_sessions.close(connection);
+        self.workers.queues.close_connection(connection);
     }
 
     fn quotas(&self) -> Option<&Quotas> {
@@ -161,6 +180,15 @@ impl BrokerDispatch {
             | Request::DescribeTransactions(_)
             | Request::ListTransactions(_) => Box::pin(transactions::handle(workers, context, request)).await,
             Request::TxnOffsetCommit(request) => Box::pin(txn_offset_commit::handle(workers, context, request)).await,
+            Request::ShareFetch(_) | Request::ShareAcknowledge(_) => {
+                Box::pin(share_fetch::handle(workers, context, request)).await
+            }
+            Request::DescribeShareGroupOffsets(_)
+            | Request::AlterShareGroupOffsets(_)
+            | Request::DeleteShareGroupOffsets(_) => Box::pin(share_offsets::handle(workers, context, request)).await,
+            request if SHARE_STATE_VERSIONS.iter().any(|it| it.0 == request.api_key()) => {
+                Answer::now(Box::pin(workers.coordinators.shares.call(context, &request, Extras::default())).await)
+            }
             Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),

@@ -5,6 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use model::ErrorCode;
+use network::{Answer, RequestContext};
+use protocol::Request;
+
 pub(crate) mod alter_replica_log_dirs;
 pub(crate) mod api_versions;
 pub(crate) mod delete_records;
@@ -23,6 +27,8 @@ pub(crate) mod list_offsets;
 pub(crate) mod metadata;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
+pub(crate) mod share_fetch;
+pub(crate) mod share_offsets;
 pub(crate) mod transactions;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod write_txn_markers;
@@ -39,4 +45,10 @@ pub(crate) fn keep_last_entries<'a, K: Ord + Copy, P: 'a>(
         entries.retain(|entry| seen.insert((topic, index(entry))));
         entries.reverse();
     }
+}
+
+fn refuse(request: &Request, context: &RequestContext, code: ErrorCode, reason: &str) -> Answer {
+    request
+        .refusal(context.api_version, code, Some(reason))
+        .map_or(Answer::Close, Answer::now)
 }

@@ -6,10 +6,12 @@ use model::TopicName;
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// Each partition of this topic has one transaction coordinator.
 pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// Each partition of this topic has one share coordinator.
+pub(crate) const SHARE_TOPIC: &str = "__share_group_state";
 
 /// Whether the topic is one of Kafka's internal topics, to which no request can write.
 pub(crate) fn is_internal(topic: &str) -> bool {
-    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"].contains(&topic)
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_TOPIC].contains(&topic)
 }
 
 /// Whether clients should leave the topic out of their lists and patterns.

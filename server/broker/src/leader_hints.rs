@@ -10,6 +10,7 @@ use model::{BrokerId, ErrorCode, PartitionIndex, Uuid};
 use network::RequestContext;
 use protocol::messages::fetch_response::{self, FetchResponse};
 use protocol::messages::produce_response::{self, ProduceResponse};
+use protocol::messages::share_fetch_response::{self, ShareFetchResponse};
 
 use crate::node::Broker;
 
@@ -56,26 +57,23 @@ impl<'a> Hints<'a> {
     }
 }
 
-pub(crate) fn add_to_produce(broker: &Broker, context: &RequestContext, response: &mut ProduceResponse) {
-    if context.api_version < FIRST_PRODUCE_VERSION {
-        return;
-    }
-    let image = broker.controller().committed_image();
-    let mut hints = Hints::new(broker, &image, context);
-    for topic in &mut response.responses {
-        for it in &mut topic.partition_responses {
-            if let Some(leader) = hints.leader(it.error_code, (&topic.name, topic.topic_id), it.index) {
-                (it.current_leader.leader_id, it.current_leader.leader_epoch) = leader;
+/// The three responses have different types, with the same fields for hints.
+macro_rules! add_hints {
+    ($broker:ident, $context:ident, $response:ident, $module:ident, |$topic:ident| $name:expr, $partitions:ident, $index:ident) => {
+        let image = $broker.controller().committed_image();
+        let mut hints = Hints::new($broker, &image, $context);
+        for $topic in &mut $response.responses {
+            for it in &mut $topic.$partitions {
+                if let Some(leader) = hints.leader(it.error_code, ($name, $topic.topic_id), it.$index) {
+                    (it.current_leader.leader_id, it.current_leader.leader_epoch) = leader;
+                }
             }
         }
-    }
-    response
-        .node_endpoints
-        .extend(
+        $response.node_endpoints.extend(
             hints
                 .named
                 .into_values()
-                .map(|(leader, endpoint)| produce_response::NodeEndpoint {
+                .map(|(leader, endpoint)| $module::NodeEndpoint {
                     node_id: leader.id.get(),
                     host: endpoint.host.clone(),
                     port: endpoint.port.into(),
@@ -83,31 +81,21 @@ pub(crate) fn add_to_produce(broker: &Broker, context: &RequestContext, response
                     ..Default::default()
                 }),
         );
+    };
+}
+
+pub(crate) fn add_to_produce(broker: &Broker, context: &RequestContext, response: &mut ProduceResponse) {
+    if context.api_version >= FIRST_PRODUCE_VERSION {
+        add_hints! { broker, context, response, produce_response, |topic| &topic.name, partition_responses, index }
+    }
 }
 
 pub(crate) fn add_to_fetch(broker: &Broker, context: &RequestContext, response: &mut FetchResponse) {
-    if context.api_version < FIRST_FETCH_VERSION {
-        return;
+    if context.api_version >= FIRST_FETCH_VERSION {
+        add_hints! { broker, context, response, fetch_response, |topic| &topic.topic, partitions, partition_index }
     }
-    let image = broker.controller().committed_image();
-    let mut hints = Hints::new(broker, &image, context);
-    for topic in &mut response.responses {
-        for it in &mut topic.partitions {
-            if let Some(leader) = hints.leader(it.error_code, (&topic.topic, topic.topic_id), it.partition_index) {
-                (it.current_leader.leader_id, it.current_leader.leader_epoch) = leader;
-            }
-        }
-    }
-    response.node_endpoints.extend(
-        hints
-            .named
-            .into_values()
-            .map(|(leader, endpoint)| fetch_response::NodeEndpoint {
-                node_id: leader.id.get(),
-                host: endpoint.host.clone(),
-                port: endpoint.port.into(),
-                rack: leader.rack.clone(),
-                ..Default::default()
-            }),
-    );
+}
+
+pub(crate) fn add_to_share_fetch(broker: &Broker, context: &RequestContext, response: &mut ShareFetchResponse) {
+    add_hints! { broker, context, response, share_fetch_response, |topic| "", partitions, partition_index }
 }

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use config::{BrokerConfigs, BrokerSettings, Configs, TopicSettings};
-use metadata::image::{ConfigResource, Image, texts};
+use config::{BrokerConfigs, BrokerSettings, Configs, GroupOptions, TopicSettings};
+use metadata::image::{ConfigResource, ConfigResourceType, Image, texts};
 use model::{BrokerId, ErrorCode, LeaderEpoch, Monotonic, PartitionIndex, TopicId, TopicName};
 use network::Connector;
 use network::quotas::Quotas;
@@ -276,6 +276,14 @@ impl Broker {
     pub(crate) fn topic_settings(&self, image: &Image, topic: &str) -> TopicSettings {
         let overrides = image.configs.of(&ConfigResource::topic(topic));
         TopicSettings::resolve(&texts(overrides), &self.settings.load())
+    }
+
+    pub(crate) fn group_options(&self, group_id: &protocol::Text) -> GroupOptions {
+        let resource = ConfigResource {
+            kind: ConfigResourceType::Group,
+            name: group_id.clone(),
+        };
+        GroupOptions::resolve(&texts(self.view().image.configs.of(&resource)), &self.settings.load())
     }
 
     /// Schedules files removed from a log of `topic` to be unlinked after its `file.delete.delay.ms`.

@@ -21,7 +21,7 @@ pub(crate) use fetch_wait::FetchWait;
 pub use loading::{DirectoryFigures, LogDirectories, LogDirectoriesError};
 pub(crate) use loading::{DirectoryState, FailedDirectory, FutureState, MoveError, Placement, RequestedMove, shown};
 pub(crate) use partition::{Committed, FollowerFetch, FoundOffset, Isolation, Partition, Slice, Throttles, Watcher};
-pub(crate) use queue::{PartitionQueue, Queues};
+pub(crate) use queue::{Listeners, PartitionQueue, Queues};
 pub use traffic::TopicFigures;
 
 /// Further topics share one set of metrics.

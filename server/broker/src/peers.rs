@@ -6,7 +6,7 @@ use std::time::Duration;
 use config::Address;
 use metadata::image::Endpoint;
 use model::{BrokerId, ErrorCode};
-use network::{CallError, Connector, Lane, Peer, Pool};
+use network::{CallError, Connector, Lane, Peer, Pool, RequestContext};
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::FetchResponse;
 use protocol::{ApiKey, Request, Response};
@@ -50,6 +50,18 @@ impl Peers {
             .pool
             .call(&address, Lane::Exclusive, request, i16::MAX, wait)
             .await?)
+    }
+}
+
+/// For a request that this broker makes to itself.
+pub(crate) fn own_context(request: &Request) -> RequestContext {
+    RequestContext {
+        caller: security::CallContext::node(),
+        listener: "".into(),
+        connection: 0,
+        client_id: None,
+        correlation_id: 0,
+        api_version: *request.api_key().versions().end(),
     }
 }
 

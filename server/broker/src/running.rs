@@ -11,7 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
 use crate::assignments;
-use crate::coordinators::abort_forgotten_transactions;
+use crate::coordinators::{abort_forgotten_transactions, prune_share_state};
 use crate::directory_watch;
 use crate::file_watch;
 use crate::housekeeping;
@@ -85,6 +85,8 @@ pub async fn start(
     tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
     tasks.spawn(crate::acl_lease::keep_lease(broker.clone()));
     tasks.spawn(abort_forgotten_transactions(workers.clone()));
+    tasks.spawn(prune_share_state(workers.clone()));
+    tasks.spawn(crate::queues::report_faults(workers.clone()));
     housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
     workers.cleaner.start();
     workers.scrubber.start();

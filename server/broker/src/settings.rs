@@ -11,7 +11,7 @@ use storage::compaction::CompactionOptions;
 use storage::{CompressionPolicy, Durability, LogOptions};
 
 pub(crate) fn group_config(settings: &BrokerSettings) -> GroupConfig {
-    let groups = &settings.groups;
+    let (groups, consumers, shares) = (&settings.groups, &settings.consumer_groups, &settings.share_groups);
     GroupConfig {
         session_timeout_min: groups.session_timeout_min,
         session_timeout_max: groups.session_timeout_max,
@@ -20,6 +20,12 @@ pub(crate) fn group_config(settings: &BrokerSettings) -> GroupConfig {
         offset_metadata_units_max: groups.offset_metadata_bytes_max,
         offsets_retention: groups.offset_retention,
         offsets_retention_check_interval: groups.offset_retention_check_interval,
+        consumer_size_max: consumers.size_max,
+        share_size_max: shares.size_max,
+        modern_session_timeout_max: consumers.session_timeout_max.max(shares.session_timeout_max),
+        assignors: consumers.assignors.clone(),
+        upgrades: consumers.upgrades,
+        downgrades: consumers.downgrades,
     }
 }
 

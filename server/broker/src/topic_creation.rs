@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use metadata::controller::complete_internal_topic;
 use model::{ErrorCode, TopicName};
-use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use protocol::{Request, Response};
 use tracing::{info, warn};
 
@@ -36,6 +36,21 @@ pub(crate) async fn create_coordinator_topic(broker: &Broker, name: &str) {
         topic.is_some_and(|topic| topic.partitions.values().all(|partition| partition.leader.is_some()))
     };
     broker.await_view(CREATION_FOLLOW_WAIT, led).await;
+}
+
+pub(crate) async fn create_dead_letter_topic(broker: &Broker, name: &str) {
+    let mut topic = with_defaults(broker, name);
+    for (name, value) in [
+        ("errors.deadletterqueue.group.enable", "true"),
+        ("message.timestamp.type", "LogAppendTime"),
+    ] {
+        topic.configs.push(CreatableTopicConfig {
+            name: name.into(),
+            value: Some(value.into()),
+            ..Default::default()
+        });
+    }
+    create_topics(broker, vec![topic]).await;
 }
 
 /// Creates topics. Returns whether all of them now exist on the controller.

@@ -6,19 +6,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use client::admin::ClusterFault;
-use model::{ErrorCode, PartitionIndex, ProducerId, TopicName};
+use model::{BrokerId, ErrorCode, PartitionIndex, ProducerId, TopicName};
+use network::{Answer, Dispatch};
 use plugin::validator::WriteRules;
+use protocol::{Request, Response};
 
 use crate::assignments::Assignments;
 use crate::cleaner::{Cleaner, CleanerFigures};
 use crate::cleaning_state::CompactionProgress;
+use crate::consumer_sessions::ConsumerSessions;
 use crate::coordinators::Coordinators;
+use crate::dispatch::BrokerDispatch;
 use crate::follower_sessions::FollowerSessions;
 use crate::handlers::produce::ProducerOrder;
 use crate::mover::Mover;
 use crate::node::Broker;
 use crate::partitions::{DirectoryFigures, TopicFigures};
+use crate::peers::own_context;
 use crate::producer_ids::ProducerIds;
+use crate::queues::ShareQueues;
 use crate::repairer::Repairer;
 use crate::replica_fetchers::ReplicaFetchers;
 use crate::scrubber::{DamageFigures, Scrubber};
@@ -34,6 +40,8 @@ pub struct Workers {
     pub(crate) validator: BatchValidator,
     pub(crate) topic_validators: Validators,
     pub(crate) sessions: FollowerSessions,
+    pub(crate) consumer_sessions: ConsumerSessions,
+    pub(crate) queues: ShareQueues,
     pub(crate) fetchers: ReplicaFetchers,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) cleaner: Arc<Cleaner>,
@@ -77,6 +85,8 @@ impl Workers {
             validator: BatchValidator::default(),
             topic_validators: Validators::default(),
             sessions: FollowerSessions::default(),
+            consumer_sessions: ConsumerSessions::default(),
+            queues: ShareQueues::default(),
             fetchers: ReplicaFetchers::new(broker.clone()),
             cleaner: Cleaner::new(broker.clone()),
             scrubber: Scrubber::new(broker.clone()),
@@ -110,6 +120,23 @@ impl Workers {
         self.producer_ids
             .next(broker.controller(), broker.id().get(), broker.epoch())
             .await
+    }
+
+    /// Sends a request of this node to a broker, which may be this one. `None` if there is no response.
+    pub(crate) async fn ask(self: &Arc<Self>, broker: BrokerId, request: Request, wait: Duration) -> Option<Response> {
+        if broker != self.broker.id() {
+            return self.coordinators.peers.call(broker, request, wait).await.ok();
+        }
+        let node = Arc::new(BrokerDispatch::new(self.clone(), Arc::default()));
+        let mut answer = node.dispatch(own_context(&request), request).await;
+        while let Answer::Later(later) = answer {
+            answer = later.await;
+        }
+        if let Answer::Response(response) = answer {
+            Some(*response)
+        } else {
+            None
+        }
     }
 
     /// Stops everything that writes to the logs. Blocks until the threads have ended.

@@ -39,7 +39,7 @@ impl AcknowledgeType {
 
 /// The part of a partition's lag that does not wait for a consumer. Only its leader knows it.
 ///
-/// A partition has this field in the response to DescribeShareGroupOffsets, and to a ShareAcknowledge without a session.
+/// A partition has this field in the response to DescribeShareGroupOffsets, and to a ShareAcknowledge without a session or acknowledgements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InFlight {
     pub locked: i64,

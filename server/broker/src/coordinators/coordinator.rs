@@ -110,6 +110,16 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         Ok(answer)
     }
 
+    /// # Errors
+    /// As for [`Coordinator::submit`].
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&S) -> T) -> Result<T, ErrorCode> {
+        match &self.lock().phase {
+            Phase::Loading | Phase::Stale => Err(ErrorCode::CoordinatorLoadInProgress),
+            Phase::Over => Err(ErrorCode::NotCoordinator),
+            Phase::Active(runner) => Ok(read(runner.shard())),
+        }
+    }
+
     /// Gives the shard an input that no request waits for, if it is loaded.
     pub(crate) fn notify(self: &Arc<Self>, input: &dyn Fn(&mut S, Now, &mut Vec<Effect>)) {
         self.step(&mut self.lock(), None, input);
@@ -126,7 +136,7 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         self.rescheduled.notify_one();
     }
 
-    pub(crate) fn partition(&self) -> &Partition {
+    pub(crate) fn partition(&self) -> &Arc<Partition> {
         &self.partition
     }
 

@@ -8,9 +8,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use coordinator::fan_out::{Targets, merge, split};
+use coordinator::group::HeartbeatContext;
 use coordinator::transaction::Markers;
 use coordinator::{Call, Shard, TopicLookup, refusal};
-use model::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerId, Uuid};
+use model::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerId, Uuid, coordinator_partition};
 use network::RequestContext;
 use protocol::{Request, Response};
 use replication::VerificationGuard;
@@ -19,6 +20,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 use super::coordinator::Coordinator;
+use super::patterns;
 use crate::node::Broker;
 use crate::partitions::Partition;
 use crate::view::View;
@@ -53,9 +55,8 @@ impl TopicLookup for View {
         self.image.topics.by_name(name).map(|topic| topic.id)
     }
 
-    fn has_partition(&self, name: &str, partition: i32) -> bool {
-        let index = PartitionIndex::from_wire(partition);
-        index.is_some_and(|index| self.image.topics.partition(name, index).is_some())
+    fn partitions(&self, name: &str) -> i32 {
+        self.partition_count(name).unwrap_or(0)
     }
 
     fn name(&self, id: Uuid) -> Option<String> {
@@ -156,9 +157,23 @@ impl<S: Shard + Send + 'static> Led<S> {
             return Err(ErrorCode::NotCoordinator);
         }
         let mut entropy = [0; 16];
-        if matches!(request, Request::JoinGroup(_)) {
+        if matches!(request, Request::JoinGroup(_))
+            || matches!(request, Request::ConsumerGroupHeartbeat(it) if it.member_id.is_empty())
+        {
             getrandom::fill(&mut entropy).or(Err(ErrorCode::UnknownServerError))?;
         }
+        let timing = match request {
+            Request::ConsumerGroupHeartbeat(it) => Some(self.broker.group_options(&it.group_id).consumer),
+            Request::ShareGroupHeartbeat(it) => Some(self.broker.group_options(&it.group_id).share),
+            _ => None,
+        };
+        let matching = &|pattern: &str| patterns::matching(&self.broker, &context.caller, pattern);
+        let heartbeat = timing.map(|it| HeartbeatContext {
+            heartbeat_interval: it.heartbeat_interval,
+            session_timeout: it.session_timeout,
+            assignment_interval: it.assignment_interval,
+            matching,
+        });
         let call = Call {
             request,
             version: context.api_version,
@@ -168,21 +183,37 @@ impl<S: Shard + Send + 'static> Led<S> {
             new_producer_id: extras.new_producer_id,
             entropy,
             topics: view,
+            heartbeat: heartbeat.as_ref(),
         };
         coordinator.submit(call, extras.guard)
     }
 
-    /// `None` for the requests of a group's members, which have timeouts of their own.
+    /// `None` for the requests of a classic group's members, which have timeouts of their own.
     fn wait_max(&self, request: &Request) -> Option<Duration> {
         match request {
-            Request::OffsetCommit(_) | Request::TxnOffsetCommit(_) => {
-                Some(self.broker.settings().groups.offset_commit_timeout)
+            _ if self.topic == crate::internal_topics::SHARE_TOPIC => {
+                Some(self.broker.settings().share_groups.write_timeout)
             }
+            Request::OffsetCommit(_)
+            | Request::TxnOffsetCommit(_)
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::ShareGroupHeartbeat(_)
+            | Request::AlterShareGroupOffsets(_)
+            | Request::DeleteShareGroupOffsets(_) => Some(self.broker.settings().groups.offset_commit_timeout),
             Request::InitProducerId(_) | Request::AddPartitionsToTxn(_) | Request::EndTxn(_) => {
                 Some(TRANSACTION_WAIT_MAX)
             }
             _ => None,
         }
+    }
+
+    /// The coordinator of a key, if this broker runs it.
+    pub(super) fn of(&self, key: &str) -> Result<Arc<Coordinator<S>>, ErrorCode> {
+        let partitions = self.broker.view().partition_count(self.topic);
+        let found = partitions.and_then(|count| self.get(coordinator_partition(key, count)));
+        found
+            .filter(|it| self.broker.check_leads(it.partition(), None).is_ok())
+            .ok_or(ErrorCode::NotCoordinator)
     }
 
     pub(super) fn get(&self, index: PartitionIndex) -> Option<Arc<Coordinator<S>>> {

@@ -7,17 +7,16 @@ use std::time::Duration;
 use coordinator::Producer;
 use coordinator::transaction::{Partitions, by_topic};
 use model::{BrokerId, ErrorCode};
-use network::RequestContext;
 use protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 use protocol::{Request, Response, Text};
-use security::CallContext;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::{Coordinators, Extras};
 use crate::internal_topics::TRANSACTIONS_TOPIC;
+use crate::peers::own_context;
 
 /// Longer than a coordinator takes to give up on a commit.
 const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(6);
@@ -112,14 +111,10 @@ impl Coordinators {
             let answer = answer.inspect_err(|error| debug!(%error, "cannot reach a transaction coordinator"));
             return answer.ok();
         }
-        let context = RequestContext {
-            caller: CallContext::node(),
-            listener: "".into(),
-            connection: 0,
-            client_id: None,
-            correlation_id: 0,
-            api_version: *request.api_key().versions().end(),
-        };
-        Some(self.transactions.call(&context, request, Extras::default()).await)
+        Some(
+            self.transactions
+                .call(&own_context(request), request, Extras::default())
+                .await,
+        )
     }
 }

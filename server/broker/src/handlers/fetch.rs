@@ -1,7 +1,7 @@
 //! Fetch, versions 4–18: returns whole committed batches from the requested offsets. Waits if there is too little data.
 //!
 //! - Topics are identified by name up to version 12, and by id from version 13 (KIP-516).
-//! - Only followers get fetch sessions. Consumers get session id 0 and send full requests (KIP-227).
+//! - From version 7, followers and consumers can have a fetch session (KIP-227).
 //! - The wait ends at `min_bytes` (at most `max_bytes`), at `max_wait_ms`, when a partition has more committed records
 //!   than the response can take, or when a known partition fails. Unknown partitions end the wait only if all requested
 //!   partitions are unknown.
@@ -13,6 +13,7 @@
 //! - Followers must use version 13 or later, as every KRaft broker does.
 
 mod follower;
+mod session;
 mod source;
 
 use std::ops::RangeInclusive;
@@ -42,9 +43,7 @@ use source::Reader;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 4..=18;
 const FIRST_WITH_TOPIC_IDS: i16 = 13;
-/// The epoch that closes a session, also used by requests without a session (KIP-227).
-const SESSIONLESS_EPOCH: i32 = -1;
-const NEW_SESSION_EPOCH: i32 = 0;
+const CONSUMER_REPLICA_ID: i32 = -1;
 
 /// One requested partition with its fetch offset and size limit.
 struct Wanted {
@@ -62,6 +61,7 @@ struct Wanted {
 struct Fetch {
     reader: Reader,
     topics: Vec<(FetchTopic, Vec<Wanted>)>,
+    bytes_min: usize,
     bytes_max: usize,
     wants_arrivals: bool,
 }
@@ -92,7 +92,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
 async fn answer(
     workers: &Arc<Workers>,
     context: &RequestContext,
-    request: FetchRequest,
+    mut request: FetchRequest,
 ) -> Result<FetchResponse, ErrorCode> {
     let broker = &workers.broker;
     let replica_id = if context.api_version >= 15 {
@@ -106,23 +106,26 @@ async fn answer(
             return follower::handle(workers, follower, &request).await;
         }
     }
-    if request.session_id != 0 && !matches!(request.session_epoch, SESSIONLESS_EPOCH | NEW_SESSION_EPOCH) {
-        return Err(ErrorCode::FetchSessionIdNotFound);
+    let sessions_max = if replica_id == CONSUMER_REPLICA_ID {
+        broker.settings().fetch.sessions_max
+    } else {
+        0
+    };
+    let uses_topic_ids = context.api_version >= FIRST_WITH_TOPIC_IDS;
+    if let Some(session) =
+        workers
+            .consumer_sessions
+            .take(context.connection, &mut request, uses_topic_ids, sessions_max)?
+    {
+        return Box::pin(session::handle(workers, context, session, request)).await;
     }
-    let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0);
-    let wait_max = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let (deadline, mut has_waited) = (deadline_of(&request), false);
     let fetch = Arc::new(Fetch::new(broker, context, replica_id, request));
-    let bytes_min = bytes_min.min(fetch.bytes_max);
-    let (deadline, mut has_waited) = (Instant::now() + wait_max, false);
     loop {
         // Created before the read, so that records appended between the read and the wait are not missed.
         let wait = FetchWait::new(fetch.partitions(), fetch.reader.isolation);
         let mut found = look(&fetch).await;
-        let enough = found.bytes >= bytes_min
-            || found.refused
-            || (found.has_more && found.bytes > 0)
-            || fetch.partitions().next().is_none();
-        if enough || Instant::now() >= deadline {
+        if fetch.is_enough(&found) || fetch.partitions().next().is_none() || Instant::now() >= deadline {
             if found.refused {
                 leader_hints::add_to_fetch(broker, context, &mut found.response);
             }
@@ -135,9 +138,13 @@ async fn answer(
             return Ok(found.response);
         }
         // At the deadline, the next read returns whatever is available.
-        wait.until_grown(bytes_min - found.bytes, deadline).await;
+        wait.until_grown(fetch.bytes_min - found.bytes, deadline).await;
         has_waited = true;
     }
+}
+
+fn deadline_of(request: &FetchRequest) -> Instant {
+    Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0))
 }
 
 /// Reads from memory, and falls back to the blocking pool if the data is on disk.
@@ -184,12 +191,18 @@ impl Fetch {
             topics.push((topic, wanted));
         }
         let asked = usize::try_from(request.max_bytes).unwrap_or(0);
+        let bytes_max = asked.min(broker.settings().fetch.response_bytes_max as usize);
         Fetch {
             reader: Reader::new(broker, replica_id, request.rack_id, request.isolation_level),
             topics,
-            bytes_max: asked.min(broker.settings().fetch.response_bytes_max as usize),
+            bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
+            bytes_max,
             wants_arrivals: request.unknown_tagged_fields.get(Arrivals::TAG).is_some(),
         }
+    }
+
+    fn is_enough(&self, found: &Found) -> bool {
+        found.bytes >= self.bytes_min || found.refused || (found.has_more && found.bytes > 0)
     }
 
     fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
@@ -207,7 +220,7 @@ impl Fetch {
         };
         authorizer.allows_all(caller)
             || (authorizer.check_lease(caller, network::lease::monotonic).is_ok() && self.topics.iter().all(may_read))
-            || authorizer.allows(caller, Operation::ClusterAction, Resource::Cluster)
+            || (self.reader.is_repairing() && authorizer.allows(caller, Operation::ClusterAction, Resource::Cluster))
     }
 
     /// Adds the response of the latest read to the metrics of its topics.

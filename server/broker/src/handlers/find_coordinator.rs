@@ -1,8 +1,8 @@
 //! FindCoordinator, versions 0–6: returns the leader of a group's partition of `__consumer_offsets`, or of a
 //! transactional id's partition of `__transaction_state`. The first request creates that topic.
 //!
-//! From version 4, a request has several keys. Requests for share coordinators (key type 2) fail immediately, so that
-//! clients do not retry forever. So do those for transactions while a broker is too old for them.
+//! From version 4, a request has several keys. From version 6, brokers can ask for a share coordinator. Requests for transactions fail
+//! immediately while a broker is too old for them, so that clients do not retry forever.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -14,13 +14,14 @@ use protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 
 use crate::errors::Refusal;
-use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::internal_topics::{OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::node::Broker;
 use crate::topic_creation::create_coordinator_topic;
 use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=6;
 const FIRST_WITH_SEVERAL_KEYS: i16 = 4;
+const FIRST_WITH_SHARE_KEYS: i16 = 6;
 const KEY_TYPE_GROUP: i8 = 0;
 const KEY_TYPE_TRANSACTION: i8 = 1;
 const KEY_TYPE_SHARE: i8 = 2;
@@ -32,7 +33,7 @@ pub(crate) async fn handle(broker: &Arc<Broker>, context: &RequestContext, reque
     } else {
         vec![request.key]
     };
-    let topic = topic_of(&broker.view(), request.key_type);
+    let topic = topic_of(&broker.view(), request.key_type, context.api_version);
     if let (Ok(topic), false) = (&topic, keys.is_empty()) {
         create_coordinator_topic(broker, topic).await;
     }
@@ -77,7 +78,7 @@ fn render(found: Result<(BrokerId, Text, u16), Refusal>, key: Text) -> Coordinat
     }
 }
 
-fn topic_of(view: &View, key_type: i8) -> Result<&'static str, Refusal> {
+fn topic_of(view: &View, key_type: i8, version: i16) -> Result<&'static str, Refusal> {
     let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     match key_type {
         KEY_TYPE_GROUP => Ok(OFFSETS_TOPIC),
@@ -85,12 +86,18 @@ fn topic_of(view: &View, key_type: i8) -> Result<&'static str, Refusal> {
             Ok(()) => Ok(TRANSACTIONS_TOPIC),
             Err(reason) => Err(Refusal::new(ErrorCode::UnsupportedVersion, reason.to_string())),
         },
-        KEY_TYPE_SHARE => invalid("share groups are not supported by this broker"),
+        KEY_TYPE_SHARE if version >= FIRST_WITH_SHARE_KEYS => Ok(SHARE_TOPIC),
         _ => invalid(&format!("unknown coordinator type {key_type}")),
     }
 }
 
 fn find(context: &RequestContext, view: &View, topic: &str, key: &str) -> Result<(BrokerId, Text, u16), Refusal> {
+    if topic == SHARE_TOPIC && key.matches(':').count() < 2 {
+        return Err(Refusal::new(
+            ErrorCode::InvalidRequest,
+            "the key of a share coordinator is GROUP:TOPIC_ID:PARTITION",
+        ));
+    }
     let leader = view.coordinator_of(topic, key);
     let registration = leader.and_then(|leader| view.live_broker(leader));
     let endpoint = registration.and_then(|it| it.endpoint(&context.listener).map(|endpoint| (it.id, endpoint)));

@@ -25,7 +25,7 @@ use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
 use super::traffic::Traffic;
-use super::{LogDisk, Queues, sync_threads};
+use super::{Listeners, LogDisk, Queues, sync_threads};
 use crate::cleaning_state::CleaningState;
 pub(crate) use reading::{FoundOffset, Isolation, Slice};
 pub(crate) use replicating::{FollowerFetch, Watcher};
@@ -56,6 +56,8 @@ struct State {
     waiting: BTreeMap<WaiterId, Waiting>,
     /// The fetch sessions to wake at the next append.
     watchers: Vec<Watcher>,
+    /// The idle consumers to wake when records become readable, or the role changes.
+    readers: Listeners,
     effects: Vec<Effect>,
     /// The next sync waits for a thread, or for [`SYNC_INTERVAL_MIN`] to pass.
     is_sync_queued: bool,
@@ -156,6 +158,7 @@ impl Partition {
                 replica,
                 waiting: BTreeMap::new(),
                 watchers: Vec::new(),
+                readers: Listeners::default(),
                 effects: Vec::new(),
                 is_sync_queued: false,
                 awaiting_sync: 0,
@@ -332,10 +335,12 @@ impl Partition {
 
     /// Applies the leader and replicas from the metadata. Returns the previous ones.
     pub(crate) fn assign(self: &Arc<Self>, assignment: PartitionState, now: Monotonic) -> Arc<PartitionState> {
-        self.drive(|replica, effects| {
+        let before = self.drive(|replica, effects| {
             replica.on_state(assignment, now, effects);
             self.assignment.swap(Arc::new(replica.state().clone()))
-        })
+        });
+        self.lock().readers.wake(self.key());
+        before
     }
 
     /// Applies new log settings.
@@ -367,12 +372,13 @@ impl Partition {
         self.closed.store(true, Ordering::Release);
         self.drive(|replica, effects| replica.go_offline(ErrorCode::NotLeaderOrFollower, effects));
         // A running sync may still open the directory, which is about to be renamed.
-        drop(self.lock_after_sync());
+        self.lock_after_sync().readers.wake(self.key());
     }
 
     /// Handles a failure of the log directory. Pending waits fail.
     pub(crate) fn directory_failed(self: &Arc<Self>) {
         self.drive(|replica, effects| replica.go_offline(ErrorCode::KafkaStorageError, effects));
+        self.lock().readers.wake(self.key());
     }
 
     /// Waits for a running sync, then closes the log cleanly. Later appends fail. A log in a failed directory cannot be
@@ -448,7 +454,7 @@ impl Partition {
     /// Executes the replica's effects. Releases the lock before waking any waiter.
     fn carry_out(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         let unstable = unstable_from(&state.replica).get();
-        self.unstable_from.store(unstable, Ordering::Release);
+        let has_stabilized = self.unstable_from.swap(unstable, Ordering::AcqRel) != unstable;
         let high_watermark = state.replica.high_watermark().get();
         let has_committed = self.high_watermark.swap(high_watermark, Ordering::AcqRel) != high_watermark;
         let (mut woken, mut watchers, mut sync) = (Vec::new(), Vec::new(), false);
@@ -468,7 +474,9 @@ impl Partition {
                 session.add_quietly(self.key());
             }
         }
+        let readers = (has_committed || has_stabilized).then(|| std::mem::take(&mut state.readers));
         drop(state);
+        readers.into_iter().for_each(|mut it| it.wake(self.key()));
         if sync {
             self.queue_sync();
         }

@@ -1,7 +1,7 @@
 //! A set of partitions that need the attention of one task. A partition is in it at most once, which bounds its size.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use replication::{PartitionKey, SharedReads};
 use tokio::sync::Notify;
@@ -47,5 +47,26 @@ impl PartitionQueue {
 
     pub(crate) fn take(&self) -> BTreeSet<PartitionKey> {
         std::mem::take(&mut *self.keys.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// The requests and sessions that want to hear of one partition's next change.
+#[derive(Default)]
+pub(crate) struct Listeners(Vec<Weak<PartitionQueue>>);
+
+impl Listeners {
+    pub(crate) fn add(&mut self, changed: &Arc<PartitionQueue>) {
+        self.0
+            .retain(|it| it.strong_count() > 0 && it.as_ptr() != Arc::as_ptr(changed));
+        self.0.push(Arc::downgrade(changed));
+    }
+
+    /// Each listener is woken once.
+    #[inline]
+    pub(crate) fn wake(&mut self, key: PartitionKey) {
+        self.0
+            .drain(..)
+            .filter_map(|it| it.upgrade())
+            .for_each(|it| it.add(key));
     }
 }

@@ -142,8 +142,7 @@ fn fetched_bytes(response: &Response) -> Option<usize> {
             .responses
             .iter()
             .flat_map(|it| &it.partitions)
-            .flat_map(|it| &it.records)
-            .map(|it| it.len())
+            .map(|it| it.records.len())
             .sum(),
         _ => return None,
     })

@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 
 use super::{Committed, Partition, State, Waiting};
 use crate::errors::Refusal;
+use crate::partitions::PartitionQueue;
 
 /// Which records a consumer may see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -208,6 +209,11 @@ impl Partition {
         waiting.insert(waiter, Waiting::Consumer(grown.clone()));
         self.carry_out(state);
         Some(waiter)
+    }
+
+    /// Adds the partition to `changed` at its next change. Call it before the read that finds nothing.
+    pub(crate) fn listen(&self, changed: &Arc<PartitionQueue>) {
+        self.lock().readers.add(changed);
     }
 
     /// As [`replication::Replica::wait_for_acknowledged`].

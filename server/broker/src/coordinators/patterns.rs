@@ -1,0 +1,75 @@
+//! Finds the topics that match a consumer's pattern. Like Kafka's RE2, the engine takes linear time.
+
+use std::time::{Duration, Instant};
+
+use protocol::Text;
+use regex::bytes::RegexBuilder;
+use security::{CallContext, Operation, Resource};
+
+use crate::internal_topics::is_own;
+use crate::node::Broker;
+
+/// The pattern is part of a record's key.
+const PATTERN_BYTES_MAX: usize = i16::MAX as usize;
+const COMPILED_BYTES_MAX: usize = 2 << 20;
+/// The other groups of the coordinator wait meanwhile.
+const TIME_MAX: Duration = Duration::from_secs(2);
+/// A smaller number of topics is matched whatever the time, so that a stalled node refuses no pattern.
+const UNTIMED_TOPICS_MAX: usize = 100;
+
+/// The pattern must match a whole name. The nodes' own topics never match.
+pub(super) fn matching(broker: &Broker, caller: &CallContext, pattern: &str) -> Result<Vec<Text>, String> {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(format!("the pattern is longer than {PATTERN_BYTES_MAX} bytes"));
+    }
+    // Topic names are ASCII, and a class such as `\w` is large in Unicode.
+    let compile = |text: &str| {
+        RegexBuilder::new(text)
+            .unicode(text.contains(r"\p"))
+            .size_limit(COMPILED_BYTES_MAX)
+            .build()
+    };
+    let pattern = unquoted(pattern);
+    // `a)|(b` is only valid within the parentheses.
+    let regex = compile(&pattern)
+        .and_then(|_| compile(&format!("^(?:{pattern})$")))
+        .map_err(|error| error.to_string())?;
+    let (mut found, deadline) = (Vec::new(), Instant::now() + TIME_MAX);
+    for (at, topic) in broker.view().image.topics.iter().enumerate() {
+        let name = topic.name.as_str();
+        if regex.is_match(name.as_bytes())
+            && !is_own(&topic.name)
+            && broker
+                .authorizer()
+                .allows(caller, Operation::Describe, Resource::Topic(name))
+        {
+            found.push(name.into());
+        }
+        if at > UNTIMED_TOPICS_MAX && Instant::now() > deadline {
+            return Err(format!(
+                "matching the pattern takes more than {} seconds",
+                TIME_MAX.as_secs()
+            ));
+        }
+    }
+    Ok(found)
+}
+
+/// Replaces `\Q…\E`, which Java's `Pattern.quote` writes.
+fn unquoted(mut rest: &str) -> String {
+    let mut pattern = String::new();
+    while let Some((before, after)) = rest.split_once(r"\Q") {
+        let (literal, after) = after.split_once(r"\E").unwrap_or((after, ""));
+        pattern.extend([before, &regex::escape(literal)]);
+        rest = after;
+    }
+    pattern + rest
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn quoted_text_is_literal() {
+        assert_eq!(super::unquoted(r"a|\Qb.c\E.*\Q+"), r"a|b\.c.*\+");
+    }
+}

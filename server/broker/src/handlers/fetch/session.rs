@@ -1,0 +1,83 @@
+//! Fetch from a consumer with a session: reads the partitions that may have news, and returns those that have.
+
+use std::sync::Arc;
+
+use model::ErrorCode;
+use network::RequestContext;
+use protocol::messages::fetch_request::FetchRequest;
+use protocol::messages::fetch_response::FetchResponse;
+use tokio::time::Instant;
+
+use super::{CONSUMER_REPLICA_ID, Fetch, deadline_of, look};
+use crate::consumer_sessions::ConsumerSession;
+use crate::leader_hints;
+use crate::partitions::{FetchWait, Isolation};
+use crate::workers::Workers;
+
+pub(super) async fn handle(
+    workers: &Workers,
+    context: &RequestContext,
+    mut session: ConsumerSession,
+    request: FetchRequest,
+) -> Result<FetchResponse, ErrorCode> {
+    let (broker, deadline) = (&workers.broker, deadline_of(&request));
+    let (fetch, mut found) = loop {
+        // Without a lease, the broker may have been replaced as a leader, and no partition would notice.
+        let topics = session.due(!broker.has_lease(), broker.clock().monotonic());
+        let fetch = Arc::new(Fetch::new(
+            broker,
+            context,
+            CONSUMER_REPLICA_ID,
+            FetchRequest {
+                topics,
+                ..request.clone()
+            },
+        ));
+        let wait = FetchWait::new(fetch.partitions(), fetch.reader.isolation);
+        let found = look(&fetch).await;
+        rest_idle(&mut session, &fetch, &found.response);
+        let has_no_partition = fetch.partitions().next().is_none() && !session.has_resting();
+        if fetch.is_enough(&found) || has_no_partition || Instant::now() >= deadline {
+            break (fetch, found);
+        }
+        tokio::select! {
+            () = wait.until_grown(fetch.bytes_min - found.bytes, deadline) => {}
+            () = session.changed.added() => {}
+        }
+    };
+    // Only the topics in a request are judged when it arrives. The client now sends all of them, and gets the denial.
+    if !fetch.is_still_allowed(broker.authorizer(), &context.caller) {
+        return Err(ErrorCode::FetchSessionIdNotFound);
+    }
+    if found.refused {
+        leader_hints::add_to_fetch(broker, context, &mut found.response);
+    }
+    fetch.count(&found.response);
+    found.response.responses.retain_mut(|topic| {
+        topic
+            .partitions
+            .retain(|it| session.tell(&(topic.topic_id, topic.topic.clone(), it.partition_index), it));
+        !topic.partitions.is_empty()
+    });
+    found.response.session_id = workers.consumer_sessions.put(context.connection, session);
+    Ok(found.response)
+}
+
+fn rest_idle(session: &mut ConsumerSession, fetch: &Fetch, response: &FetchResponse) {
+    for ((_, wanted), topic) in fetch.topics.iter().zip(&response.responses) {
+        for (wanted, data) in wanted.iter().zip(&topic.partitions) {
+            let end = match fetch.reader.isolation {
+                Isolation::ReadCommitted => data.last_stable_offset,
+                Isolation::ReadUncommitted => data.high_watermark,
+            };
+            if let Ok(partition) = &wanted.partition {
+                session.rest(
+                    (topic.topic_id, topic.topic.clone(), wanted.index),
+                    partition,
+                    data,
+                    end,
+                );
+            }
+        }
+    }
+}

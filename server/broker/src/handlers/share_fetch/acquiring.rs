@@ -1,0 +1,166 @@
+//! Locks records for a ShareFetch, and waits if there are none.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use config::OffsetReset;
+use coordinator::PartitionId;
+use coordinator::share::Wanted;
+use model::{ErrorCode, Monotonic};
+use protocol::messages::share_fetch_response::AcquiredRecords;
+use protocol::share::RECORD_LIMIT_MODE;
+use tokio::time::{Instant, timeout_at};
+
+use super::Exchange;
+use crate::partitions::PartitionQueue;
+use crate::queues::{Offer, Queue, Room, SessionPartitions, ShareQueues};
+
+/// A fetch without records waits this long for its queues to load, even if it has asked for less.
+const LOAD_WAIT_MAX: Duration = Duration::from_secs(3);
+/// The right to the group is checked only when a request arrives.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+/// A read can find only markers, or records that another fetch takes first.
+const READS_PER_VISIT_MAX: usize = 16;
+
+struct Progress<'a> {
+    room: Room<'a>,
+    changed: Arc<PartitionQueue>,
+    /// The queues that wait for their share coordinator.
+    pending: BTreeMap<PartitionId, Arc<Queue>>,
+    has_news: bool,
+}
+
+impl Exchange<'_> {
+    pub(super) async fn acquire(&mut self, partitions: &SessionPartitions) {
+        let (request, start) = (self.request, Instant::now());
+        let wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)).min(WAIT_MAX);
+        let wanted = Wanted {
+            member: self.member_id,
+            records_max: request.max_records.into(),
+            completes_batch: request.share_acquire_mode != RECORD_LIMIT_MODE,
+        };
+        let bytes = usize::try_from(request.max_bytes)
+            .unwrap_or(0)
+            .min(self.workers.broker.settings().fetch.response_bytes_max as usize);
+        let mut progress = Progress {
+            room: Room {
+                wanted,
+                bytes,
+                is_empty: true,
+            },
+            changed: Arc::default(),
+            pending: BTreeMap::new(),
+            has_news: false,
+        };
+        let mut due = Vec::from_iter(partitions.keys().copied());
+        // A client's requests can come in any rhythm, so simply counting them could always begin with the same partitions.
+        let turn = (self.workers.queues.turns.fetch_add(1, Ordering::Relaxed) as u64)
+            .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+            >> 32;
+        due.rotate_left(turn as usize % partitions.len());
+        loop {
+            for id in due {
+                if let Err(code) = self.visit(id, partitions[&id], &mut progress).await {
+                    self.refuse(id, code, &mut progress);
+                }
+            }
+            let deadline = start
+                + if progress.pending.is_empty() {
+                    wait
+                } else {
+                    wait.max(LOAD_WAIT_MAX)
+                };
+            if progress.has_news
+                || Instant::now() >= deadline
+                || timeout_at(deadline, progress.changed.added()).await.is_err()
+            {
+                break;
+            }
+            due = progress
+                .changed
+                .take()
+                .into_iter()
+                .map(|(id, index)| (id, index.get()))
+                .collect();
+        }
+        // Java's consumer would throw this error to the application.
+        if !self.has_session && !progress.has_news {
+            progress
+                .pending
+                .keys()
+                .for_each(|id| self.row(*id).error_code = ErrorCode::CoordinatorNotAvailable.code());
+        }
+    }
+
+    /// Only an error that the client can act on ends the wait. It would repeat the others at once.
+    fn refuse(&mut self, id: PartitionId, code: ErrorCode, progress: &mut Progress<'_>) {
+        let is_uninitialized = self.has_session && code == ErrorCode::InvalidRequest;
+        self.row(id).error_code = if is_uninitialized {
+            ErrorCode::UnknownServerError
+        } else {
+            code
+        }
+        .code();
+        progress.has_news |= !is_uninitialized;
+    }
+
+    async fn visit(&mut self, id: PartitionId, since: Monotonic, progress: &mut Progress<'_>) -> Result<(), ErrorCode> {
+        let Progress {
+            room,
+            changed,
+            pending,
+            has_news,
+        } = progress;
+        if let Some(code) = pending
+            .remove(&id)
+            .and_then(|it| it.ending())
+            .filter(|it| *it != ErrorCode::FencedStateEpoch)
+        {
+            return Err(code);
+        }
+        let partition = self.partition(id)?;
+        let reset = self.options.offset_reset.unwrap_or(if self.has_session {
+            OffsetReset::Latest
+        } else {
+            OffsetReset::Earliest
+        });
+        let queue = ShareQueues::open(self.workers, self.group_id, &partition, reset)?;
+        if !room.is_empty && (room.wanted.records_max <= 0 || room.bytes == 0) {
+            return Ok(());
+        }
+        for _ in 0..READS_PER_VISIT_MAX {
+            let read = match queue.offer(&self.options, since, changed) {
+                Offer::From(offset) if room.wanted.records_max > 0 => {
+                    queue.acquire(&self.options, offset, room).await?
+                }
+                offer => {
+                    *has_news |= matches!(offer, Offer::From(_));
+                    pending.extend(matches!(offer, Offer::Pending).then_some((id, queue)));
+                    return Ok(());
+                }
+            };
+            let Some((records, acquired)) = read else {
+                partition.listen(changed);
+                return Ok(());
+            };
+            if !acquired.is_empty() {
+                room.wanted.records_max -= acquired.iter().map(|it| it.offsets.end - it.offsets.start).sum::<i64>();
+                (room.bytes, room.is_empty, *has_news) = (room.bytes.saturating_sub(records.len()), false, true);
+                let row = self.row(id);
+                (row.error_code, row.records) = (ErrorCode::None.code(), records);
+                row.acquired_records.extend(acquired.iter().map(|it| AcquiredRecords {
+                    first_offset: it.offsets.start,
+                    last_offset: it.offsets.end - 1,
+                    delivery_count: it.deliveries,
+                    ..Default::default()
+                }));
+                return Ok(());
+            }
+        }
+        changed.add(partition.key());
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+}

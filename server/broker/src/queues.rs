@@ -1,0 +1,156 @@
+//! The queues of share groups in the partitions that this broker leads, and the sessions of their consumers.
+
+mod dead_letters;
+mod queue;
+mod reading;
+mod sessions;
+mod task;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use client::admin::{ClusterFault, FaultKind};
+use config::OffsetReset;
+use coordinator::share::requests::ShareKey;
+use model::{ErrorCode, Monotonic};
+use protocol::Text;
+
+use crate::partitions::Partition;
+use crate::workers::Workers;
+pub(crate) use queue::{Offer, Queue};
+pub(crate) use reading::Room;
+pub(crate) use sessions::SessionPartitions;
+
+const QUEUES_MAX: usize = 200_000;
+const FAULT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A failure that lasts this long is a fault. A failover is shorter.
+const FAULT_AFTER: Duration = Duration::from_secs(10);
+const FAULTS_MAX: usize = 100;
+/// A group that has not tried to initialize its partitions for this long has no members.
+const INITIALIZATION_AGE_MAX: Duration = Duration::from_secs(30);
+const STATE_REMEDY: &str =
+    "Check that topic __share_group_state exists, and that its partitions have enough in-sync replicas.";
+
+#[derive(Default)]
+pub(crate) struct ShareQueues {
+    /// By group. Each queue has a task, which removes it when it ends.
+    open: Mutex<BTreeMap<ShareKey, Arc<Queue>>>,
+    sessions: Mutex<sessions::Sessions>,
+    /// The groups whose partitions cannot be initialized, with the first and the latest failure.
+    uninitialized: Mutex<BTreeMap<Text, (Monotonic, Monotonic)>>,
+    /// Counts the fetches, so that each begins with another partition.
+    pub(crate) turns: AtomicUsize,
+}
+
+impl ShareQueues {
+    /// The group's queue in the partition's current leader epoch, if it is open.
+    pub(crate) fn find(&self, group_id: &Text, partition: &Partition) -> Option<Arc<Queue>> {
+        lock(&self.open)
+            .get(&key_of(group_id, partition))
+            .filter(|it| it.is_current())
+            .cloned()
+    }
+
+    /// Opens the queue if necessary. `reset` applies if the group has never read the partition.
+    pub(crate) fn open(
+        workers: &Arc<Workers>,
+        group_id: &Text,
+        partition: &Arc<Partition>,
+        reset: OffsetReset,
+    ) -> Result<Arc<Queue>, ErrorCode> {
+        let (mut open, key) = (lock(&workers.queues.open), key_of(group_id, partition));
+        match open.get(&key).filter(|it| it.is_current()) {
+            Some(queue) => Ok(queue.clone()),
+            None if open.len() >= QUEUES_MAX => Err(ErrorCode::ReplicaNotAvailable),
+            None => {
+                let queue = Arc::new(Queue::new(
+                    key.clone(),
+                    partition.clone(),
+                    workers.broker.clock().clone(),
+                ));
+                tokio::spawn(task::run(workers.clone(), queue.clone(), reset));
+                open.insert(key, queue.clone());
+                Ok(queue)
+            }
+        }
+    }
+
+    /// Makes the group's queues check their stored state before they deliver again.
+    pub(crate) fn doubt(&self, group_id: &Text) {
+        self.of_group(group_id).iter().for_each(|it| it.doubt());
+    }
+
+    pub(crate) fn note_initialization(&self, group_id: &Text, outcome: Result<(), ErrorCode>, now: Monotonic) {
+        let mut failing = lock(&self.uninitialized);
+        match outcome {
+            Err(_) if failing.len() < FAULTS_MAX || failing.contains_key(group_id) => {
+                failing.entry(group_id.clone()).or_insert((now, now)).1 = now
+            }
+            _ => drop(failing.remove(group_id)),
+        }
+    }
+
+    fn of_group(&self, group_id: &Text) -> Vec<Arc<Queue>> {
+        let open = lock(&self.open);
+        let from_first = open.range((group_id.clone(), Default::default())..);
+        from_first
+            .take_while(|it| it.0.0 == *group_id)
+            .map(|it| it.1.clone())
+            .collect()
+    }
+}
+
+/// Shows the queues that cannot go on in the cluster's health, with one fault for each cause.
+pub(crate) async fn report_faults(workers: Arc<Workers>) {
+    loop {
+        tokio::time::sleep(FAULT_CHECK_INTERVAL).await;
+        let (broker, now, mut causes) = (
+            &workers.broker,
+            workers.broker.clock().monotonic(),
+            BTreeMap::<_, Vec<_>>::new(),
+        );
+        let open = Vec::from_iter(lock(&workers.queues.open).values().cloned());
+        for queue in open {
+            if let Some(cause) = queue.lasting_trouble() {
+                causes
+                    .entry((queue.key.0.clone(), cause))
+                    .or_default()
+                    .push(queue.partition.topic_partition());
+            }
+        }
+        let mut failing = lock(&workers.queues.uninitialized);
+        failing.retain(|_, (_, latest)| now.since(*latest) < INITIALIZATION_AGE_MAX);
+        for (group_id, _) in failing
+            .iter()
+            .filter(|(_, (first, latest))| latest.since(*first) >= FAULT_AFTER)
+        {
+            causes
+                .entry((
+                    group_id.clone(),
+                    ("cannot initialize its partitions".to_owned(), STATE_REMEDY),
+                ))
+                .or_default();
+        }
+        let faults = causes
+            .into_iter()
+            .take(FAULTS_MAX)
+            .map(|((group_id, (what, remedy)), partitions)| ClusterFault {
+                kind: FaultKind::StalledQueue,
+                detail: format!("Share group {group_id} {what}."),
+                remedy: remedy.to_owned(),
+                nodes: vec![broker.id()],
+                partitions,
+            });
+        broker.faults().set(FaultKind::StalledQueue, faults.collect());
+    }
+}
+
+fn key_of(group_id: &Text, partition: &Partition) -> ShareKey {
+    (group_id.clone(), (partition.topic_id(), partition.index().get()))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
