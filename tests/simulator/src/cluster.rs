@@ -35,12 +35,14 @@ struct Cluster {
     producers: Producers,
 }
 
-/// How much the transactional workload has done.
+/// How much the workloads have done.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Totals {
     pub(crate) committed: u64,
     pub(crate) aborted: u64,
     pub(crate) results: i64,
+    pub(crate) taken: u64,
+    pub(crate) delivered: u64,
 }
 
 impl Totals {
@@ -48,6 +50,8 @@ impl Totals {
         self.committed += other.committed;
         self.aborted += other.aborted;
         self.results += other.results;
+        self.taken += other.taken;
+        self.delivered += other.delivered;
     }
 }
 
@@ -63,6 +67,7 @@ pub(crate) fn run(seed: u64, trace: Trace) -> (u64, Totals) {
         committed: checkers.transactions.count(true),
         aborted: checkers.transactions.count(false),
         results: checkers.results.last.records,
+        ..Totals::default()
     };
     (cluster.around.world.trace_hash(), totals)
 }

@@ -10,6 +10,7 @@ mod checkers;
 mod cluster;
 mod event;
 mod faults;
+mod groups;
 mod network;
 mod node;
 mod quorum_half;
@@ -43,6 +44,9 @@ struct Args {
     /// The number of seeds to run, on all cores.
     #[arg(long, default_value_t = 500)]
     seeds: u64,
+    /// Simulate only groups and queues, which takes a fraction of the time.
+    #[arg(long)]
+    only_groups: bool,
 }
 
 fn main() -> ExitCode {
@@ -50,7 +54,7 @@ fn main() -> ExitCode {
     let (from, count, trace) = args
         .seed
         .map_or((args.from, args.seeds, Trace::Off), |seed| (seed, 1, Trace::Print));
-    match run_seeds(from, from.saturating_add(count), trace) {
+    match run_seeds(from, from.saturating_add(count), trace, args.only_groups) {
         Err(seed) => {
             eprintln!("seed {seed} failed; replay: cargo run -p simulator -- --seed {seed}");
             ExitCode::FAILURE
@@ -59,16 +63,19 @@ fn main() -> ExitCode {
             committed,
             aborted,
             results,
+            taken,
+            delivered,
         }) => {
             eprintln!("{count} seeds from {from} passed");
             eprintln!("{committed} transactions committed, {aborted} aborted, {results} results of processors");
+            eprintln!("{taken} partitions taken by members, {delivered} records delivered by queues");
             ExitCode::SUCCESS
         }
     }
 }
 
 /// Fails with the lowest seed in `from..end` that fails.
-fn run_seeds(from: u64, end: u64, trace: Trace) -> Result<Totals, u64> {
+fn run_seeds(from: u64, end: u64, trace: Trace, only_groups: bool) -> Result<Totals, u64> {
     let totals = Mutex::new(Totals::default());
     let (next, limit) = (AtomicU64::new(from), AtomicU64::new(end));
     let work = || loop {
@@ -76,8 +83,21 @@ fn run_seeds(from: u64, end: u64, trace: Trace) -> Result<Totals, u64> {
         if seed >= limit.load(Ordering::Relaxed) {
             return;
         }
-        match std::panic::catch_unwind(|| cluster::run(seed, trace)) {
-            Ok((_, run)) => totals.lock().expect("adding does not panic").add(run),
+        let run = || {
+            let (taken, delivered) = groups::run(seed, trace);
+            let others = if only_groups {
+                Totals::default()
+            } else {
+                cluster::run(seed, trace).1
+            };
+            Totals {
+                taken,
+                delivered,
+                ..others
+            }
+        };
+        match std::panic::catch_unwind(run) {
+            Ok(run) => totals.lock().expect("adding does not panic").add(run),
             Err(_) => drop(limit.fetch_min(seed, Ordering::Relaxed)),
         }
     };

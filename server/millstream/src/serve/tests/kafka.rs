@@ -94,6 +94,30 @@ fn sample(api_key: ApiKey, version: i16, topic_id: Uuid) -> Request {
         ApiKey::DeleteAcls => Request::DeleteAcls(new!(delete_acls_request::DeleteAclsRequest { filters: one() })),
         ApiKey::AlterUserScramCredentials => Request::AlterUserScramCredentials(new!(alter_user_scram_credentials_request::AlterUserScramCredentialsRequest { deletions: one() })),
         ApiKey::AlterClientQuotas => Request::AlterClientQuotas(new!(alter_client_quotas_request::AlterClientQuotasRequest { entries: one() })),
+        ApiKey::InitializeShareGroupState => Request::from(new!(initialize_share_group_state_request::InitializeShareGroupStateRequest {
+            topics: vec![new!(initialize_share_group_state_request::InitializeStateData { partitions: one() })]
+        })),
+        ApiKey::ReadShareGroupState => Request::from(new!(read_share_group_state_request::ReadShareGroupStateRequest {
+            topics: vec![new!(read_share_group_state_request::ReadStateData { partitions: one() })]
+        })),
+        ApiKey::WriteShareGroupState => Request::from(new!(write_share_group_state_request::WriteShareGroupStateRequest {
+            topics: vec![new!(write_share_group_state_request::WriteStateData { partitions: one() })]
+        })),
+        ApiKey::DeleteShareGroupState => Request::from(new!(delete_share_group_state_request::DeleteShareGroupStateRequest {
+            topics: vec![new!(delete_share_group_state_request::DeleteStateData { partitions: one() })]
+        })),
+        ApiKey::ReadShareGroupStateSummary => Request::from(new!(read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest {
+            topics: vec![new!(read_share_group_state_summary_request::ReadStateSummaryData { partitions: one() })]
+        })),
+        ApiKey::ConsumerGroupDescribe => Request::from(new!(consumer_group_describe_request::ConsumerGroupDescribeRequest { group_ids: one() })),
+        ApiKey::ShareGroupDescribe => Request::from(new!(share_group_describe_request::ShareGroupDescribeRequest { group_ids: one() })),
+        ApiKey::DescribeShareGroupOffsets => Request::from(new!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest { groups: one() })),
+        ApiKey::ConsumerGroupHeartbeat => Request::ConsumerGroupHeartbeat(Default::default()),
+        ApiKey::ShareGroupHeartbeat => Request::ShareGroupHeartbeat(Default::default()),
+        ApiKey::ShareFetch => Request::ShareFetch(Default::default()),
+        ApiKey::ShareAcknowledge => Request::ShareAcknowledge(Default::default()),
+        ApiKey::AlterShareGroupOffsets => Request::AlterShareGroupOffsets(Default::default()),
+        ApiKey::DeleteShareGroupOffsets => Request::DeleteShareGroupOffsets(Default::default()),
         ApiKey::DescribeAcls => Request::DescribeAcls(Default::default()),
         ApiKey::DescribeUserScramCredentials => Request::DescribeUserScramCredentials(Default::default()),
         ApiKey::DescribeClientQuotas => Request::DescribeClientQuotas(Default::default()),
