@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use model::{ErrorCode, Monotonic, Uuid};
+use model::{ErrorCode, Monotonic, TopicName, Uuid};
 use protocol::Text;
 use protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::fetch_response::PartitionData;
@@ -60,6 +60,7 @@ struct Entry {
     told: Option<[i64; 3]>,
     /// A partition that has returned records comes last, so that each gets its share of full responses.
     turn: u64,
+    name: Option<TopicName>,
     listens_to: Option<PartitionKey>,
 }
 
@@ -202,6 +203,11 @@ impl ConsumerSession {
         topics.collect()
     }
 
+    /// The name that the topic had when the session first read it.
+    pub(crate) fn name_of(&self, key: &Asked) -> Option<&TopicName> {
+        self.entries.get(key)?.name.as_ref()
+    }
+
     /// Whether some partitions are not being read.
     pub(crate) fn has_resting(&self) -> bool {
         self.due.len() < self.entries.len()
@@ -209,6 +215,9 @@ impl ConsumerSession {
 
     /// Stops reading a partition until it changes, if the client knows all about it. `end` is where its readable records end.
     pub(crate) fn rest(&mut self, key: Asked, partition: &Partition, data: &PartitionData, end: i64) {
+        if let Some(entry) = self.entries.get_mut(&key) {
+            entry.name.get_or_insert_with(|| partition.topic().clone());
+        }
         let Some(entry) = self
             .entries
             .get_mut(&key)

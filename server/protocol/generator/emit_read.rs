@@ -92,7 +92,9 @@ fn read_field(context: &Context<'_>, field: &Field, present: Versions) -> String
         ),
         Type::Struct(name) => {
             let plain = format!("{name}::read(reader, version)?");
-            let nullable = format!("if reader.struct_follows({path})? {{ Some({plain}) }} else {{ None }}");
+            let is_tagged = field.tag.is_some();
+            let nullable =
+                format!("if reader.struct_follows({is_tagged}, {path})? {{ Some({plain}) }} else {{ None }}");
             (plain, nullable)
         }
         Type::Array(element) => {

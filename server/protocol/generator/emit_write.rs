@@ -108,6 +108,7 @@ fn write_field(out: &mut Source, context: &Context<'_>, field: &Field, present: 
     }
     let value = write_value(&field.kind, "value", flexible, &path);
     let (some, null) = match &field.kind {
+        Type::Struct(_) if field.tag.is_some() => (format!("{{ writer.i8(1); {value}; }}"), "writer.i8(0)".to_owned()),
         Type::Struct(_) => (format!("{{ writer.i8(1); {value}; }}"), "writer.i8(-1)".to_owned()),
         Type::String => (format!("{value},"), format!("writer.null_text({flexible})")),
         _ => (format!("{value},"), format!("writer.null_length({flexible})")),

@@ -354,9 +354,9 @@ impl Reader {
         value.ok_or_else(|| self.error(field, DecodeProblem::Null))
     }
 
-    /// Whether a nullable struct follows.
-    pub(crate) fn struct_follows(&mut self, field: &'static str) -> Result<bool, DecodeError> {
-        Ok(self.i8(field)? >= 0)
+    /// Whether a nullable struct follows. Null is 0 in a tagged field, and -1 elsewhere.
+    pub(crate) fn struct_follows(&mut self, is_tagged: bool, field: &'static str) -> Result<bool, DecodeError> {
+        Ok(self.i8(field)? >= i8::from(is_tagged))
     }
 
     /// Reads a length and notes it, but does not compare it with what is left.

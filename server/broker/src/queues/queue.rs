@@ -140,7 +140,9 @@ impl Queue {
                 .acknowledge(member, all, self.clock.monotonic())
                 .map(|()| share.version())
         });
-        acknowledged.unwrap_or(Err(ErrorCode::InvalidRecordState))
+        acknowledged
+            .filter(|it| it.is_ok() || !is_strict)
+            .unwrap_or(Err(ErrorCode::InvalidRecordState))
     }
 
     pub(crate) async fn until_saved(&self, version: u64) -> Result<(), ErrorCode> {

@@ -208,10 +208,13 @@ impl SharePartition {
     /// Applies all acknowledgements or none. They must not overlap. As in Kafka, offsets before the start are ignored.
     ///
     /// # Errors
-    /// INVALID_RECORD_STATE if the member lacks the lock on a record.
+    /// INVALID_RECORD_STATE if the member lacks the lock on a record. As in Kafka, INVALID_REQUEST if that comes after all in flight.
     pub fn acknowledge(&mut self, member: &Text, all: &[Acknowledgement], now: Monotonic) -> Result<(), ErrorCode> {
         let mut changes = Vec::new();
         for (offsets, kind) in all {
+            if offsets.end > self.end() && self.end() > self.start {
+                return Err(ErrorCode::InvalidRequest);
+            }
             if *kind == AcknowledgeType::Renew && offsets.start < self.start {
                 return Err(ErrorCode::InvalidRecordState);
             }

@@ -81,9 +81,7 @@ fn set_credential(upsertion: &ScramCredentialUpsertion) -> Result<MetadataRecord
         "Too few iterations"
     } else if iterations > *ITERATIONS.end() {
         "Too many iterations"
-    } else if !(1..=SALT_BYTES_MAX).contains(&upsertion.salt.len())
-        || upsertion.salted_password.len() != algorithm.key_bytes()
-    {
+    } else if !(1..=SALT_BYTES_MAX).contains(&upsertion.salt.len()) || upsertion.salted_password.is_empty() {
         "The salt or the salted password has the wrong length"
     } else {
         let credential = Credential::new(algorithm, &upsertion.salted_password, &upsertion.salt, iterations);

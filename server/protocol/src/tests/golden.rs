@@ -212,3 +212,14 @@ fn records_of_kafkas_logs_are_read_and_written_again_as_they_were() {
         );
     }
 }
+
+#[test]
+fn a_null_struct_in_a_tagged_field_is_a_zero() {
+    let member = group_coordinator::ConsumerGroupMemberMetadataValue {
+        classic_member_metadata: None,
+        ..Default::default()
+    };
+    let bytes = encode_versioned(&member, 0).unwrap();
+    assert!(bytes.ends_with(&[1, 0, 1, 0]), "{bytes:?}");
+    assert_eq!(decode_versioned(bytes).unwrap(), (member, 0));
+}

@@ -54,9 +54,17 @@ pub(super) async fn handle(
     }
     fetch.count(&found.response);
     found.response.responses.retain_mut(|topic| {
-        topic
-            .partitions
-            .retain(|it| session.tell(&(topic.topic_id, topic.topic.clone(), it.partition_index), it));
+        topic.partitions.retain_mut(|it| {
+            let key = (topic.topic_id, topic.topic.clone(), it.partition_index);
+            if it.error_code == ErrorCode::UnknownTopicId.code()
+                && session
+                    .name_of(&key)
+                    .is_some_and(|name| broker.id_and_partitions(name).is_some())
+            {
+                it.error_code = ErrorCode::InconsistentTopicId.code();
+            }
+            session.tell(&key, it)
+        });
         !topic.partitions.is_empty()
     });
     found.response.session_id = workers.consumer_sessions.put(context.connection, session);
