@@ -103,7 +103,7 @@ impl<'m> Sampler<'m> {
         let null_by_default = field.default.as_deref() == Some("null") || field.kind == Type::Records;
         let may_be_null = contains(field.nullable, self.version) && !(set && null_by_default);
         if may_be_null && self.below(4) == 0 {
-            return null(&field.kind, flexible, out);
+            return null(field, flexible, out);
         }
         match &field.kind {
             Type::Fixed(fixed) => {
@@ -210,9 +210,9 @@ fn is_number(bytes: &[u8], text: &str) -> bool {
     value.to_be_bytes().ends_with(bytes)
 }
 
-fn null(kind: &Type, flexible: bool, out: &mut Sample) {
-    let (kind, old) = match kind {
-        Type::Struct(_) => return out.bytes.push(0xff),
+fn null(field: &Field, flexible: bool, out: &mut Sample) {
+    let (kind, old) = match &field.kind {
+        Type::Struct(_) => return out.bytes.push(if field.tag.is_some() { 0 } else { 0xff }),
         Type::String => (LengthKind::String, &[0xff; 2][..]),
         Type::Bytes | Type::Records => (LengthKind::Bytes, &[0xff; 4][..]),
         Type::Array(_) => (LengthKind::Array, &[0xff; 4][..]),
