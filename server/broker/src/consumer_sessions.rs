@@ -157,7 +157,10 @@ impl ConsumerSession {
                         turn: self.turns,
                         ..Default::default()
                     })
-                    .asked = asked;
+                    .asked = FetchPartition {
+                    unknown_tagged_fields: Default::default(),
+                    ..asked
+                };
                 self.due.insert(key);
             }
         }

@@ -29,7 +29,9 @@ pub(crate) use verification::{Joining, Verdicts};
 /// The coordinators of the partitions that this node leads.
 pub(crate) struct Coordinators {
     broker: Arc<Broker>,
-    pub(crate) peers: Arc<Peers>,
+    peers: Arc<Peers>,
+    /// Stalled queues must not take the connections of transactions.
+    pub(crate) share_peers: Peers,
     pub(crate) groups: Arc<Led<GroupShard>>,
     pub(crate) transactions: Led<TransactionShard>,
     pub(crate) shares: Led<ShareShard>,
@@ -40,12 +42,13 @@ pub(crate) struct Coordinators {
 impl Coordinators {
     pub(crate) fn new(broker: Arc<Broker>) -> Self {
         let groups = Arc::new(Led::new(broker.clone(), OFFSETS_TOPIC));
-        let peers = Arc::new(Peers::new(broker.clone(), "coordinators"));
+        let peers = Arc::new(Peers::new(broker.clone(), "transactions"));
         Coordinators {
             markers: Arc::new(MarkerWriter::new(broker.clone(), groups.clone(), peers.clone())),
             transactions: Led::new(broker.clone(), TRANSACTIONS_TOPIC),
             shares: Led::new(broker.clone(), SHARE_TOPIC),
             share_turns: Default::default(),
+            share_peers: Peers::new(broker.clone(), "queues"),
             groups,
             peers,
             broker,

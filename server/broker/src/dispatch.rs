@@ -110,7 +110,7 @@ impl Dispatch for BrokerDispatch {
 
     fn closed(&self, connection: u64) {
         self.workers.consumer_sessions.close(connection);
-        self.workers.queues.close_connection(connection);
+        self.workers.queues.close_connection(&self.workers.broker, connection);
     }
 
     fn quotas(&self) -> Option<&Quotas> {

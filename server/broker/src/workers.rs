@@ -125,7 +125,7 @@ impl Workers {
     /// Sends a request of this node to a broker, which may be this one. `None` if there is no response.
     pub(crate) async fn ask(self: &Arc<Self>, broker: BrokerId, request: Request, wait: Duration) -> Option<Response> {
         if broker != self.broker.id() {
-            return self.coordinators.peers.call(broker, request, wait).await.ok();
+            return self.coordinators.share_peers.call(broker, request, wait).await.ok();
         }
         let node = Arc::new(BrokerDispatch::new(self.clone(), Arc::default()));
         let mut answer = node.dispatch(own_context(&request), request).await;

@@ -20,7 +20,7 @@ pub const VALIDATORS_TOPIC: &str = "__millstream_validators";
 #[must_use]
 pub fn can_have_validator(topic: &TopicName) -> bool {
     !topic.as_str().starts_with("__millstream_")
-        && !["__consumer_offsets", "__transaction_state"].contains(&topic.as_str())
+        && !["__consumer_offsets", "__transaction_state", "__share_group_state"].contains(&topic.as_str())
 }
 
 /// Rejects rows that must not be appended to a topic.

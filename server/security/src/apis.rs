@@ -22,6 +22,8 @@ const SHARE_KEY: i8 = 2;
 /// Only the nodes fetch `__cluster_metadata`.
 const METADATA_TOPIC_ID: Uuid = Uuid::from_bytes(1u128.to_be_bytes());
 const CONSUMER_REPLICA_ID: i32 = -1;
+const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
+const DEAD_LETTER_COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
 
 /// Finds the name of a topic by its id.
 pub type TopicNames<'a> = &'a dyn Fn(Uuid) -> Option<String>;
@@ -84,8 +86,12 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
             it.topics.iter().for_each(|it| needs.deletion(it.name.as_deref().unwrap_or_default(), it.topic_id));
         }
         Request::DescribeConfigs(it) => it.resources.iter().for_each(|it| needs.right(DescribeConfigs, config_resource(it.resource_type, &it.resource_name))),
-        Request::IncrementalAlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
-        Request::AlterConfigs(it) => it.resources.iter().for_each(|it| needs.right(AlterConfigs, config_resource(it.resource_type, &it.resource_name))),
+        Request::IncrementalAlterConfigs(it) => for it in &it.resources {
+            needs.alteration(config_resource(it.resource_type, &it.resource_name), it.configs.iter().map(|it| (&*it.name, it.value.as_deref())));
+        },
+        Request::AlterConfigs(it) => for it in &it.resources {
+            needs.alteration(config_resource(it.resource_type, &it.resource_name), it.configs.iter().map(|it| (&*it.name, it.value.as_deref())));
+        },
 
         Request::FindCoordinator(it) if it.key_type == SHARE_KEY => needs.right(ClusterAction, Cluster),
         Request::FindCoordinator(it) => {
@@ -197,6 +203,22 @@ impl<'a> Needs<'a> {
             .topic_data
             .iter()
             .for_each(|it| self.topic(Write, &it.name, it.topic_id));
+    }
+
+    /// A broker writes dead letters with its own rights, from any topic that the group reads. A right to the group alone must not direct them.
+    fn alteration<'b>(&mut self, resource: Resource<'_>, values: impl Iterator<Item = (&'b str, Option<&'b str>)>) {
+        self.right(AlterConfigs, resource);
+        for (key, value) in values.filter(|_| matches!(resource, Group(_))) {
+            match (key, value.unwrap_or_default().trim()) {
+                (_, "") | (DEAD_LETTER_COPY_KEY, "false") => {}
+                (DEAD_LETTER_COPY_KEY, _) => self.right(AlterConfigs, Cluster),
+                (DEAD_LETTER_TOPIC_KEY, topic) => {
+                    self.right(AlterConfigs, Cluster);
+                    self.right(Write, Topic(topic));
+                }
+                _ => {}
+            }
+        }
     }
 
     fn subscription(&mut self, group_id: &str, topics: Option<&[Text]>) {
@@ -352,6 +374,7 @@ impl Authorizer {
                         (group.group_id, group.error_code) = (std::mem::take(group).group_id, denied);
                         group.error_message = Some("the group reads a topic that the caller may not describe".into());
                     }
+                    group.members.iter_mut().for_each(|it| it.subscribed_topic_names.retain(|it| shows(it, Uuid::ZERO)));
                 }
             };
         }

@@ -58,7 +58,7 @@ impl Coordinators {
                             .call(&own_context(&request), &request, Extras::default())
                             .await,
                     ),
-                    Some(it) => self.peers.call(it, request.clone(), wait).await.ok(),
+                    Some(it) => self.share_peers.call(it, request.clone(), wait).await.ok(),
                     None => None,
                 };
                 match response.as_ref().map(outcome) {

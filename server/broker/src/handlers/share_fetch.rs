@@ -116,7 +116,7 @@ async fn answer(
     };
     let unsaved = exchange.acknowledge(is_fetch);
     if has_session && request.share_session_epoch == CLOSING_EPOCH {
-        workers.queues.close_session(&key);
+        workers.queues.close_session(broker, &key);
     }
     exchange.await_saves(unsaved).await;
     if is_fetch && !partitions.is_empty() && (request.max_records > 0 || !has_session) {

@@ -12,6 +12,8 @@ use super::{ShareQueues, lock};
 use crate::node::Broker;
 
 const PARTITIONS_PER_SESSION_MAX: usize = 20_000;
+/// The partitions of all sessions.
+const PARTITIONS_MAX: usize = 2_000_000;
 
 /// By group and member.
 pub(super) type Sessions = BTreeMap<(Text, Text), Session>;
@@ -54,7 +56,7 @@ impl ShareQueues {
         if !is_fetch {
             return Ok(SessionPartitions::new());
         }
-        let now = broker.clock().monotonic();
+        let (now, before) = (broker.clock().monotonic(), session.partitions.len());
         for topic in &request.topics {
             for it in &topic.partitions {
                 session
@@ -68,26 +70,32 @@ impl ShareQueues {
                 session.partitions.remove(&(topic.topic_id, *index));
             }
         }
-        if session.partitions.len() > PARTITIONS_PER_SESSION_MAX {
+        let partitions = session.partitions.clone();
+        let total = || sessions.values().map(|it| it.partitions.len()).sum::<usize>();
+        if partitions.len() > PARTITIONS_PER_SESSION_MAX || (partitions.len() > before && total() > PARTITIONS_MAX) {
             sessions.remove(key);
             return Err(ErrorCode::ShareSessionLimitReached);
         }
-        Ok(session.partitions.clone())
+        Ok(partitions)
     }
 
-    pub(crate) fn close_session(&self, key: &(Text, Text)) {
+    pub(crate) fn close_session(&self, broker: &Broker, key: &(Text, Text)) {
         lock(&self.sessions).remove(key);
-        self.release(key);
+        self.release(broker, key);
     }
 
-    pub(crate) fn close_connection(&self, connection: u64) {
+    pub(crate) fn close_connection(&self, broker: &Broker, connection: u64) {
         let closed = Vec::from_iter(lock(&self.sessions).extract_if(.., |_, it| it.connection == connection));
-        closed.iter().for_each(|it| self.release(&it.0));
+        closed.iter().for_each(|it| self.release(broker, &it.0));
     }
 
-    fn release(&self, (group_id, member_id): &(Text, Text)) {
+    fn release(&self, broker: &Broker, (group_id, member_id): &(Text, Text)) {
+        let limits = super::queue::limits(&broker.group_options(group_id));
         for queue in self.of_group(group_id) {
-            queue.change(|it| it.release(|holder, _| holder == member_id));
+            queue.change(|it| {
+                it.limits = limits;
+                it.release(|holder, _| holder == member_id);
+            });
         }
     }
 }

@@ -21,6 +21,7 @@ use crate::workers::Workers;
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// A queue that nobody has fetched from for this long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(300);
+const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(workers: Arc<Workers>, queue: Arc<Queue>, reset: OffsetReset) {
@@ -62,8 +63,8 @@ async fn keep(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<In
             let state = lock(&queue.state);
             (state.confirmed_at.or(loaded_at), state.doubted_at, state.used_at)
         };
-        // The state of a group that was deleted and created again has the same state epoch, so it would not fence a write.
-        let is_old = unsaved.is_some() && confirmed_at.is_none_or(|it| now.since(it) > TICK_INTERVAL);
+        // The dead letters of a deleted group must not wait forever.
+        let is_old = !is_settled && confirmed_at.is_none_or(|it| now.since(it) > CONFIRMATION_INTERVAL);
         let mut confirmed = loaded_at.take();
         if confirmed_at < Some(doubted_at) || is_old {
             let summary = ask(workers, queue, StateRequest::Summary).await?;

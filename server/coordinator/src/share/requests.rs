@@ -122,7 +122,7 @@ pub(super) fn add_state(response: &mut Response, state: &StoredState) {
         Response::ReadShareGroupStateSummary(response) => {
             for it in response.results.iter_mut().flat_map(|it| &mut it.partitions) {
                 (it.state_epoch, it.start_offset) = (state.state_epoch, state.start);
-                (it.leader_epoch, it.delivery_complete_count) = (state.leader_epoch, state.finished);
+                (it.leader_epoch, it.delivery_complete_count) = (state.leader_epoch.max(0), state.finished);
             }
         }
         _ => {}

@@ -16,6 +16,8 @@ use crate::shard::{
     Call, Effect, Now, Record, ReplayError, Replayed, Shard, Token, TopicLookup, WriteId, append_error, refusal,
 };
 
+/// The leader epoch until a leader has read the state.
+const NO_LEADER: i32 = -1;
 const PENDING_MAX: usize = 10_000;
 const KEYS_MAX: usize = 1_000_000;
 /// A checkpoint is due when the log has this many records, and two more for each key.
@@ -117,6 +119,8 @@ impl ShareShard {
             {
                 return Err(ErrorCode::FencedLeaderEpoch);
             }
+            // The writer knows the state from before a deletion.
+            (Write(_), Some(old)) if old.leader_epoch == NO_LEADER => return Err(ErrorCode::FencedStateEpoch),
             // The group's coordinator repeats these, and consumers may have begun since.
             (Initialize { state_epoch, start }, Some(_)) if state_epoch == FIRST_STATE_EPOCH || start == NO_START => {
                 Decision::Keep
@@ -126,7 +130,7 @@ impl ShareShard {
             }
             (Initialize { state_epoch, start }, old) => Decision::Snapshot(StoredState {
                 state_epoch,
-                leader_epoch: old.map_or(0, |it| it.leader_epoch),
+                leader_epoch: old.map_or(NO_LEADER, |it| it.leader_epoch),
                 start,
                 finished: if start == NO_START { -1 } else { 0 },
                 ..Default::default()

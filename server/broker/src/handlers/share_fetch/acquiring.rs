@@ -19,6 +19,8 @@ use crate::queues::{Offer, Queue, Room, SessionPartitions, ShareQueues};
 
 /// A fetch without records waits this long for its queues to load, even if it has asked for less.
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(3);
+/// A fetch without a session waits this long for all its queues, even if one has records.
+const PREPARATION_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The right to the group is checked only when a request arrives.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A read can find only markers, or records that another fetch takes first.
@@ -60,12 +62,13 @@ impl Exchange<'_> {
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
             >> 32;
         due.rotate_left(turn as usize % partitions.len());
+        if !self.has_session && request.max_records > 0 {
+            self.prepare(&due, partitions, &mut progress).await;
+            due.retain(|id| self.row(*id).error_code == ErrorCode::None.code());
+            progress.has_news = due.len() < partitions.len();
+        }
         loop {
-            for id in due {
-                if let Err(code) = self.visit(id, partitions[&id], &mut progress).await {
-                    self.refuse(id, code, &mut progress);
-                }
-            }
+            self.visit_all(&due, partitions, &mut progress).await;
             let deadline = start
                 + if progress.pending.is_empty() {
                     wait
@@ -94,16 +97,41 @@ impl Exchange<'_> {
         }
     }
 
-    /// Only an error that the client can act on ends the wait. It would repeat the others at once.
-    fn refuse(&mut self, id: PartitionId, code: ErrorCode, progress: &mut Progress<'_>) {
-        let is_uninitialized = self.has_session && code == ErrorCode::InvalidRequest;
-        self.row(id).error_code = if is_uninitialized {
-            ErrorCode::UnknownServerError
-        } else {
-            code
+    /// Waits for the queues without locking anything. Otherwise the one with the nearest coordinator would always be first, and the caller
+    /// would not learn that a new partition has no state.
+    async fn prepare(&mut self, all: &[PartitionId], partitions: &SessionPartitions, progress: &mut Progress<'_>) {
+        let (records_max, deadline) = (
+            std::mem::take(&mut progress.room.wanted.records_max),
+            Instant::now() + PREPARATION_WAIT_MAX,
+        );
+        self.visit_all(all, partitions, progress).await;
+        while !progress.pending.is_empty()
+            && Instant::now() < deadline
+            && timeout_at(deadline, progress.changed.added()).await.is_ok()
+        {
+            self.visit_all(&Vec::from_iter(progress.pending.keys().copied()), partitions, progress)
+                .await;
         }
-        .code();
-        progress.has_news |= !is_uninitialized;
+        progress.room.wanted.records_max = records_max;
+    }
+
+    /// Only an error that a session's client can act on ends the wait. It would repeat the others at once.
+    async fn visit_all(&mut self, due: &[PartitionId], partitions: &SessionPartitions, progress: &mut Progress<'_>) {
+        for &id in due {
+            let (code, ends_wait) = match self.visit(id, partitions[&id], progress).await {
+                Ok(()) => continue,
+                // The group has no state for the partition.
+                Err(ErrorCode::InvalidRequest) if self.has_session => (ErrorCode::UnknownServerError, false),
+                Err(code) => (code, code != ErrorCode::TopicAuthorizationFailed),
+            };
+            self.row(id).error_code = code.code();
+            progress.has_news |= ends_wait;
+        }
+        progress.has_news |= partitions.keys().all(|id| {
+            self.rows
+                .get(id)
+                .is_some_and(|it| it.error_code == ErrorCode::TopicAuthorizationFailed.code())
+        });
     }
 
     async fn visit(&mut self, id: PartitionId, since: Monotonic, progress: &mut Progress<'_>) -> Result<(), ErrorCode> {

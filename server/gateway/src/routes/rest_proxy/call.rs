@@ -110,5 +110,5 @@ pub(super) fn unknown_partition(topic: &TopicName, index: impl std::fmt::Display
 /// Whether the name is reserved for the cluster's own data. Metadata marks only Kafka's topics as internal.
 pub(super) fn is_internal(topic: &TopicName) -> bool {
     topic.as_str().starts_with("__millstream_")
-        || ["__consumer_offsets", "__transaction_state"].contains(&topic.as_str())
+        || ["__consumer_offsets", "__transaction_state", "__share_group_state"].contains(&topic.as_str())
 }
