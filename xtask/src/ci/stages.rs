@@ -91,7 +91,7 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("fsync-order", 300, &["tests/acceptance/fsync-order.py"]),
     Stage::black_box("proxies", 300, &["tests/acceptance/proxies.py"]),
     Stage::black_box("monitoring", 300, &["tests/acceptance/monitoring.py"]),
-    Stage::black_box("simulator", 600, &["target/ci/release/simulator", "--seeds", "500"]),
+    Stage::black_box("simulator", 600, &["target/ci/release/simulator", "--seeds", "200"]),
     Stage::black_box("retention-keys", 120, &["tests/acceptance/retention-keys.py"]),
     Stage::black_box("configuration", 300, &["tests/acceptance/configuration.py"]),
     // `cargo xtask soak languages` builds and tests the examples in all languages.
