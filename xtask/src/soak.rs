@@ -20,7 +20,6 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),
     ("demo", &["tests/acceptance/demo.py"], &[]),
     ("fuzz", &["tests/fuzz/run"], &[]),
-    ("go-modules", &["tests/clients/go/module-tests"], &[]),
     (
         "pipelines",
         &["tests/cluster/run"],
@@ -46,6 +45,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
         &["cargo", "run", "--release", "--package", "simulator", "--"],
         &["--seeds", "20000"],
     ),
+    ("upstream", &["tests/upstream/run"], &[]),
     ("workers", &["tests/cluster/run"], &["--jobs", "1", "workers"]),
 ];
 
