@@ -4,6 +4,7 @@ import bisect
 import collections
 import dataclasses
 
+import group_checkers
 import transaction_checkers
 
 METADATA_LOG = "__cluster_metadata-0"
@@ -29,6 +30,8 @@ class Evidence:
     still_open: list = dataclasses.field(default_factory=list)
     # Node id → [(subject, version, id, schema)], listed after the last fault. Empty if the run ended early.
     versions: dict = dataclasses.field(default_factory=dict)
+    # The values in the share group's dead-letter topic. None without `--all-groups`, or if the run ended early.
+    dead_letters: list | None = None
 
     def of_kind(self, *kinds):
         return (event for event in self.events if event["kind"] in kinds)
@@ -198,4 +201,4 @@ def applicable(evidence):
         found.append(replicas_are_identical)
     if evidence.available_within is not None:
         found.append(recovery_is_within_the_bound)
-    return found + transaction_checkers.applicable(evidence)
+    return found + transaction_checkers.applicable(evidence) + group_checkers.applicable(evidence)

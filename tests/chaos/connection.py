@@ -122,9 +122,9 @@ class Connection(contextlib.AbstractContextManager):
         self.send("produce", 12, TransactionalId=transactional_id, Acks=-1, TimeoutMs=PRODUCE_TIMEOUT_MS, TopicData=data)
         return self.receive_offset()
 
-    def fetch(self, partition, epoch, offset):
+    def fetch(self, partition, epoch, offset, topic=TOPIC):
         """Returns [(offset, value)]."""
-        batches = wire.batches(self._fetch(TOPIC, partition, epoch, offset, READ_UNCOMMITTED)["Records"] or b"")
+        batches = wire.batches(self._fetch(topic, partition, epoch, offset, READ_UNCOMMITTED)["Records"] or b"")
         return [(at, decode(value)) for batch in batches for at, _, value in batch.records]
 
     def fetch_committed(self, topic, partition, epoch, offset):

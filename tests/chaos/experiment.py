@@ -9,6 +9,7 @@ import time
 
 import checkers
 import faults
+import groups
 import pipeline
 import probes
 import processors
@@ -61,11 +62,14 @@ class Experiment:
         self.evidence = checkers.Evidence(history, available_within=options.available_within)
         disk_bytes = DISK_BYTES + DISK_BYTES_PER_SECOND * options.seconds
         self.view = view = probes.View(history)
-        settings, self.stranger = dict.fromkeys(NODE_IDS, SETTINGS), None
+        self.groups = groups.Groups(history, view, output) if options.all_groups else None
+        self.replicated = list(REPLICATED)
+        shared = SETTINGS | (groups.SETTINGS if self.groups else {})
+        settings, self.stranger = dict.fromkeys(NODE_IDS, shared), None
         if options.secure:
             protection.issue_certificates()
             CLIENT_SETTINGS.update(protection.LIBRDKAFKA)
-            settings = {node_id: SETTINGS | protection.node_settings(node_id) for node_id in NODE_IDS}
+            settings = {node_id: shared | protection.node_settings(node_id) for node_id in NODE_IDS}
             self.stranger = probes.Stranger(history)
         self.machines = [Machine(it, output, disk_bytes, settings[it] | options.settings) for it in NODE_IDS]
         self.watchers = [probes.Watcher(node_id, history, view) for node_id in NODE_IDS]
@@ -95,7 +99,7 @@ class Experiment:
             self._inject_faults()
             self._drain()
         finally:
-            for actor in filter(None, (*self.watchers, *self.clients, self.stranger)):
+            for actor in filter(None, (*self.watchers, *self.clients, self.stranger, self.groups)):
                 actor.stopping = True
             for machine in self.machines:
                 machine.kill()
@@ -130,6 +134,8 @@ class Experiment:
         for watcher in self.watchers:
             watcher.start()
         self._wait("the topics are created", self._create_topics)
+        if self.groups:
+            self._wait("the share group is configured", groups.configure)
         self._wait("the group has offsets", self._commit_start)
         self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
         self._wait("the schema registry has its topic", lambda: registrations.create_topic(NODE_IDS[0]))
@@ -145,6 +151,8 @@ class Experiment:
         shared = {"ReplicationFactor": len(NODE_IDS), "Configs": [{"Name": "segment.ms", "Value": str(segment_ms)}]}
         # The processors create their own outputs.
         sizes = {TOPIC: PARTITIONS, **dict.fromkeys((*pipeline.SOURCES, pipeline.COPIES), pipeline.PARTITIONS)}
+        if self.groups:
+            sizes[groups.DEAD_LETTERS] = 1
         topics = [{"Name": name, "NumPartitions": size, **shared} for name, size in sizes.items()]
         with Connection(NODE_IDS[0]) as node:
             if len(brokers := node.call("metadata", 8)["Brokers"]) < len(NODE_IDS):
@@ -172,6 +180,9 @@ class Experiment:
         self.reader = CommittedReader("reader", self.history, self._seen)
         for actor in self.clients:
             actor.start()
+        if self.groups:
+            self.groups.start()
+            self.replicated += groups.REPLICATED
         everyone = *self.writers, self.copier
         self._wait("every ending is tried", lambda: {it.name: set(it.untried) for it in everyone if it.untried})
         self._settle()
@@ -240,6 +251,7 @@ class Experiment:
         sent = {producer: producer.sent for producer in self.producers}
         registered = {it: it.sent for it in self.registrars if it.node_id in {machine.id for machine in self.survivors}}
         commits = sum(member.commits for member in self.members)
+        progress = dict(self.groups.progress) if self.groups else {}
         counts = {topic: self.reader.counts[topic] for topic in pipeline.DERIVED}
         self._wait("all replicas are in sync", self._lagging)
         self.inspector.calm_since = in_sync_at = time.monotonic()
@@ -247,6 +259,7 @@ class Experiment:
         self._wait("the producers continue", lambda: [it.name for it in sent if it.acknowledged <= sent[it]])
         self._wait("each node registers a schema", lambda: [it.name for it in registered if it.acknowledged <= registered[it]])
         self._wait("the group commits", lambda: sum(member.commits for member in self.members) == commits)
+        self._wait("the other groups continue", lambda: [it for it in progress if self.groups.progress[it] == progress[it]])
         self._wait("new transactions commit", lambda: [it.name for it in self.writers if it.committed_from < healed_at])
         self._wait("results continue", lambda: [it for it in counts if self.reader.counts[it] == counts[it]])
         # Without this wait, the next fault would excuse a transaction that hangs.
@@ -258,7 +271,7 @@ class Experiment:
         for node_id in node_ids:
             with Connection(node_id) as node:
                 in_sync = {key: it["IsrNodes"] for key, it in node.partitions().items()}
-            for key in REPLICATED:
+            for key in self.replicated:
                 if set(in_sync.get(key, ())) != node_ids:
                     found.append(f"node {node_id} lists {in_sync.get(key)} for {key}")
         return found
@@ -272,12 +285,21 @@ class Experiment:
         self.evidence.logs = logs
         self._wait("the group has committed every record", lambda: self._uncommitted(logs))
         self._stop(self.members)
+        if self.groups:
+            self._drain_groups(logs)
         try:
             self._drain_transactions()
         finally:
             # If the results never became complete, the checkers can say which are missing.
             self._read_committed()
         self._wait("the replicas are identical", self._compare_replicas)
+
+    def _drain_groups(self, logs):
+        self._wait("the other groups finish every record", lambda: self.groups.unfinished(logs))
+        self.groups.kill()
+        letters = []
+        self._wait("the dead letters are read", lambda: self._read({0: letters}, groups.DEAD_LETTERS))
+        self.evidence.dead_letters = [value for _, value in letters]
 
     def _list_versions(self):
         self.evidence.versions = {machine.id: registrations.versions(machine.id) for machine in self.survivors}
@@ -325,13 +347,13 @@ class Experiment:
             actor.stopping = True
         self._wait("the clients finish", lambda: [actor.name for actor in actors if actor.is_alive()])
 
-    def _read(self, logs):
+    def _read(self, logs, topic=TOPIC):
         for partition, log in logs.items():
-            epoch, connection = self.view.connect((TOPIC, partition))
+            epoch, connection = self.view.connect((topic, partition))
             with connection:
                 # Fails until a new leader's high watermark is current.
-                connection.latest(TOPIC, partition, epoch)
-                while records := connection.fetch(partition, epoch, log[-1][0] + 1 if log else 0):
+                connection.latest(topic, partition, epoch)
+                while records := connection.fetch(partition, epoch, log[-1][0] + 1 if log else 0, topic):
                     log += records
 
     def _uncommitted(self, logs):
@@ -344,7 +366,7 @@ class Experiment:
     def _compare_replicas(self):
         self.evidence.replicas = {
             name: {machine.id: batch_digests(machine.log_directory / name) for machine in self.survivors}
-            for name in (checkers.METADATA_LOG, *(f"{topic}-{partition}" for topic, partition in REPLICATED))
+            for name in (checkers.METADATA_LOG, *(f"{topic}-{partition}" for topic, partition in self.replicated))
         }
         return list(checkers.replicas_are_identical(self.evidence))
 

@@ -11,11 +11,16 @@
     transaction  name size ending …     a transaction of `size` records is over for its writer; see writers.py
     overdue  what seconds calm_seconds  a transaction was open this long after its timeout, and after the last recovery
     registered  subject version id schema  the schema registry acknowledged a version
+    claim    partition owner code …     a consumer-protocol member's commit was answered with this error code, or with 0
+    delivery partition offset action …  a share group member acknowledged a record; `confirmed` if that succeeded
     error    text                       a client reported an error to its application
     note     text                       faults, leader changes and retries, for the reader
 
 `latest` and `stored` have `asked`, the number of events before the request, and `confirmed`, which is true if the node
 then proved that it was still the leader. The value of an `ack` or a `read` is `WRITER:SEQUENCE`.
+
+The reads of `--all-groups` name their `group`. Their events have a `time`, on the same clock as a claim's `sent` and a
+delivery's `received`. A member that gets a partition back is a new `owner`.
 
 A transaction's `outcome` is `committed` if its commit was acknowledged. It is `aborted` if no commit was requested
 before a fence, or if the only request for it was refused. Otherwise it is `unknown`.

@@ -46,10 +46,10 @@ def call(*words, stdin=""):
     subprocess.run([str(word) for word in words], check=True, input=stdin, text=True)
 
 
-def isolate():
-    """Runs the calling script again as root in new namespaces, and returns there."""
+def isolate(*needs):
+    """Runs the calling script again as root in new namespaces, and returns there. `needs` are parts of tests/setup."""
     if ISOLATED not in os.environ:
-        subprocess.run([harness.TESTS / "setup", "packages"], check=True)
+        subprocess.run([harness.TESTS / "setup", "packages", *needs], check=True)
         slow_sync.build()
         command = [] if os.geteuid() == 0 else ["sudo", "--preserve-env"]
         command += ["env", f"{ISOLATED}=1", f"PATH={os.environ['PATH']}:/usr/sbin:/sbin"]

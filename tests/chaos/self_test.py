@@ -6,6 +6,7 @@ Manual use: python3 self_test.py
 import json
 
 import checkers
+import group_checkers as groups
 import pipeline
 import transaction_checkers as transactions
 from pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
@@ -70,6 +71,22 @@ def correct_transactions():
     return events, {(topic, 0): log for topic, log in logs.items()}
 
 
+def claim(owner, sent, time, code=0):
+    return event("claim", 1, owner=owner, sent=sent, time=time, code=code)
+
+
+def delivery(offset, action, received, confirmed=True):
+    return event("delivery", offset, action=action, received=received, time=received + 2, confirmed=confirmed)
+
+
+def correct_groups(log):
+    """Includes late responses, a fenced owner and a delivery by a deposed leader."""
+    events = [event("read", offset, value=value, group=groups.CONSUMER_GROUP) for offset, value in log[:1] + log]
+    events += [claim("x", 1, 2), claim("y", 4, 5), claim("x", 3, 6), claim("w", 0, 7), claim("y", 8, 9), claim("x", 8, 9, 25)]
+    events += [delivery(0, "release", 0), delivery(0, "accept", 3), delivery(0, "accept", 4), delivery(0, "accept", 7, False)]
+    return [*events, delivery(1, "accept", 8, False), delivery(2, "reject", 8)]
+
+
 def correct():
     """Includes what looks wrong but is allowed."""
     log = [(0, "a:0"), (1, "a:2"), (2, "a:1")]
@@ -83,10 +100,11 @@ def correct():
         checkers.METADATA_LOG: {1: {0: "p", 1: "q"}, 2: {1: "q", 2: "r"}},
     }
     more, committed = correct_transactions()
+    more += correct_groups(log)
     output = {1: ["INFO ready"]}
     events.append(registered(1, 1, "a"))
     versions = {node_id: [("s", 1, 1, "a"), ("s", 2, 2, "b")] for node_id in (1, 2)}
-    return checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions)
+    return checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
 
 
 def adding(added):
@@ -140,6 +158,12 @@ DAMAGE = [
     (checkers.clients_see_no_errors, adding(event("error", None, text="OUT_OF_ORDER_SEQUENCE_NUMBER"))),
     (checkers.recovery_is_within_the_bound, lambda it: it.recoveries.append(("kill", 5.1))),
     (checkers.last_stable_offsets_never_go_back, adding(stable(ORDERS, 6))),
+    (groups.no_partition_has_two_owners, adding(claim("x", 10, 11))),
+    (groups.the_consumer_group_skips_nothing, without(group=groups.CONSUMER_GROUP, offset=1)),
+    (groups.the_consumer_group_skips_nothing, without(group=groups.CONSUMER_GROUP, offset=2)),
+    (groups.nothing_accepted_is_delivered_again, adding(delivery(0, "release", 9))),
+    (groups.every_record_is_accepted_or_dead_lettered, without(kind="delivery", offset=0, action="accept")),
+    (groups.every_record_is_accepted_or_dead_lettered, lambda it: it.dead_letters.clear()),
     (transactions.nothing_aborted_is_read, adding(seen(ORDERS, written(3, "w:1/0")))),
     (transactions.nothing_aborted_is_read, appending(PAYMENTS, written(6, "w:1/1"))),
     (transactions.nothing_aborted_is_read, appending(BY_USER, written(6, "w:1/0", key="ada"))),

@@ -14,7 +14,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ("browser", &["tests/run", "browser"], &[]),
     (
         "chaos",
-        &["tests/chaos/run"],
+        &["tests/chaos/run", "--all-groups"],
         &["--seconds", "3600", "--available-within", "5"],
     ),
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),

@@ -16,7 +16,9 @@ import (
 )
 
 func main() {
-	os.Exit(runSuite(cases()))
+	if !runLoad(os.Args[1:]) {
+		os.Exit(runSuite(cases()))
+	}
 }
 
 func cases() []testCase {
