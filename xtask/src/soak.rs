@@ -14,13 +14,12 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
     ("browser", &["tests/run", "browser"], &[]),
     (
         "chaos",
-        &["tests/chaos/run"],
+        &["tests/chaos/run", "--all-groups"],
         &["--seconds", "3600", "--available-within", "5"],
     ),
     ("cluster", &["tests/cluster/run"], &["--all", "--kafka-tools"]),
     ("demo", &["tests/acceptance/demo.py"], &[]),
     ("fuzz", &["tests/fuzz/run"], &[]),
-    ("go-modules", &["tests/clients/go/module-tests"], &[]),
     (
         "pipelines",
         &["tests/cluster/run"],
@@ -46,6 +45,7 @@ const COMMANDS: &[(&str, &[&str], &[&str])] = &[
         &["cargo", "run", "--release", "--package", "simulator", "--"],
         &["--seeds", "20000"],
     ),
+    ("upstream", &["tests/upstream/run"], &[]),
     ("workers", &["tests/cluster/run"], &["--jobs", "1", "workers"]),
 ];
 
