@@ -188,6 +188,19 @@ const reset = createRoute({
   validateSearch: resetSearch,
   component: lazyRouteComponent(() => import("./groups/ResetPage"), "ResetPage"),
 });
+const queues = createRoute({
+  getParentRoute: () => root,
+  path: "/queues",
+  validateSearch: pageSearch,
+  component: lazyRouteComponent(() => import("./queues/QueuesPage"), "QueuesPage"),
+});
+const queue = createRoute({
+  getParentRoute: () => root,
+  path: "/queues/$group",
+  validateSearch: pageSearch,
+  remountDeps: ({ params }) => params.group,
+  component: lazyRouteComponent(() => import("./queues/QueuePage"), "QueuePage"),
+});
 const transactions = createRoute({
   getParentRoute: () => root,
   path: "/transactions",
@@ -260,6 +273,8 @@ export const router = createRouter({
     groups,
     group,
     reset,
+    queues,
+    queue,
     transactions,
     transaction,
     brokers,

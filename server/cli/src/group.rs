@@ -1,13 +1,15 @@
 //! `group list|describe|seek|delete`: manages consumer groups and their offsets.
 
 mod lag;
+mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
-use client::admin::{CommittedOffset, GroupDescription, GroupListing, StableEnds};
+use client::admin::{CommittedOffset, GroupDescription, GroupKind, GroupListing, StableEnds};
 use client::{Isolation, Start};
 use model::{GroupId, Offset, TopicName, TopicPartition};
+use monitor::queue_documents::Queue;
 use monitor::transaction_documents::OpenTransaction;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -32,7 +34,7 @@ const GROUPS_AT_ONCE_MAX: usize = 16;
 pub enum Verb {
     /// List consumer groups and their lag.
     ///
-    /// The lag is a range while a partition has records but no committed offset.
+    /// A group of the type `share` is a queue. The lag is a range while a partition has records but no committed offset.
     List(OutputArgs),
     /// Show a group's members, committed offsets and lag.
     Describe {
@@ -122,20 +124,30 @@ async fn list(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
 
 /// Leaves out the groups that cannot be read, such as one that was deleted meanwhile.
 async fn total_lags(session: &Session, groups: &[GroupListing]) -> BTreeMap<GroupId, TotalLag> {
-    let mut found = Vec::new();
+    let (mut found, mut queues) = (Vec::new(), Vec::new());
     for chunk in groups.chunks(GROUPS_AT_ONCE_MAX) {
-        let mut asked = JoinSet::new();
+        let (mut asked, mut asked_queues) = (JoinSet::new(), JoinSet::new());
         for group in chunk {
             let (client, context, id) = (session.client.clone(), session.context.clone(), group.id.clone());
-            asked.spawn(async move { GroupProgress::read(&client, &context, &id).await });
+            if group.is_share_group() {
+                asked_queues.spawn(async move {
+                    let queue = Queue::of(&id, &client.share_progress(&context, &id).await.unwrap_or_default());
+                    (id, TotalLag::of_queue(&queue))
+                });
+            } else {
+                asked.spawn(async move {
+                    GroupProgress::read(&client, &context, client.describe_group(&context, &id).await?).await
+                });
+            }
         }
+        queues.extend(asked_queues.join_all().await);
         found.extend(asked.join_all().await.into_iter().flatten());
     }
     add_log_offsets(session, found.iter_mut().flat_map(|it| &mut it.partitions).collect()).await;
     let totals = found
         .into_iter()
         .map(|it| (it.description.id, TotalLag::of(&it.partitions)));
-    totals.collect()
+    totals.chain(queues).collect()
 }
 
 fn dash(text: &str) -> &str {
@@ -143,7 +155,11 @@ fn dash(text: &str) -> &str {
 }
 
 async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow::Result<()> {
-    let mut found = GroupProgress::read(&session.client, &session.context, id).await?;
+    let group = session.client.describe_any_group(&session.context, id).await?;
+    if group.kind == GroupKind::Share {
+        return queue::describe(session, &group, output).await;
+    }
+    let mut found = GroupProgress::read(&session.client, &session.context, group).await?;
     add_log_offsets(session, found.partitions.iter_mut().collect()).await;
     let (group, progress) = (found.description, found.partitions);
     let total = TotalLag::of(&progress);
@@ -235,6 +251,11 @@ fn group_json(group: &GroupDescription, progress: &[Progress], stable: &StableEn
 
 async fn seek(session: &Session, args: SeekArgs) -> anyhow::Result<()> {
     let Session { client, context } = session;
+    anyhow::ensure!(
+        client.describe_share_group(context, &args.group).await.is_err(),
+        "group {} is a queue, which has no committed offsets: use kafka-share-groups.sh --reset-offsets",
+        args.group
+    );
     let before = client.group_offsets(context, &args.group, None, false).await?;
     let partitions = partitions_to_move(session, &args, &before).await?;
     anyhow::ensure!(

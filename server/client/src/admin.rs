@@ -25,6 +25,7 @@ mod producers;
 mod quotas;
 mod reported_faults;
 mod sample;
+mod share_groups;
 mod state;
 mod survey;
 #[cfg(test)]
@@ -44,7 +45,7 @@ pub use configs::{
     CONFIG_TEXT_BYTES_MAX, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ConfigType,
 };
 pub use elections::{Elected, Election};
-pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMemberDescription};
+pub use groups::{CommittedOffset, GroupDescription, GroupKind, GroupListing, GroupMemberDescription};
 pub use health::{ClusterFault, FaultKind};
 pub use http_listeners::{FORWARDING_KEY_TAG, HttpAddress};
 pub use moves::MoveOptions;
@@ -55,6 +56,7 @@ pub use plan::{Destination, Move};
 pub use producers::ActiveProducer;
 pub use quotas::{QuotaEntity, quota_entity, quota_names};
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
+pub use share_groups::ShareProgress;
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,
     ReplicaLog, Selection,

@@ -8,7 +8,7 @@
 //! not skip the new records.
 
 mod caught_up;
-mod decode;
+pub(crate) mod decode;
 mod fetch;
 mod last_records;
 mod tail;

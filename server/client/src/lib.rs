@@ -1,4 +1,4 @@
-//! A Kafka client: typed requests to any node, producers, a fetcher, a group member and admin operations.
+//! A Kafka client: typed requests to any node, producers, a fetcher, a group member, queues and admin operations.
 //!
 //! A [`Client`] runs inside a node ([`Client::in_process`]) or outside the cluster ([`Client::connect`]). In-process
 //! requests for the local node are not encoded. The client works with Millstream and with Kafka 3.0 or later. Each call
@@ -14,6 +14,7 @@ pub mod group_member;
 pub mod http;
 pub mod log_bounds;
 pub mod producer;
+pub mod queue;
 mod retry;
 pub mod routing;
 mod topic_rows;

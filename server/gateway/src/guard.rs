@@ -36,7 +36,8 @@ pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id"
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 /// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
-const RECORDS_ROUTES: [&str; 5] = [
+const RECORDS_ROUTES: [&str; 6] = [
+    "/api/v1/queues/{group}/receive",
     "/api/v1/groups/{group}/consumers/{name}/poll",
     "/api/v1/topics/{topic}/records",
     "/api/v1/topics/{topic}/search",
@@ -184,6 +185,11 @@ pub(crate) fn has_records(route: &str, method: &Method, rest_proxy: Option<Versi
         Some(_) => route.contains("/records") || (method == Method::POST && route.starts_with("/topics/")),
         None => RECORDS_ROUTES.contains(&route),
     }
+}
+
+/// Whether a POST to this route reads records.
+pub(crate) fn is_poll(route: &str) -> bool {
+    route.ends_with("/poll") || route.ends_with("/receive")
 }
 
 /// Whether the response depends on deployments.

@@ -24,6 +24,7 @@ pub(crate) use error::Error;
 
 /// Maximum reads that collect records concurrently.
 const READS_MAX: usize = 16;
+const QUEUE_READS_MAX: usize = 64;
 /// Maximum stored bytes per response. The first records of a partition may exceed it.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Bounds of the fetch size per partition.
@@ -166,6 +167,8 @@ pub(crate) struct Reads {
     monitor: Arc<Monitor>,
     /// Held while records are collected.
     pub(crate) turns: Semaphore,
+    /// The same for queues. They can wait for a coordinator, which must not delay other reads.
+    pub(crate) queue_turns: Semaphore,
     /// Becomes true at shutdown, which ends the waits.
     pub(crate) stop: watch::Receiver<bool>,
 }
@@ -176,6 +179,7 @@ impl Reads {
             client,
             monitor,
             turns: Semaphore::new(READS_MAX),
+            queue_turns: Semaphore::new(QUEUE_READS_MAX),
             stop,
         }
     }

@@ -25,6 +25,7 @@ mod processor_status;
 mod processor_trial;
 mod processors;
 mod produce;
+mod queues;
 mod quotas;
 mod record;
 mod registry;
@@ -114,6 +115,8 @@ fn busy_routes() -> Vec<Route> {
         delete "/api/v1/groups/{group}/consumers/{name}" => consumers::delete, Group(Read);
         post "/api/v1/groups/{group}/consumers/{name}/poll" => consumers::poll, Group(Read);
         post "/api/v1/groups/{group}/consumers/{name}/commit" => consumers::commit, Group(Read);
+        post "/api/v1/queues/{group}/receive" => queues::receive, Group(Read);
+        post "/api/v1/queues/{group}/acknowledge" => queues::acknowledge, Group(Read);
         get "/api/v1/processors" => processors::list, Filtered;
         get "/api/v1/processors/{name}/status" => processor_status::status, Processor(Describe);
         get "/api/v1/processors/{name}/state" => processor_state::read, ProcessorRecords;
@@ -183,6 +186,10 @@ fn management_routes() -> Vec<Route> {
         get "/api/v1/groups/{group}" => groups::describe, Group(Describe);
         delete "/api/v1/groups/{group}" => groups::delete, Group(Delete);
         post "/api/v1/groups/{group}/reset" => group_reset::reset, Group(Read);
+        get "/api/v1/queues" => queues::management::list, Filtered;
+        get "/api/v1/queues/{group}" => queues::management::describe, Group(Describe);
+        get "/api/v1/queues/{group}/settings" => queues::management::settings, Group(DescribeConfigs);
+        patch "/api/v1/queues/{group}/settings" => queues::management::alter, Group(AlterConfigs);
         get "/api/v1/transactions" => transactions::list, Filtered;
         get "/api/v1/transactions/{transactional_id}" => transactions::describe, Transaction(Describe);
         post "/api/v1/transactions/{transactional_id}/abort" => transactions::abort, Transaction(Write);

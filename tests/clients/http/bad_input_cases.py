@@ -14,7 +14,7 @@ from registry import ask, register
 from samples import ACTIVE_GROUP, GROUP, PROCESSOR, SUBJECT, TOPIC
 
 FINDINGS_PER_ROUTE_MAX = 4
-CONSUMER, PIPELINE = "sample-consumer", "sample-pipeline"
+CONSUMER, PIPELINE, QUEUE = "sample-consumer", "sample-pipeline", "sample-queue"
 
 
 def get(path):
@@ -34,12 +34,13 @@ def create_resources():
     call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC], "limit": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}", {"name": CONSUMER, "consumer.request.timeout.ms": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}/instances/{CONSUMER}/assignments", {"partitions": [samples.PARTITION]}, ok=204)
+    call("POST", f"/api/v1/queues/{QUEUE}/receive", {"topic": TOPIC}, ok=200)
     schema = register(SUBJECT, samples.FIELDS["schema"])
     ask("PUT", f"/config/{SUBJECT}", {"compatibility": "FULL"})
     ask("PUT", f"/mode/{SUBJECT}", {"mode": "READWRITE"})
     cluster = get("cluster")
     return {
-        "topics": TOPIC, "lags": TOPIC, "assignments": TOPIC, "groups": GROUP, "consumer-groups": GROUP,
+        "topics": TOPIC, "lags": TOPIC, "assignments": TOPIC, "groups": GROUP, "consumer-groups": GROUP, "queues": QUEUE,
         "consumers": CONSUMER, "instances": CONSUMER, "processors": PROCESSOR, "modules": module, "docs": "page.js",
         "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"], "pipelines": PIPELINE,
         "brokers": cluster["controller"], "replicas": cluster["controller"], "voters": cluster["controller"],

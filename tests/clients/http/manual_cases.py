@@ -15,7 +15,7 @@ import tempfile
 
 import server
 from api import call, case, own_node, read, values, wait_ready, write
-from manual import Page, Shell, blocks, commands_in
+from manual import Page, Shell, blocks, commands_in, read_line
 from plugin_files import upload
 from raw_transactions import raw_producer
 
@@ -225,6 +225,20 @@ def follow(shell, command, until=None):
         server.wait_for(has_read, command)
     assert not until or until in output, output
     return output
+
+
+@case
+def the_workers_of_the_queues_page_work():
+    with reader() as shell, Page("docs/queues.md", shell) as page:
+        page.skip("kafka-console-share-consumer")
+        for text in ("topic create", "/records", "queue=", "/settings", "/receive"):
+            page.run(text)
+        equal({"acknowledged": 1, "failed": []}, page.json("/acknowledge"))
+        write("jobs", [{"value": "no job"}])
+        with shell.terminal(f"no_proxy='*' python3 - <<'END'\n{page.block('urllib')}END") as worker:
+            equal("mail to bob\n", read_line(worker, "the worker"))
+            wait_for_json(shell, page.take("curl $queue"), lambda it: (it["lag"], it["dead_letter_topic_records"]) == (0, 1))
+        equal(True, "go to topic dlq.jobs" in page.run("group describe"))
 
 
 @case

@@ -1018,6 +1018,101 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/queues": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List queues */
+        get: operations["list_queues"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/queues/{group}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Describe what waits in a queue and what is in flight */
+        get: operations["describe_queue"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/queues/{group}/acknowledge": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Accept, release, reject or renew received records
+         * @description Each receipt succeeds or fails by itself. The response comes when the outcomes are durable.
+         */
+        post: operations["acknowledge_records"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/queues/{group}/receive": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Receive records with a lock
+         * @description No other worker gets these records until you release them or their locks expire. The first request creates the queue.
+         */
+        post: operations["receive_records"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/queues/{group}/settings": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the settings of a queue */
+        get: operations["describe_queue_settings"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        /**
+         * Change the settings of a queue
+         * @description The queue need not exist yet. The settings also apply to Kafka's share consumers in this group.
+         */
+        patch: operations["alter_queue_settings"];
+        trace?: never;
+    };
     "/api/v1/quotas": {
         parameters: {
             query?: never;
@@ -2899,6 +2994,13 @@ export interface components {
          * @enum {string}
          */
         ExportFormat: "ndjson" | "csv";
+        /** @description An acknowledgement that is not confirmed. */
+        FailedReceipt: {
+            /** @description `not_locked` if it had no effect, or `outcome_unknown`. The record may be delivered again in both cases. */
+            code: string;
+            detail: string;
+            receipt: string;
+        };
         /** @description Something that needs an operator's attention. */
         Fault: {
             /**
@@ -2934,7 +3036,7 @@ export interface components {
          * @enum {string}
          */
         Format: "text" | "json" | "base64" | "schema";
-        /** @description A group with its members, offsets and lag. */
+        /** @description A group with its members, offsets and lag. A queue has the protocol type `share` and no offsets. */
         Group: {
             /** @description The partition assignor, such as `range`. */
             assignor: string;
@@ -3065,7 +3167,7 @@ export interface components {
             /** Format: int32 */
             coordinator: number;
             group: string;
-            /** @description The group type, such as `classic` or `consumer`. Empty if the broker does not report it. */
+            /** @description The group type, such as `classic`, `consumer`, or `share` for a queue. Empty if the broker does not report it. */
             kind: string;
             /** @description `consumer` for consumers; empty if the group only has offsets. */
             protocol_type: string;
@@ -4475,6 +4577,145 @@ export interface components {
             /** Format: int64 */
             timestamp?: number | null;
         };
+        /** @description A share group and its backlog in the topics that the caller may describe. A figure is null if it is unknown. */
+        Queue: {
+            /**
+             * Format: int64
+             * @description The failed records that still have to be written to the dead-letter topic.
+             */
+            awaiting_dead_letter: number | null;
+            /**
+             * Format: int64
+             * @description The records that the dead-letter topic holds now, whoever wrote them.
+             */
+            dead_letter_topic_records: number | null;
+            group: string;
+            /**
+             * Format: int64
+             * @description The records that workers have locked.
+             */
+            in_flight: number | null;
+            /**
+             * Format: int64
+             * @description The sum of these three.
+             */
+            lag: number | null;
+            /** @description A list of queues omits them. */
+            partitions?: components["schemas"]["QueuePartition"][];
+            settings: components["schemas"]["QueueSettings"] | null;
+            topics: string[];
+            /**
+             * Format: int64
+             * @description The offsets that wait for a worker. With transactions or compaction, some have no record.
+             */
+            waiting: number | null;
+        };
+        /** @description Receipts, by what should happen to their records. Each list takes up to 10,000. */
+        QueueAcknowledge: {
+            /** @description The work is done. */
+            accept?: string[];
+            /** @description The record has failed for good. */
+            reject?: string[];
+            /** @description Deliver the record again, unless that was its last delivery. */
+            release?: string[];
+            /** @description Start the lock's time again. The receipt stays valid. */
+            renew?: string[];
+        };
+        /** @description The outcome of each receipt. */
+        QueueAcknowledged: {
+            /** @description How many took effect: all that are not in `failed`. */
+            acknowledged: number;
+            failed: components["schemas"]["FailedReceipt"][];
+        };
+        /**
+         * @description The settings to change. The others are kept.
+         * @example {
+         *       "dead_letter_topic": "dlq.hello"
+         *     }
+         */
+        QueueChanges: {
+            /** @description Whether a dead letter has the key, value and headers of its record. True by default if the request names a topic. */
+            copy_records?: boolean | null;
+            /** @description The topic for failed records, which is created if it is missing. With an empty name, failed records are skipped. */
+            dead_letter_topic?: string | null;
+            /**
+             * Format: int32
+             * @description How often a record is delivered before it fails.
+             */
+            delivery_limit?: number | null;
+            /** @description Where a partition starts that the queue has not read yet: `earliest`, `latest`, or an age such as `by_duration:PT1H`. */
+            from?: string | null;
+            /** @description `read_committed`, or `read_uncommitted`, which is the default of a queue. */
+            isolation_level?: string | null;
+            /**
+             * Format: int32
+             * @description How long a received record stays locked.
+             */
+            lock_ms?: number | null;
+        };
+        /** @description A queue's backlog in one partition. A figure is null if it is unknown. */
+        QueuePartition: {
+            /** Format: int64 */
+            awaiting_dead_letter: number | null;
+            /** Format: int64 */
+            in_flight: number | null;
+            /** Format: int64 */
+            lag: number | null;
+            /** Format: int32 */
+            partition: number;
+            /**
+             * Format: int64
+             * @description All earlier records are finished.
+             */
+            start_offset: number | null;
+            topic: string;
+            /** Format: int64 */
+            waiting: number | null;
+        };
+        /**
+         * @description What to receive.
+         * @example {
+         *       "topic": "hello"
+         *     }
+         */
+        QueueReceive: {
+            key_format?: components["schemas"]["ReadFormat"] | null;
+            /** @description Maximum number of records to lock (default 1). */
+            limit?: number | null;
+            topic: string;
+            value_format?: components["schemas"]["ReadFormat"] | null;
+            /**
+             * Format: int64
+             * @description Milliseconds to wait if no record is available (default 1000).
+             */
+            wait?: number | null;
+        };
+        /** @description The settings of a queue. Reading them needs DescribeConfigs on the group. */
+        QueueSettings: {
+            /** @description Whether a dead letter has the key, value and headers of its record. */
+            copy_records: boolean;
+            /** @description If null, failed records are skipped. */
+            dead_letter_topic: string | null;
+            /**
+             * Format: int32
+             * @description How often a record is delivered before it fails.
+             */
+            delivery_limit: number | null;
+            /** @description Where a new partition starts. If null, that is `earliest` over HTTP and `latest` for Kafka's share consumers. */
+            from: string | null;
+            isolation_level: string | null;
+            /**
+             * Format: int32
+             * @description How long a received record stays locked.
+             */
+            lock_ms: number | null;
+        };
+        /** @description Up to 50 queues, sorted by name. */
+        Queues: {
+            queues: components["schemas"]["Queue"][];
+            /** @description The number of all queues. */
+            total: number;
+        };
         /** @description A replica of the metadata log. */
         QuorumMember: {
             /** @description A voter's controller listener. */
@@ -4566,6 +4807,27 @@ export interface components {
             value_error?: string | null;
             value_format?: components["schemas"]["Format"] | null;
             value_schema?: components["schemas"]["RecordSchema"] | null;
+        };
+        /** @description A stored record and its lock. */
+        ReceivedRecord: components["schemas"]["ReadRecord"] & {
+            /**
+             * Format: int32
+             * @description 1 for the first delivery.
+             */
+            delivery_count: number;
+            /** @description Names this delivery in an acknowledgement. */
+            receipt: string;
+        };
+        /** @description Records that are locked for the caller. */
+        ReceivedRecords: {
+            /**
+             * Format: int64
+             * @description How long the locks last. Absent if there are no records.
+             */
+            lock_ms?: number | null;
+            /** @description The partitions that could not be read. Once the others have no records, the request fails. */
+            offline_partitions?: number[];
+            records: components["schemas"]["ReceivedRecord"][];
         };
         /**
          * @description The key or the value of a record.
@@ -7719,6 +7981,208 @@ export interface operations {
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_queues: {
+        parameters: {
+            query?: {
+                /** @description The queues to skip. */
+                offset?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The queues */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Queues"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_queue: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The queue */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Queue"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    acknowledge_records: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["QueueAcknowledge"];
+            };
+        };
+        responses: {
+            /** @description The outcomes */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QueueAcknowledged"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    receive_records: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["QueueReceive"];
+            };
+        };
+        responses: {
+            /** @description Records */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReceivedRecords"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_queue_settings: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The settings */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QueueSettings"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    alter_queue_settings: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The group's name */
+                group: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["QueueChanges"];
+            };
+        };
+        responses: {
+            /** @description The settings were changed */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description The request failed */
             default: {

@@ -6,6 +6,11 @@ import { Dialog } from "../parts/Dialog";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 import { deleteGroup, type GroupStats } from "./queries";
 
+/** A text input cannot hold a line break, and a label does not show repeated spaces. */
+export function typableName(group: string): string {
+  return group.replaceAll(/[\s\p{C}]+/gu, " ").trim() || "delete";
+}
+
 export function DeleteGroup({
   group: { group, members, topic_count: topics },
   onClose,
@@ -33,8 +38,7 @@ export function DeleteGroup({
   return (
     <TypedConfirmation
       title="Delete group"
-      // A text input cannot hold a line break, and the label does not show repeated spaces.
-      name={group.replaceAll(/[\s\p{C}]+/gu, " ").trim() || "delete"}
+      name={typableName(group)}
       action="Delete group"
       failure="Could not delete the group"
       error={deleting.error}

@@ -27,7 +27,11 @@ export function GroupsPage() {
   const { data } = query;
   return (
     <>
-      <PageHead title="Groups" summary={data && summaryOf(data.totals)} />
+      <PageHead title="Groups" summary={data && summaryOf(data.totals)}>
+        <Link className="button" to="/queues">
+          Queues
+        </Link>
+      </PageHead>
       <QueryState query={query} what="groups" />
       {data?.complete === false && (
         <Note tone="warn">

@@ -7,7 +7,8 @@ use std::fmt;
 
 use client::admin::{GroupDescription, OffsetSpec};
 use client::{CallContext, Client, Error, Isolation};
-use model::{GroupId, Offset, TopicPartition};
+use model::{Offset, TopicPartition};
+use monitor::queue_documents::Queue;
 use serde_json::{Value, json};
 
 use crate::options::Session;
@@ -41,10 +42,13 @@ pub(super) enum TotalLag {
 }
 
 impl GroupProgress {
-    /// Reads the members and the committed offsets. [`add_log_offsets`] completes the result.
-    pub(super) async fn read(client: &Client, context: &CallContext, id: &GroupId) -> Result<Self, Error> {
-        let description = client.describe_group(context, id).await?;
-        let offsets = client.group_offsets(context, id, None, false).await?;
+    /// Reads the committed offsets. [`add_log_offsets`] completes the result.
+    pub(super) async fn read(
+        client: &Client,
+        context: &CallContext,
+        description: GroupDescription,
+    ) -> Result<Self, Error> {
+        let offsets = client.group_offsets(context, &description.id, None, false).await?;
         let partitions = client.group_partitions(context, &description, &offsets).await?;
         let reader = |partition: &_| description.members.iter().find(|it| it.assignment.contains(partition));
         let rows = partitions.into_iter().map(|partition| Progress {
@@ -138,6 +142,10 @@ impl TotalLag {
             Some((min, max)) => TotalLag::Range { min, max },
             None => TotalLag::Unknown,
         }
+    }
+
+    pub(super) fn of_queue(queue: &Queue) -> Self {
+        queue.lag.map_or(TotalLag::Unknown, TotalLag::Exact)
     }
 
     /// Adds `lag` and `lag_range` to a JSON object. At most one of them is not null.

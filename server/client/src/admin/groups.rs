@@ -25,6 +25,9 @@ use crate::{CallContext, Client, Error, Isolation, Target};
 
 /// The state that brokers before Kafka 4.0 report for an unknown group.
 const STATE_DEAD: &str = "Dead";
+/// The type and the protocol type of a share group.
+pub(super) const SHARE: &str = "share";
+const CLASSIC_MEMBER_TYPE: i8 = 0;
 
 /// One entry of a group listing.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,10 +42,28 @@ pub struct GroupListing {
     pub coordinator: BrokerId,
 }
 
+impl GroupListing {
+    #[must_use]
+    pub fn is_share_group(&self) -> bool {
+        self.kind.eq_ignore_ascii_case(SHARE)
+    }
+}
+
+/// The protocol of a group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GroupKind {
+    Classic,
+    Consumer,
+    /// A group of the consumer protocol that has classic members.
+    Mixed,
+    Share,
+}
+
 /// A group and its members.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupDescription {
     pub id: GroupId,
+    pub kind: GroupKind,
     pub state: String,
     pub protocol_type: String,
     /// For example `range`.
@@ -127,12 +148,26 @@ impl Client {
     /// GROUP_ID_NOT_FOUND, or an error from [`Client::call`].
     pub async fn describe_group(&self, context: &CallContext, id: &GroupId) -> Result<GroupDescription, Error> {
         let described = match self.describe_consumer_group(context, id).await {
-            Err(error) if is_no_consumer_group(&error) => self.describe_classic_group(context, id).await,
+            Err(error) if is_other_kind(&error) => self.describe_classic_group(context, id).await,
             described => described,
         };
         let mut described = described?;
         described.coordinator = self.coordinator(context, id).await.ok();
         Ok(described)
+    }
+
+    /// Like [`Client::describe_group`], but also finds a share group.
+    ///
+    /// # Errors
+    /// See [`Client::describe_share_group`].
+    pub async fn describe_any_group(&self, context: &CallContext, id: &GroupId) -> Result<GroupDescription, Error> {
+        match self.describe_group(context, id).await {
+            Err(missing) if missing.code() == ErrorCode::GroupIdNotFound => {
+                let described = Box::pin(self.describe_share_group(context, id)).await;
+                described.map_err(|error| if is_other_kind(&error) { missing } else { error })
+            }
+            described => described,
+        }
     }
 
     /// The partitions that count for a group's lag: those with a committed offset or a member, and the others of these topics
@@ -359,7 +394,7 @@ pub(crate) fn commit_request(id: &GroupId, offsets: &BTreeMap<TopicPartition, Of
     }
 }
 
-fn is_no_consumer_group(error: &Error) -> bool {
+fn is_other_kind(error: &Error) -> bool {
     match error {
         Error::Unsupported(_) => true,
         error => matches!(
@@ -369,7 +404,7 @@ fn is_no_consumer_group(error: &Error) -> bool {
     }
 }
 
-fn lacking(api_key: ApiKey, id: &GroupId) -> Error {
+pub(super) fn lacking(api_key: ApiKey, id: &GroupId) -> Error {
     Error::lacking(api_key, format!("group {id}"))
 }
 
@@ -410,6 +445,7 @@ pub(super) fn committed(
 pub(super) fn classic_group(id: &GroupId, row: &DescribedGroup) -> GroupDescription {
     GroupDescription {
         id: id.clone(),
+        kind: GroupKind::Classic,
         state: row.group_state.to_string(),
         protocol_type: row.protocol_type.to_string(),
         assignor: row.protocol_data.to_string(),
@@ -437,8 +473,14 @@ pub(super) fn consumer_group(id: &GroupId, row: &ConsumerGroup) -> GroupDescript
         client_host: member.client_host.to_string(),
         assignment: consumer_assignment(&member.assignment),
     });
+    let is_mixed = row.members.iter().any(|it| it.member_type == CLASSIC_MEMBER_TYPE);
     GroupDescription {
         id: id.clone(),
+        kind: if is_mixed {
+            GroupKind::Mixed
+        } else {
+            GroupKind::Consumer
+        },
         state: row.group_state.to_string(),
         protocol_type: "consumer".to_owned(),
         assignor: row.assignor_name.to_string(),

@@ -23,10 +23,11 @@ use tokio::task::JoinSet;
 
 use super::ClusterFault;
 use super::configs::ConfigResource;
-use super::groups::{GroupDescription, classic_group, committed, consumer_group};
+use super::groups::{GroupDescription, SHARE, classic_group, committed, consumer_group};
 use super::node_report::NodeReport;
 use super::offsets::{OffsetSpec, probe_offsets};
 use super::probe::{Session, partition_from, values_from, values_request};
+use super::share_groups::{ShareProgress, progress_from, progress_request};
 use super::state::ClusterState;
 use crate::{CallContext, CaughtUp, Client, Error, Isolation};
 
@@ -48,6 +49,8 @@ pub struct ClusterSample {
     /// The high watermarks.
     pub ends: BTreeMap<TopicPartition, Offset>,
     pub groups: BTreeMap<GroupId, GroupSample>,
+    /// The share groups. `None` if the progress of one could not be read.
+    pub queues: BTreeMap<GroupId, Option<Vec<ShareProgress>>>,
     pub caught_up: CaughtUp,
     /// The end offsets of the past leader epochs that groups have committed in.
     pub epoch_ends: BTreeMap<TopicPartition, BTreeMap<LeaderEpoch, Offset>>,
@@ -115,6 +118,7 @@ impl Client {
             sample.starts.append(&mut part.starts);
             sample.ends.append(&mut part.ends);
             sample.groups.append(&mut part.groups);
+            sample.queues.append(&mut part.queues);
             sample.reports.append(&mut part.reports);
         }
         let mut asked = JoinSet::new();
@@ -240,6 +244,11 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
         ..ClusterSample::default()
     };
     if let Some(Response::ListGroups(mut listed)) = session.ask(ListGroupsRequest::default().into()).await {
+        let queues = listed
+            .groups
+            .iter()
+            .filter(|it| it.group_type.eq_ignore_ascii_case(SHARE));
+        let queues = Vec::from_iter(queues.filter_map(|it| GroupId::new(&it.group_id)));
         // Share groups and streams groups have other requests.
         listed
             .groups
@@ -248,6 +257,16 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
             part.groups.extend(groups(&mut session, id, chunk).await);
         }
         part.has_all_groups = listed.error_code == 0 && part.groups.len() == listed.groups.len();
+        for chunk in queues.chunks(NAMES_PER_REQUEST_MAX) {
+            part.queues.extend(chunk.iter().map(|id| (id.clone(), None)));
+            if let Some(Response::DescribeShareGroupOffsets(response)) =
+                session.ask(progress_request(chunk).into()).await
+            {
+                let rows = response.groups.iter();
+                part.queues
+                    .extend(rows.filter_map(|it| Some((GroupId::new(&it.group_id)?, progress_from(it).ok()))));
+            }
+        }
     }
     part
 }

@@ -13,15 +13,15 @@ use super::{BATCH_DECOMPRESSED, FetchLimits, Isolation};
 use crate::Error;
 
 /// The limit on the decoded size of one read. The batch that crosses it is still decoded completely.
-const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// How far a batch's record count is trusted for reserving memory.
 const RESERVED_RECORDS_MAX: usize = 8192;
 
 /// Decoded records and the next offset to read.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Decoded {
-    pub(super) records: Vec<Record>,
-    pub(super) next: Offset,
+pub(crate) struct Decoded {
+    pub(crate) records: Vec<Record>,
+    pub(crate) next: Offset,
     /// The latest leader epoch of the batches.
     pub(super) epoch: Option<LeaderEpoch>,
     /// How many of the offsets belong to markers and aborted records.
@@ -75,13 +75,13 @@ fn append_times(batches: &[u8]) -> Arrivals {
 
 /// A batch that cannot be read, at this offset or after it.
 #[derive(Debug)]
-pub(super) struct CorruptBatch {
+pub(crate) struct CorruptBatch {
     offset: Offset,
     source: BatchError,
 }
 
 impl CorruptBatch {
-    pub(super) fn of(self, partition: &TopicPartition) -> Error {
+    pub(crate) fn of(self, partition: &TopicPartition) -> Error {
         Error::Batch {
             partition: partition.clone(),
             offset: self.offset,
@@ -91,7 +91,7 @@ impl CorruptBatch {
 }
 
 /// The memory used by a record, including its structs.
-pub(super) fn record_bytes(record: &Record) -> usize {
+pub(crate) fn record_bytes(record: &Record) -> usize {
     let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter();
     let headers = headers.map(|header| size_of::<RecordHeader>() + header.key.len() + length(&header.value));
@@ -100,7 +100,7 @@ pub(super) fn record_bytes(record: &Record) -> usize {
 
 /// Decodes batches until the input ends. A truncated last batch is left for the next fetch. A corrupt batch also ends
 /// decoding, and is an error if nothing was decoded before it.
-pub(super) struct Decoding<'a> {
+pub(crate) struct Decoding<'a> {
     bytes: &'a Bytes,
     batches: Batches<'a>,
     filter: AbortFilter<'a>,
@@ -109,7 +109,7 @@ pub(super) struct Decoding<'a> {
 }
 
 impl<'a> Decoding<'a> {
-    fn new(bytes: &'a Bytes, position: Offset, aborted: &'a [AbortedTransaction]) -> Self {
+    pub(crate) fn new(bytes: &'a Bytes, position: Offset, aborted: &'a [AbortedTransaction]) -> Self {
         Decoding {
             bytes,
             batches: Batches::new(bytes),
@@ -130,7 +130,7 @@ impl<'a> Decoding<'a> {
     }
 
     /// Decodes batches until a limit is reached. Reaching `records_max` finishes decoding.
-    pub(super) fn part(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded, CorruptBatch> {
+    pub(crate) fn part(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded, CorruptBatch> {
         let position = self.position;
         let mut decoded = Decoded {
             records: Vec::new(),

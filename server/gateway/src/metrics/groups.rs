@@ -1,4 +1,4 @@
-//! The lag of consumer groups, from the last sample of the cluster.
+//! The lag of consumer groups and queues, from the last sample of the cluster.
 //!
 //! An unknown lag must not look small. Each lag is therefore a range, and the metric with the plain name is its upper end,
 //! which may be infinite.
@@ -72,7 +72,7 @@ pub(super) fn figures(stats: &Stats, now: i64) -> Vec<Figure> {
 fn lags(stats: &Stats) -> BTreeMap<(String, &str), Lag> {
     let mut lags = BTreeMap::<_, Lag>::new();
     for (name, group) in &stats.groups.by_name {
-        let name = name[..name.floor_char_boundary(GROUP_NAME_BYTES_MAX)].replace(char::is_control, "?");
+        let name = label(name);
         if group.current.description.is_none() {
             lags.insert((name, UNKNOWN_TOPIC), UNKNOWN);
             continue;
@@ -83,7 +83,25 @@ fn lags(stats: &Stats) -> BTreeMap<(String, &str), Lag> {
             }
         }
     }
+    for (name, progress) in &stats.queues {
+        if progress.is_none() {
+            lags.insert((label(name.as_str()), UNKNOWN_TOPIC), UNKNOWN);
+        }
+        for row in progress.iter().flatten() {
+            let lag = row.lag.map_or(UNKNOWN, |it| Lag {
+                min: it as f64,
+                max: it as f64,
+            });
+            lags.entry((label(name.as_str()), row.partition.topic.as_str()))
+                .or_default()
+                .add(lag);
+        }
+    }
     lags
+}
+
+fn label(group: &str) -> String {
+    group[..group.floor_char_boundary(GROUP_NAME_BYTES_MAX)].replace(char::is_control, "?")
 }
 
 fn by_topic(group: &GroupFigures) -> BTreeMap<&str, Lag> {

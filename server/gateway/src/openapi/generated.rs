@@ -25,6 +25,7 @@ const TAGS: &[(&str, &str)] = &[
     ("records", "Produce, consume and delete records"),
     ("topics", "Topics and their configuration"),
     ("groups", "Consumer groups"),
+    ("queues", "Work queues on share groups"),
     ("transactions", "Atomic writes, and the transactions of all producers"),
     ("schemas", "The schema registry, with the API of Confluent's"),
     ("pipelines", "Plan, apply and monitor pipelines"),

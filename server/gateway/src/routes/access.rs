@@ -89,7 +89,8 @@ pub(super) async fn admit(
         let (checked, guarded) = Pass::issue(&gateway, caller.clone(), proof, rule, request).await?;
         (pass, request) = (Some(checked), guarded);
     }
-    let is_read = request.method() == Method::GET || request.uri().path().ends_with("/poll");
+    let route = request.extensions().get::<MatchedPath>();
+    let is_read = request.method() == Method::GET || route.is_some_and(|it| guard::is_poll(it.as_str()));
     guard::require_content_type(&request)?;
     refuse_on_worker(&gateway, rule)?;
     let quotas = gateway.client.quotas();

@@ -140,8 +140,14 @@ pub(crate) async fn reset(
     let mut wanted: ResetOffsets = body.parse()?;
     let target = wanted.take_target()?;
     let named = wanted.named_partitions(client, &context, &target).await?;
-    let members = match client.describe_group(&context, &id).await {
+    let members = match client.describe_any_group(&context, &id).await {
         Err(error) if error.code() == ErrorCode::GroupIdNotFound && named.is_some() => 0,
+        Ok(group) if group.kind == client::admin::GroupKind::Share => {
+            let detail = format!(
+                "group {id} is a queue, which has no committed offsets; use kafka-share-groups.sh --reset-offsets"
+            );
+            return Err(Problem::conflict("is_a_queue", detail));
+        }
         described => described?.members.len(),
     };
     if members > 0 && !wanted.dry_run {

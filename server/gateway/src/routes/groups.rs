@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use client::Isolation;
-use client::admin::{GroupDescription, OffsetSpec};
+use client::admin::{GroupDescription, GroupKind, OffsetSpec};
 use model::{Gather, TopicName, TopicPartition};
 use monitor::transaction_documents::OpenTransaction;
 use serde::Serialize;
@@ -28,14 +28,14 @@ pub(crate) struct GroupSummary {
     group: String,
     /// The group state, such as `Stable` or `Empty`.
     state: String,
-    /// The group type, such as `classic` or `consumer`. Empty if the broker does not report it.
+    /// The group type, such as `classic`, `consumer`, or `share` for a queue. Empty if the broker does not report it.
     kind: String,
     /// `consumer` for consumers; empty if the group only has offsets.
     protocol_type: String,
     coordinator: i32,
 }
 
-/// A group with its members, offsets and lag.
+/// A group with its members, offsets and lag. A queue has the protocol type `share` and no offsets.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Group {
     group: String,
@@ -132,7 +132,15 @@ pub(crate) async fn describe(
     NamedGroup(id): NamedGroup,
 ) -> Result<Json<Group>, Problem> {
     let client = &gateway.client;
-    let description = client.describe_group(&context, &id).await?;
+    let description = client.describe_any_group(&context, &id).await?;
+    if description.kind == GroupKind::Share {
+        let progress = client.share_progress(&context, &id).await?;
+        return Ok(Json(Group {
+            lag: progress.iter().filter_map(|row| row.lag).sum(),
+            lag_complete: progress.iter().all(|row| row.lag.is_some()),
+            ..group(description, Vec::new())
+        }));
+    }
     let committed = client.group_offsets(&context, &id, None, false).await?;
     let readers = readers(&description);
     let partitions = client.group_partitions(&context, &description, &committed).await?;
@@ -178,8 +186,12 @@ pub(crate) async fn describe(
             }
         })
         .collect();
-    Ok(Json(Group {
-        group: id.to_string(),
+    Ok(Json(group(description, offsets)))
+}
+
+fn group(description: GroupDescription, offsets: Vec<GroupOffset>) -> Group {
+    Group {
+        group: description.id.to_string(),
         lag: offsets.iter().filter_map(|row| row.lag).sum(),
         lag_complete: offsets
             .iter()
@@ -190,7 +202,7 @@ pub(crate) async fn describe(
         protocol_type: description.protocol_type,
         assignor: description.assignor,
         coordinator: description.coordinator.map(|id| id.get()),
-    }))
+    }
 }
 
 /// Maps each assigned partition to its member.

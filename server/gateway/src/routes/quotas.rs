@@ -14,7 +14,7 @@ use network::quotas::{Budget, Quotas, timed};
 use security::quotas::QuotaKind;
 use tokio::time::sleep;
 
-use crate::guard::has_records;
+use crate::guard::{has_records, is_poll};
 use crate::problem::Problem;
 use crate::rest_proxy_errors::Version;
 
@@ -53,7 +53,7 @@ fn kind_of(request: &Request) -> Option<QuotaKind> {
     let has_records = has_records(route, method, Version::of(method, request.uri().path()));
     match *method {
         Method::POST if route == "/api/v1/transactions" => Some(QuotaKind::ProducedBytes),
-        Method::POST if has_records && !route.ends_with("/poll") => Some(QuotaKind::ProducedBytes),
+        Method::POST if has_records && !is_poll(route) => Some(QuotaKind::ProducedBytes),
         Method::GET | Method::POST if has_records => Some(QuotaKind::FetchedBytes),
         _ => None,
     }

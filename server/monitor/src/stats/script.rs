@@ -4,7 +4,8 @@
 
 use client::Node;
 use client::admin::{
-    BrokerState, GroupDescription, GroupMemberDescription, GroupSample, LogDirectory, PartitionState, ReplicaLog,
+    BrokerState, GroupDescription, GroupKind, GroupMemberDescription, GroupSample, LogDirectory, PartitionState,
+    ReplicaLog,
 };
 use model::{BrokerId, GroupId, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 
@@ -124,6 +125,7 @@ impl Script {
         });
         let description = GroupDescription {
             id: id.clone(),
+            kind: GroupKind::Classic,
             state: "Stable".into(),
             protocol_type: String::new(),
             assignor: String::new(),

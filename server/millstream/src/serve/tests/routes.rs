@@ -33,6 +33,10 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
     let registered = User::Anonymous
         .until(&cluster.http[0], "POST /subjects/secret/versions", schema, SECRET)
         .await;
+    let receive = "POST /api/v1/queues/secret-queue/receive";
+    User::Anonymous
+        .until(&cluster.http[1], receive, json!({"topic": SECRET}), "receipt")
+        .await;
     let routes = management_routes::compiled().with_all_others();
     assert!(routes.len() > 150);
     for (node, route) in cluster

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use client::Isolation;
-use client::admin::{GroupDescription, GroupMemberDescription, OffsetSpec};
+use client::admin::{GroupDescription, GroupKind, GroupMemberDescription, OffsetSpec};
 use model::{ErrorCode, Gather, GroupId, Offset, TopicPartition};
 use serde_json::{Value, json};
 
@@ -41,6 +41,19 @@ pub(super) async fn list(scope: Scope) -> Answer<List> {
         match scope.client().describe_group(&scope.context, &listed.id).await {
             // The group was deleted meanwhile.
             Err(error) if error.code() == ErrorCode::GroupIdNotFound => {}
+            // The consumer protocol hides the members from a caller who may not describe one of their topics.
+            Err(error) if error.code() == ErrorCode::TopicAuthorizationFailed => {
+                let group = GroupDescription {
+                    id: listed.id,
+                    kind: GroupKind::Consumer,
+                    state: listed.state,
+                    protocol_type: listed.protocol_type,
+                    assignor: String::new(),
+                    coordinator: Some(listed.coordinator),
+                    members: Vec::new(),
+                };
+                list.extend([group_document(&scope, &group)])?;
+            }
             group => list.extend([group_document(&scope, &group?)])?,
         }
     }
@@ -217,9 +230,8 @@ fn group_document(scope: &Scope, group: &GroupDescription) -> Value {
         "is_simple": group.protocol_type.is_empty(),
         "partition_assignor": group.assignor,
         "state": group.state.replace("Rebalance", "_Rebalance").to_ascii_uppercase(),
-        // The coordinator serves only the classic protocol.
-        "type": "CLASSIC",
-        "is_mixed_consumer_group": false,
+        "type": if group.kind == GroupKind::Classic { "CLASSIC" } else { "CONSUMER" },
+        "is_mixed_consumer_group": group.kind == GroupKind::Mixed,
         "coordinator": group.coordinator.map(|id| scope.link(&Resource::broker(id), "")),
         "consumers": scope.link(&resource, "/consumers"),
         "lag_summary": scope.link(&resource, "/lag-summary"),

@@ -1,0 +1,68 @@
+"""Work queues over HTTP, through nodes that do not lead the partition."""
+
+from cluster import until, until_equal
+from security import READS
+from steps.scenario import equal, extended_scenario, scenario
+from steps.security import Secured
+
+QUEUE = "queues/billing"
+RECEIVE, ACKNOWLEDGE = f"{QUEUE}/receive", f"{QUEUE}/acknowledge"
+ORDERS = {"topic": "orders", "wait": 20_000}
+
+
+@scenario
+def any_node_serves_a_queue_to_those_who_may_read(cluster, _admin):
+    secured = Secured(cluster, 3)
+    secured.run("topic create orders --partitions 1")
+    ada = secured.add_user("ada", READS, "--operation AlterConfigs --group billing")
+    without_topic = secured.add_user("bob", "--operation Read --group billing", "--operation Describe --topic orders")
+    without_group = secured.add_user("eve", "--operation Read --topic orders")
+    secured.run("quota set --user ada consumer_byte_rate=1000")
+    secured.settle()
+    secured.run("topic produce orders", f'"secret"\n"{"x" * 200_000}"\n')
+    root = secured.nodes[0].https(secured.admin)
+    leader = root.api("GET", "topics/orders")["partitions"][0]["leader"]
+    one, other = (node.https(ada) for node in secured.nodes if node.id != leader)
+
+    [record] = one.api("POST", RECEIVE, ORDERS)["records"]
+    equal("secret", record["value"], "the first record")
+    accept = {"accept": [record["receipt"]]}
+    for node in secured.nodes:
+        for user in (without_topic, without_group):
+            for path, body in ((RECEIVE, ORDERS), (ACKNOWLEDGE, accept)):
+                status, text = node.https(user).request("POST", path, body)
+                equal((403, False), (status, "secret" in text or "xxx" in text), f"{path} for {user.name} at {node}")
+        queue = node.https(ada).api("GET", QUEUE)
+        equal((1, 1), (queue["waiting"], queue["in_flight"]), f"the backlog at {node}")
+    equal(403, one.status("PATCH", f"{QUEUE}/settings", {"dead_letter_topic": "dlq.orders"}), "naming a topic without rights on it")
+    equal({"acknowledged": 1, "failed": []}, other.api("POST", ACKNOWLEDGE, accept), "the acknowledgement")
+
+    [large] = other.api("POST", RECEIVE, ORDERS)["records"]
+    equal((1, 1), (large["offset"], large["delivery_count"]), "the second record")
+    equal(429, other.status("POST", RECEIVE, ORDERS), "a receive above the quota")
+    equal([], other.api("POST", ACKNOWLEDGE, {"accept": [large["receipt"]]})["failed"], "an acknowledgement above the quota")
+
+
+@extended_scenario
+def a_frozen_leader_does_not_stop_the_other_partitions_of_a_queue(cluster, admin):
+    first, second, third = cluster.form(combined=3)
+    topic = admin.create("orders", [2], [3])
+    topic.write('"away"', partition=1)
+    [locked] = first.api("POST", RECEIVE, ORDERS)["records"]
+    topic.write(*map(str, range(6)), partition=0)
+    third.freeze()
+    for value in range(6):
+        [record] = until(lambda: first.api("POST", RECEIVE, ORDERS)["records"], "a record")
+        equal((value, 1), (record["value"], record["delivery_count"]), "the record of the live leader")
+        second.api("POST", ACKNOWLEDGE, {"accept": [record["receipt"]]})
+    equal(503, first.request("POST", RECEIVE, ORDERS | {"wait": 0})[0], "the status once the other partition is empty")
+    equal(None, first.api("GET", QUEUE)["waiting"], "the backlog with an offline partition")
+
+    def failures():
+        return [it["code"] for it in first.api("POST", ACKNOWLEDGE, {"accept": [locked["receipt"]]})["failed"]]
+
+    equal(["outcome_unknown"], failures(), "an acknowledgement without a leader")
+    third.kill()
+    third.start()
+    until_equal(["not_locked"], failures, "an acknowledgement after a restart")
+    equal(["away"], [it["value"] for it in first.api("POST", RECEIVE, ORDERS)["records"]], "the records after a restart")
