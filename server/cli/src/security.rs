@@ -204,8 +204,10 @@ log.dirs={folder}/data/log
 default.replication.factor={replicas}
 offsets.topic.replication.factor={replicas}
 transaction.state.log.replication.factor={replicas}
+share.coordinator.state.topic.replication.factor={replicas}
 min.insync.replicas={in_sync}
 transaction.state.log.min.isr={in_sync}
+share.coordinator.state.topic.min.isr={in_sync}
 
 listeners=CLIENTS://{bound}:9092,NODES://{bound}:9094{controller}
 advertised.listeners=CLIENTS://{host}:9092,NODES://{host}:9094
