@@ -21,7 +21,7 @@ const route = getRouteApi("/queues/$group");
 const COLUMNS: Column<Partition>[] = [
   { header: "Topic", cell: ({ topic }) => <TopicLink topic={topic} /> },
   { header: "Partition", className: "num", before: "partition", cell: ({ partition }) => partition },
-  { header: "First unfinished offset", className: "num under", before: "from offset", cell: startCell },
+  { header: "First unfinished offset", className: "num wide", cell: startCell },
   ...BACKLOG_COLUMNS,
 ];
 

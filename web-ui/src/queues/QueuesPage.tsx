@@ -17,7 +17,7 @@ const route = getRouteApi("/queues");
 const COLUMNS: Column<Queue>[] = [
   { header: "Queue", cell: nameCell },
   { header: "Topics", className: "wide", cell: ({ topics }) => <NameList names={topics}>{(topic) => <TopicLink topic={topic} />}</NameList> },
-  { header: "Dead-letter topic", className: "full", before: "dead-letter topic", cell: (queue) => <DeadLetters queue={queue} /> },
+  { header: "Dead-letter topic", className: "full", before: "Dead-letter topic:", cell: (queue) => <DeadLetters queue={queue} /> },
   ...BACKLOG_COLUMNS,
 ];
 
