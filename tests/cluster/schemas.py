@@ -9,7 +9,7 @@ import struct
 import subprocess
 import threading
 
-import harness
+import server as harness
 import wire
 from cluster import WAIT_SECONDS, Node, until, until_equal
 from processors import at_once
