@@ -18,8 +18,9 @@ import server as harness
 from batches import TRANSACTIONAL, batch
 from broker import TIMEOUT_MS, Broker
 from cluster import COMBINED, until
+from members import ACCEPT, SHARE_KEY, ConsumerMember, ShareMember, share_key
 from messages import SCHEMAS, schema
-from steps import kafka_tools
+from steps import kafka_tools, share_group
 from steps.errors import Error, Refused, succeeds
 from steps.scenario import equal, extended_scenario
 from workers import apache_kafka
@@ -47,7 +48,7 @@ QUOTAS = [
 ]
 EXISTING = ["open", "shut"]
 ALLOWED, MIXED = ["open"], ["open", "open-missing", "shut", "shut-missing"]
-DENIAL = re.compile(r"'(Partition)?ErrorCode': (29|30|31|53)\b")
+DENIAL = re.compile(r"'(Partition|Acknowledge)?ErrorCode': (29|30|31|53)\b")
 COORDINATOR_BUSY = re.compile(r"ErrorCode': (14|15|16|51)\b")
 # The fields that are compared: errors, rights, and what identifies an entry or reveals its data.
 COMPARED = re.compile(
@@ -85,6 +86,8 @@ class Peer:
         for name in EXISTING:
             self.group(name)
             self.transaction(name, EXISTING)
+            for kind in (ConsumerMember, ShareMember):
+                kind(self.root, f"open-{kind.kind}-of-{name}", name).join().await_partitions(1)
 
     def fresh(self, name="open"):
         """Replaces `open` with an unused name, for a request that changes its resource."""
@@ -98,6 +101,12 @@ class Peer:
     def group(self, name):
         self.do("find_coordinator", 3, Key=name)
         self.do("offset_commit", 8, GroupId=name, Topics=named(EXISTING, Partitions=[{"CommittedOffset": 1}]))
+        return name
+
+    def queue(self):
+        """An empty share group with offsets for the existing topics."""
+        name = self.fresh()
+        self.do("alter_share_group_offsets", 0, GroupId=name, Topics=named(EXISTING, "TopicName", Partitions=[{}]))
         return name
 
     def disposable(self, create, names):
@@ -127,6 +136,8 @@ class Peer:
             equal(Error.NONE, login["ErrorCode"], f"the login of {user}")
         connection = self._connections[user]
         try:
+            if fields.get("ShareSessionEpoch"):
+                connection.call("share_fetch", version, **fields | {"ShareSessionEpoch": 0, "Topics": []})
             if fields.get("Acks") == 0:
                 # There is no response, so the next request shows whether the connection is still open.
                 connection.send(api, version, **fields)
@@ -232,6 +243,33 @@ def commit(peer, names):
 def join(peer):
     timeouts = {"SessionTimeoutMs": TIMEOUT_MS, "RebalanceTimeoutMs": TIMEOUT_MS}
     return {"GroupId": peer.fresh(), "ProtocolType": "test", "Protocols": named(["test"]), **timeouts}
+
+
+def subscribe(peer, names):
+    return {"GroupId": peer.fresh(), "MemberId": "member", "SubscribedTopicNames": names}
+
+
+def describe_members(kind, names):
+    """The member of an `open` group may have partitions of the topic `shut`."""
+    return {"GroupIds": [*(f"open-{kind}-of-{name}" for name in names), *names[1:]], "IncludeAuthorizedOperations": True}
+
+
+def share_fetch(peer, names, **partition):
+    """Omits missing topics. With an authorizer, Kafka answers an unknown topic id with UNKNOWN_SERVER_ERROR."""
+    topics = named((peer.topic_id(it) for it in names if it in EXISTING), "TopicId", Partitions=[partition])
+    return {"GroupId": "open-share-of-open", "MemberId": peer.fresh(), "Topics": topics}
+
+
+def share_acknowledge(peer, names):
+    """Acknowledges a record below the start offset. `Peer.ask` opens the session."""
+    return share_fetch(peer, names, AcknowledgementBatches=[{"AcknowledgeTypes": [ACCEPT]}]) | {"ShareSessionEpoch": 1}
+
+
+def share_state(peer):
+    """Names state that exists."""
+    fields = {"GroupId": peer.fresh(), "Topics": [{"TopicId": peer.topic_id("open"), "Partitions": [{}]}]}
+    peer.do("initialize_share_group_state", 0, **fields)
+    return fields
 
 
 def add_partitions(peer, names):
@@ -366,6 +404,27 @@ ROWS = [
     Row("leave_group", "Read Group", MEMBER | {"Members": [{"MemberId": "stranger"}]}),
     Row("delete_groups", "Delete Group", lambda peer, names: {"GroupsNames": peer.disposable(peer.group, names)}),
 
+    Row("consumer_group_heartbeat", "Read Group, Describe Topic",
+        lambda peer, names: subscribe(peer, names) | {"RebalanceTimeoutMs": TIMEOUT_MS, "TopicPartitions": []}),
+    Row("consumer_group_describe", "Describe Group, Describe Topic", lambda _, names: describe_members("consumer", names)),
+    Row("share_group_heartbeat", "Read Group, Describe Topic", subscribe),
+    Row("share_group_describe", "Describe Group, Describe Topic", lambda _, names: describe_members("share", names)),
+    Row("share_fetch", "Read Group, Read Topic", share_fetch),
+    Row("share_fetch", "Read Group, Read Topic", share_acknowledge),
+    Row("share_acknowledge", "Read Group, Read Topic", share_acknowledge),
+    Row("describe_share_group_offsets", "Describe Group, Describe Topic",
+        lambda peer, names: {"Groups": [{"GroupId": peer.queue(), "Topics": named(names, "TopicName", Partitions=[0])}]}),
+    Row("describe_share_group_offsets", "Describe Group, Describe Topic",
+        lambda peer: {"Groups": [{"GroupId": peer.queue(), "Topics": None}]}),
+    Row("alter_share_group_offsets", "Read Group, Read Topic",
+        lambda peer, names: {"GroupId": peer.queue(), "Topics": named(names, "TopicName", Partitions=[{}])}),
+    Row("delete_share_group_offsets", "Delete Group, Read Topic",
+        lambda peer, names: {"GroupId": peer.queue(), "Topics": named(names, "TopicName")}),
+    Row("find_coordinator", "ClusterAction Cluster",
+        {"CoordinatorKeys": [share_key("open", b"any id of topics")], "KeyType": SHARE_KEY}, first=6),
+    *(Row(f"{verb}_share_group_state", "ClusterAction Cluster", share_state) for verb in ("initialize", "read", "write", "delete")),
+    Row("read_share_group_state_summary", "ClusterAction Cluster", share_state),
+
     Row("init_producer_id", "IdempotentWrite Cluster", {"TransactionalId": None}),
     Row("init_producer_id", "Write Topic", {"TransactionalId": None}),
     Row("init_producer_id", TRANSACTION,
@@ -454,6 +513,7 @@ def both_brokers(cluster, users):
             "super.users": "User:ANONYMOUS;User:admin",
             "auto.create.topics.enable": "true",
             "group.initial.rebalance.delay.ms": 0,
+            **share_group.SETTINGS,
         }
 
     ours, theirs, open_address, controller = (f"127.0.0.1:{harness.claim_port()}" for _ in range(4))

@@ -8,8 +8,9 @@ import tombstones
 import wire
 from cluster import BROKER, CONTROLLER, Node, until, until_equal
 from confluent_kafka import Consumer
+from members import ConsumerMember, settle
 from processors import upload
-from steps import kafka_tools, transaction
+from steps import kafka_tools, share_group, transaction
 from steps.admin import config_on
 from steps.group import OFFSETS_TOPIC, Group
 from steps.load import LibrdkafkaLoad, client_config
@@ -17,7 +18,7 @@ from steps.producers import JavaProducer, both_clients
 from steps.scenario import contains, equal, extended_scenario
 from steps.topic import Topic, all_topics
 
-UNSERVED_FEATURES = ("group.version", "share.version", "streams.version")
+UNSERVED_FEATURES = ("streams.version",)
 TRANSACTION_FEATURE = "transaction.version"
 SETTINGS = {
     "offsets.topic.replication.factor": 2,
@@ -176,6 +177,44 @@ def kafka_broker_under_our_controller_has_only_the_known_gaps(cluster, admin):
     with contextlib.closing(Consumer(client_config(kafka.bootstrap, settings))) as consumer:
         consumer.subscribe([topic.name])
         equal(b"value", until(lambda: consumer.poll(1), "a record arrives").value(), "the record")
+
+
+def move_groups_between_the_sides(cluster, admin, form):
+    """Each side continues from the records that the other has stored."""
+    cluster.settings |= share_group.SETTINGS | {"share.coordinator.state.topic.replication.factor": 2}
+    kafka, ours = form(cluster)
+    queue = share_group.Queue(admin.create("jobs", [kafka.id, ours.id]))
+    group, offsets, state = Group(cluster, "readers"), Topic(cluster, OFFSETS_TOPIC), Topic(cluster, share_group.STATE_TOPIC)
+    admin.create("input", partitions=12, replication_factor=2)
+    for topic in (offsets, state):
+        tombstones.lead(topic, admin, kafka)
+    members = [ConsumerMember(group, group.name, "input", InstanceId="static", RackId="east").join().await_partitions(12)]
+    for node in (ours, kafka, ours):
+        members.append(ConsumerMember(group, group.name, SubscribedTopicRegex="in.*").join())
+        # The first member has yet to revoke partitions when the coordinator moves.
+        share = 12 // len(members)
+        members[0].await_partitions(share)
+        with queue.surviving():
+            before = list(map(share_group.described, (members[0], queue.member)))
+            for topic in (offsets, state, queue.topic):
+                tombstones.lead(topic, admin, node)
+            equal(before, list(map(share_group.described, (members[0], queue.member))), f"the groups on {node}")
+        settle(members, [share] * len(members))
+    # The leader and the share coordinator are now on different sides.
+    for leader, coordinator in ((kafka, ours), (ours, kafka)):
+        with queue.surviving():
+            tombstones.lead(state, admin, coordinator)
+            tombstones.lead(queue.topic, admin, leader)
+
+
+@extended_scenario
+def consumer_and_share_groups_move_between_the_sides_under_a_kafka_controller(cluster, admin):
+    move_groups_between_the_sides(cluster, admin, under_kafka_controller)
+
+
+@extended_scenario
+def consumer_and_share_groups_move_between_the_sides_under_our_controller(cluster, admin):
+    move_groups_between_the_sides(cluster, admin, under_our_controller)
 
 
 class Transactions:

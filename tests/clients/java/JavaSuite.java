@@ -9,6 +9,7 @@ final class JavaSuite {
         ProducerCases.addTo(suite, fixture);
         ConsumerCases.addTo(suite, fixture);
         GroupCases.addTo(suite, fixture);
+        GroupProtocolCases.addTo(suite, fixture);
         TransactionCases.addTo(suite, fixture);
         ConfigCases.addTo(suite, fixture);
         suite.finish();

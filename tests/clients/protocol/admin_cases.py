@@ -49,7 +49,8 @@ def api_versions_lists_a_feature_only_with_its_requests(broker):
     listed = finalized.keys() | {it["Name"] for it in response["SupportedFeatures"]}
     for feature, key in FEATURE_API_KEYS.items():
         equal(key in keys, feature in listed, feature)
-    equal(2, finalized.get("transaction.version"), "transaction.version")
+    for feature, level in {"transaction.version": 2, "group.version": 1, "share.version": 2}.items():
+        equal(level, finalized.get(feature), feature)
     served = {it["ApiKey"]: (it["MinVersion"], it["MaxVersion"]) for it in response["ApiKeys"]}
     equal(TRANSACTION_APIS, {key: served.get(key) for key in TRANSACTION_APIS}, "versions")
     if broker.is_millstream:

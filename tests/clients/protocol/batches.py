@@ -22,8 +22,13 @@ def now():
     return int(time.time() * 1000)
 
 
-def record(value=b"value", index=0, timestamp_delta=0):
-    body = b"\0" + varint(timestamp_delta) + varint(index) + varint(1) + b"k" + varint(len(value)) + value + varint(0)
+def pair(key, value):
+    """The encoding of a header, and of a record's key and value."""
+    return varint(len(key)) + key + varint(len(value)) + value
+
+
+def record(value=b"value", index=0, timestamp_delta=0, headers=()):
+    body = b"\0" + varint(timestamp_delta) + varint(index) + pair(b"k", value) + varint(len(headers)) + b"".join(headers)
     return varint(len(body)) + body
 
 

@@ -8,9 +8,10 @@ import struct
 
 from messages import Codec
 from suite import equal, eventually, name
+from wire import FETCH_BYTES
 
 TIMEOUT_MS = 60_000
-TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
+TOPIC_RESOURCE, BROKER_RESOURCE, GROUP_RESOURCE = 2, 4, 32
 TOPIC_OVERRIDE = 1
 LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
@@ -33,6 +34,7 @@ class Error(enum.IntEnum):
     RECORD_LIST_TOO_LARGE = 18
     NOT_ENOUGH_REPLICAS = 19
     ILLEGAL_GENERATION = 22
+    INCONSISTENT_GROUP_PROTOCOL = 23
     INVALID_GROUP_ID = 24
     UNKNOWN_MEMBER_ID = 25
     TOPIC_AUTHORIZATION_FAILED = 29
@@ -51,19 +53,56 @@ class Error(enum.IntEnum):
     TRANSACTION_COORDINATOR_FENCED = 52
     TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
     OPERATION_NOT_ATTEMPTED = 55
+    NON_EMPTY_GROUP = 68
     GROUP_ID_NOT_FOUND = 69
+    FETCH_SESSION_ID_NOT_FOUND = 70
+    INVALID_FETCH_SESSION_EPOCH = 71
     LISTENER_NOT_FOUND = 72
     TOPIC_DELETION_DISABLED = 73
+    FENCED_LEADER_EPOCH = 74
+    UNKNOWN_LEADER_EPOCH = 75
     UNSUPPORTED_COMPRESSION_TYPE = 76
     FENCED_INSTANCE_ID = 82
+    GROUP_SUBSCRIBED_TO_TOPIC = 86
     INVALID_RECORD = 87
     UNSTABLE_OFFSET_COMMIT = 88
     PRODUCER_FENCED = 90
     UNKNOWN_TOPIC_ID = 100
+    INCONSISTENT_TOPIC_ID = 103
     TRANSACTIONAL_ID_NOT_FOUND = 105
+    FETCH_SESSION_TOPIC_ID_ERROR = 106
+    FENCED_MEMBER_EPOCH = 110
+    UNRELEASED_INSTANCE_ID = 111
+    UNSUPPORTED_ASSIGNOR = 112
+    STALE_MEMBER_EPOCH = 113
     TRANSACTION_ABORTABLE = 120
+    INVALID_RECORD_STATE = 121
+    SHARE_SESSION_NOT_FOUND = 122
+    INVALID_SHARE_SESSION_EPOCH = 123
+    FENCED_STATE_EPOCH = 124
     INVALID_REGULAR_EXPRESSION = 128
     REBOOTSTRAP_REQUIRED = 129
+
+
+RETRIED = {
+    Error.COORDINATOR_LOAD_IN_PROGRESS,
+    Error.COORDINATOR_NOT_AVAILABLE,
+    Error.NOT_COORDINATOR,
+    Error.CONCURRENT_TRANSACTIONS,
+}
+
+
+def final_answer(send):
+    """`send` returns an error code or a list of them."""
+    answer = None
+
+    def is_final():
+        nonlocal answer
+        answer = send()
+        return RETRIED.isdisjoint(answer if isinstance(answer, list) else [answer])
+
+    eventually("the coordinator gives a final answer", is_final)
+    return [Error(code) for code in answer] if isinstance(answer, list) else Error(answer)
 
 
 def error_codes(results):
@@ -120,6 +159,17 @@ class Broker:
         resources = [{"ResourceType": kind, "ResourceName": resource, "ConfigurationKeys": None}]
         return self.call("describe_configs", 4, Resources=resources)["Results"][0]["Configs"]
 
+    def configure_group(self, group, configs):
+        """Returns once this broker applies the configs."""
+        changes = [{"Name": key, "Value": value} for key, value in configs.items()]
+        resources = [{"ResourceType": GROUP_RESOURCE, "ResourceName": group, "Configs": changes}]
+        (result,) = self.call("incremental_alter_configs", 1, Resources=resources)["Responses"]
+        equal(Error.NONE, result["ErrorCode"], f"configuring {group}: {result['ErrorMessage']}")
+        eventually(
+            f"{group} has {configs}",
+            lambda: configs.items() <= {(it["Name"], it["Value"]) for it in self._configs(GROUP_RESOURCE, group)},
+        )
+
     def create(self, topic, configs=None, **fields):
         """Creates a topic without waiting for its leaders."""
         configs = [{"Name": key, "Value": value} for key, value in (configs or {}).items()]
@@ -155,6 +205,11 @@ class Broker:
 
     def append(self, topic, records):
         equal(Error.NONE, self.produce(topic, records)["ErrorCode"], f"producing to {topic}")
+
+    def read(self, topic):
+        """The first batches of partition 0."""
+        topics = [{"Topic": topic, "Partitions": [{"PartitionMaxBytes": FETCH_BYTES}]}]
+        return self.call("fetch", 12, Topics=topics)["Responses"][0]["Partitions"][0]["Records"]
 
     def new_group(self, topic):
         """Returns the name of a new group that has committed an offset."""

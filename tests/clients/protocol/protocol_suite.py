@@ -10,10 +10,13 @@ import sys
 import tempfile
 
 import admin_cases
+import consumer_group_cases
 import fetch_cases
+import fetch_session_cases
 import produce_cases
 import second_node_cases
 import server as harness
+import share_cases
 import transaction_cases
 import transaction_log_cases
 import transaction_offset_cases
@@ -44,7 +47,8 @@ def start_second_node(stack):
 def main():
     suite = Suite()
     transactions = (transaction_cases, transaction_log_cases, transaction_offset_cases)
-    for module in (produce_cases, fetch_cases, admin_cases, *transactions):
+    consumers = (fetch_session_cases, consumer_group_cases, share_cases)
+    for module in (produce_cases, fetch_cases, admin_cases, *transactions, *consumers):
         for name, (part, case) in module.CASES.cases.items():
             suite.add(part, name, functools.partial(run_on_bootstrap, case))
     with contextlib.ExitStack() as stack:

@@ -1,14 +1,18 @@
 """Cases that need a fresh node with SETTINGS. Each gets a connection to its broker and one to its controller."""
 
+import wire
 from admin_cases import check_api_versions
 from batches import batch, now
 from broker import EARLIEST, OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, TOPIC_RESOURCE, Error, error_codes
+from members import ACCEPT, GAP
+from share_cases import Queue
 from suite import Suite, equal, eventually, name
 
 CASES = Suite()
 SETTINGS = {
     "broker.session.timeout.ms": "600000",
     "delete.topic.enable": "false",
+    "log.cleaner.backoff.ms": "100",
     "log.initial.task.delay.ms": "0",
     "log.retention.check.interval.ms": "100",
     "min.insync.replicas": "2",
@@ -67,6 +71,26 @@ def producers_and_groups_work_with_min_insync_replicas_above_the_node_count(brok
     topic = broker.new_topic()
     broker.append(topic, batch())
     broker.new_group(topic)
+
+
+@CASES.case("groups")
+def share_group_passes_the_gaps_of_a_compacted_topic(broker, _controller):
+    compacted = {"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0"}
+    with Queue(broker, topic=broker.new_topic(compacted)) as queue:
+        for keys in ("a", "bac", "a", "a"):
+            broker.append(queue.topic, wire.batch_of([(key.encode(), b"value") for key in keys]))
+        # This starts a new segment.
+        broker.append(queue.topic, batch(timestamp=now() + 60_000))
+        kept, session = [1, 3, 5, 6], queue.session()
+
+        def first_segment():
+            return [it[0] for each in wire.batches(broker.read(queue.topic)) for it in each.records]
+
+        eventually("the topic is compacted", lambda: first_segment() == kept[:-1])
+        acquired = session.take_through(6)
+        equal(kept, sorted(session.values), "the records")
+        equal(Error.NONE, session.acknowledge({it: ACCEPT if it in kept else GAP for it in acquired}), "accepting")
+        queue.expect_progress(7, lag=0)
 
 
 @CASES.case("configs")

@@ -1,7 +1,7 @@
 """The transaction coordinator. Epochs in the tables are relative to the producer's epoch before the request."""
 
 from batches import now
-from broker import Error
+from broker import Error, final_answer
 from suite import Suite, equal, eventually, name
 from transactions import (
     ABORT,
@@ -16,7 +16,6 @@ from transactions import (
     Producer,
     check_table,
     ends,
-    final_answer,
     group_offset,
     partition_errors,
     producer_in,

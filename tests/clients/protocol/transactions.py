@@ -8,7 +8,7 @@ import copy
 import dataclasses
 
 from batches import TRANSACTIONAL, batch
-from broker import LATEST, READ_COMMITTED, Error
+from broker import LATEST, READ_COMMITTED, Error, final_answer
 from suite import equal, eventually, name
 
 TRANSACTION_KEY = 1
@@ -16,12 +16,6 @@ TRANSACTION_KEY = 1
 TRANSACTION_TIMEOUT_MS = 600_000
 ABORT, COMMIT = False, True
 EMPTY, ONGOING, ABORTED, COMMITTED = "Empty", "Ongoing", "CompleteAbort", "CompleteCommit"
-RETRIED = {
-    Error.COORDINATOR_LOAD_IN_PROGRESS,
-    Error.COORDINATOR_NOT_AVAILABLE,
-    Error.NOT_COORDINATOR,
-    Error.CONCURRENT_TRANSACTIONS,
-}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -46,19 +40,6 @@ def check_table(expected, probe):
     rows = [(key, value, probe(*key) if isinstance(key, tuple) else probe(key)) for key, value in expected.items()]
     wrong = [f"{key}: expected {value!r}, got {found!r}" for key, value, found in rows if found != value]
     assert not wrong, "\n".join(wrong)
-
-
-def final_answer(send):
-    """`send` returns an error code or a list of them."""
-    answer = None
-
-    def is_final():
-        nonlocal answer
-        answer = send()
-        return RETRIED.isdisjoint(answer if isinstance(answer, list) else [answer])
-
-    eventually("the coordinator gives a final answer", is_final)
-    return [Error(code) for code in answer] if isinstance(answer, list) else Error(answer)
 
 
 def ends(broker, topic):

@@ -1,10 +1,20 @@
 """Test cases for confluent-kafka, which wraps librdkafka."""
 
+import contextlib
 import functools
 import logging
 import time
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    AcknowledgeType,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -78,6 +88,8 @@ def consumer(bootstrap, group="unused", **settings):
         "check.crcs": True,
         "logger": quiet,
     }
+    if settings.get("group_protocol") == "consumer":
+        del defaults["heartbeat.interval.ms"]
     return Consumer({**defaults, **_dotted(settings)})
 
 
@@ -284,10 +296,10 @@ def add_to(suite):
             finally:
                 client.close()
 
-    def strategy_case(strategy):
+    def strategy_case(**settings):
         def body(bootstrap):
             to, group = topic(bootstrap, 4), name("g")
-            members = [consumer(bootstrap, group, partition_assignment_strategy=strategy) for _ in range(2)]
+            members = [consumer(bootstrap, group, **settings) for _ in range(2)]
             try:
                 for member in members:
                     member.subscribe([to])
@@ -301,7 +313,44 @@ def add_to(suite):
         return body
 
     for strategy in ("range", "roundrobin", "cooperative-sticky"):
-        suite.add("groups", f"librdkafka_members_share_partitions_by_{strategy}", strategy_case(strategy))
+        suite.add("groups", f"librdkafka_members_share_partitions_by_{strategy}", strategy_case(partition_assignment_strategy=strategy))
+    suite.add("groups", "librdkafka_members_share_partitions_by_the_consumer_protocol", strategy_case(group_protocol="consumer"))
+
+    @case("groups")
+    def librdkafka_follows_a_pattern_and_resumes_with_the_consumer_protocol(bootstrap):
+        to, group = topic(bootstrap), name("g")
+        for value in (b"first", b"second"):
+            send(bootstrap, to, [(None, value, None, 0)])
+            with contextlib.closing(consumer(bootstrap, group, group_protocol="consumer")) as client:
+                client.subscribe([f"^{to}x?" if value == b"first" else to])
+                (message,) = take(client, 1)
+                equal(value, message.value(), "value")
+                client.commit(message=message, asynchronous=False)
+                equal("CONSUMER", admin(bootstrap).describe_consumer_groups([group])[group].result(30).type.name, "type")
+
+    @case("groups")
+    def librdkafka_share_consumer_gets_only_a_released_record_again(bootstrap):
+        group, seen = name("q"), []
+        change = ConfigEntry("share.auto.offset.reset", "earliest", incremental_operation=AlterConfigOpType.SET)
+        altered = ConfigResource(ResourceType.GROUP, group, incremental_configs=[change])
+        admin(bootstrap).incremental_alter_configs([altered])[altered].result(30)
+        # A broker that knows the topic has also applied the earlier config.
+        to = topic(bootstrap)
+        send(bootstrap, to, [(None, value, None, 0) for value in ("ACCEPT", "REJECT", "RELEASE")])
+        settings = {"bootstrap.servers": bootstrap, "group.id": group, "share.acknowledgement.mode": "explicit"}
+        with ShareConsumer(settings | {"fetch.wait.max.ms": 50, "logger": quiet}) as client:
+
+            def work():
+                for message in client.poll(0.1):
+                    value, count = message.value().decode(), message.delivery_count()
+                    client.acknowledge(message, AcknowledgeType[value if count == 1 else "ACCEPT"])
+                    seen.append((value, count))
+                equal([], [error for error in client.commit_sync().values() if error], "errors")
+                return len(seen) >= 4
+
+            client.subscribe([to])
+            eventually("four deliveries", work)
+        equal([("ACCEPT", 1), ("REJECT", 1), ("RELEASE", 1), ("RELEASE", 2)], seen, "deliveries")
 
     @case("groups")
     def librdkafka_committed_metadata_comes_back(bootstrap):

@@ -28,6 +28,9 @@ class Group:
     def coordinator(self):
         return coordinator_of(self.cluster, self.name, GROUP_KEY)
 
+    def call(self, api, version, **fields):
+        return self.coordinator().call(api, version, **fields)
+
     def commit_on(self, node, topic, offset, epoch=-1):
         """Makes one attempt for partition 0 and returns its result."""
         topics = [{"Name": topic.name, "Partitions": [{"CommittedOffset": offset, "CommittedLeaderEpoch": epoch}]}]
