@@ -133,11 +133,9 @@ def fill(server):
     ] + [(b"k1", None, start + 6 * hour), (b"last", b"v", start + 8 * hour)])
     compacted.clean(server, "compacted")
     commit(server, "readers", [TopicPartition("plain", 1, 17, metadata='a "note"'), TopicPartition("keyed", 0, 3)])
+    commit(server, "modern", [TopicPartition("plain", 2, 5)], group_protocol="consumer")
     if server.name == "kafka":
-        commit(server, "modern", [TopicPartition("plain", 2, 5)], group_protocol="consumer")
         only_kafka_knows(server)
-    else:
-        commit(server, "modern", [TopicPartition("plain", 2, 5)])
     return alive
 
 
@@ -431,7 +429,7 @@ def kafka_to_ours(state):
     before = producers(kafka.log_directory, "plain-0")
     notices, summary = import_into(kafka.log_directory, ours.data_directory)
     check((1, 4 + 4 + 1 + sum(it[0] for it in TOPICS.values())), (summary["node_id"], summary["partitions"]), "summary")
-    for notice in ("client-quotas", "scram-credentials", "consumer-groups", "config-without-effect"):
+    for notice in ("client-quotas", "scram-credentials", "config-without-effect"):
         check(True, notice in notices, f"{notice} among {notices}")
     check([], [notice for notice in notices if "transaction" in notice], "notices about transactions")
     check(False, "stray" in notices or "folder-missing" in notices, f"folders are known: {notices}")

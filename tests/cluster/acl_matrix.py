@@ -57,6 +57,7 @@ COMPARED = re.compile(
 )
 # Only the presence of these is compared.
 CONTENTS = {"Configs", "Records", "ActiveProducers"}
+ONE_RECORD = {"MaxRecords": 1, "BatchSize": 1, "MinBytes": 1, "MaxWaitMs": TIMEOUT_MS}
 CLOSED = "the connection closes"
 
 
@@ -137,12 +138,19 @@ class Peer:
         connection = self._connections[user]
         try:
             if fields.get("ShareSessionEpoch"):
-                connection.call("share_fetch", version, **fields | {"ShareSessionEpoch": 0, "Topics": []})
+                topics = [it | {"Partitions": [{}]} for it in fields["Topics"]]
+                connection.call("share_fetch", version, **fields | ONE_RECORD | {"ShareSessionEpoch": 0, "Topics": topics})
             if fields.get("Acks") == 0:
                 # There is no response, so the next request shows whether the connection is still open.
                 connection.send(api, version, **fields)
                 api, version, fields = "metadata", 12, {}
-            return self.outline(connection.call(api, version, **fields))
+            response = connection.call(api, version, **fields)
+            if (self.name, api) == ("Kafka", "alter_share_group_offsets"):
+                # Kafka reveals the id of a topic that it denies. Millstream must not.
+                for topic in response["Responses"]:
+                    if DENIAL.search(repr(topic)):
+                        del topic["TopicId"]
+            return self.outline(response)
         except (ConnectionError, struct.error):
             del self._connections[user]
             return CLOSED
@@ -254,15 +262,18 @@ def describe_members(kind, names):
     return {"GroupIds": [*(f"open-{kind}-of-{name}" for name in names), *names[1:]], "IncludeAuthorizedOperations": True}
 
 
-def share_fetch(peer, names, **partition):
+def share_fetch(peer, names):
     """Omits missing topics. With an authorizer, Kafka answers an unknown topic id with UNKNOWN_SERVER_ERROR."""
-    topics = named((peer.topic_id(it) for it in names if it in EXISTING), "TopicId", Partitions=[partition])
-    return {"GroupId": "open-share-of-open", "MemberId": peer.fresh(), "Topics": topics}
+    topics = named((peer.topic_id(it) for it in names if it in EXISTING), "TopicId", Partitions=[{}])
+    return {"GroupId": peer.queue(), "MemberId": "member", "Topics": topics, **ONE_RECORD}
 
 
 def share_acknowledge(peer, names):
-    """Acknowledges a record below the start offset. `Peer.ask` opens the session."""
-    return share_fetch(peer, names, AcknowledgementBatches=[{"AcknowledgeTypes": [ACCEPT]}]) | {"ShareSessionEpoch": 1}
+    """Accepts offset 0. `Peer.ask` first opens the session and acquires that record."""
+    fields = {key: value for key, value in share_fetch(peer, names).items() if key not in ONE_RECORD}
+    for topic in fields["Topics"]:
+        topic["Partitions"] = [{"AcknowledgementBatches": [{"AcknowledgeTypes": [ACCEPT]}]}]
+    return fields | {"ShareSessionEpoch": 1}
 
 
 def share_state(peer):
@@ -410,7 +421,7 @@ ROWS = [
     Row("share_group_heartbeat", "Read Group, Describe Topic", subscribe),
     Row("share_group_describe", "Describe Group, Describe Topic", lambda _, names: describe_members("share", names)),
     Row("share_fetch", "Read Group, Read Topic", share_fetch),
-    Row("share_fetch", "Read Group, Read Topic", share_acknowledge),
+    Row("share_fetch", "Read Group, Read Topic", lambda peer, names: share_acknowledge(peer, names) | ONE_RECORD),
     Row("share_acknowledge", "Read Group, Read Topic", share_acknowledge),
     Row("describe_share_group_offsets", "Describe Group, Describe Topic",
         lambda peer, names: {"Groups": [{"GroupId": peer.queue(), "Topics": named(names, "TopicName", Partitions=[0])}]}),

@@ -5,7 +5,7 @@ from acl_matrix import DENY, acl, acl_filter
 from broker import TIMEOUT_MS, Broker, Error
 from cluster import until, until_equal
 from fetch_cases import SILENCE_SECONDS
-from members import ACCEPT, ENDLESS_MS, REJECT, RELEASE, ConsumerMember, FetchSession, settle
+from members import ACCEPT, ENDLESS_MS, OPEN, REJECT, RELEASE, ConsumerMember, FetchSession, settle
 from steps.errors import TRANSIENT
 from steps.group import OFFSETS_TOPIC, Group
 from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
@@ -176,20 +176,23 @@ def set_acls(admin, *acls):
 @extended_scenario
 def sessions_get_no_records_without_the_right_to_read(cluster, admin):
     node, queue = local_queue(cluster, admin, AUTHORIZER)
-    denied = Error.TOPIC_AUTHORIZATION_FAILED
+    denied, end = Error.TOPIC_AUTHORIZATION_FAILED, {0: {"FetchOffset": 1}}
     queue.topic.write("public")
-    with queue.session() as share, FetchSession(node.bootstrap, "jobs", queue.topic_id) as plain:
-        equal(({0: 1}, {0: []}), (share.take_through(0), plain.fetch({0: {"FetchOffset": 1}})), "with the right")
-        for session in (share, plain):
+    waiting, idle = (FetchSession(node.bootstrap, "jobs", queue.topic_id) for _ in range(2))
+    with queue.session() as share, waiting, idle:
+        equal([{0: 1}, {0: []}, {0: []}], [share.take_through(0), waiting.fetch(end), idle.fetch(end)], "with the right")
+        for session in (share, waiting):
             session.send_fetch(MinBytes=1, MaxWaitMs=ENDLESS_MS)
             assert not session.responds_within(SILENCE_SECONDS)
         set_acls(admin, acl(USER, "Write Topic jobs"))
         queue.topic.write("secret")
         assert share.result() in (denied, {}) and "secret" not in repr(share.response), share.response
-        equal({0: denied}, plain.result(), "a fetch that has waited")
-        equal((denied, denied, {0: denied}), (share.fetch(), share.acknowledge({0: ACCEPT}), plain.fetch()), "later requests")
+        equal([denied] * 2, [share.fetch(), share.acknowledge({0: ACCEPT})], "later requests")
+        # A fetch session ends, and the client's next full fetch gets the denial.
+        equal([Error.FETCH_SESSION_ID_NOT_FOUND] * 2, [waiting.result(), idle.fetch()], "the fetch sessions")
+        equal({0: denied}, idle.fetch(end, SessionEpoch=OPEN), "a full fetch")
         set_acls(admin)
-        equal((1, {0: [1]}), (share.take_through(1)[1], plain.fetch()), "with the right again")
+        equal((1, {0: [1]}), (share.take_through(1)[1], idle.fetch(end, SessionEpoch=OPEN)), "with the right again")
 
 
 @extended_scenario
