@@ -2,7 +2,7 @@
 
 import wire
 from acl_matrix import DENY, acl, acl_filter
-from broker import TIMEOUT_MS, Broker, Error
+from broker import GROUP_RESOURCE, TIMEOUT_MS, Broker, Error
 from cluster import until, until_equal
 from fetch_cases import SILENCE_SECONDS
 from members import ACCEPT, ENDLESS_MS, OPEN, REJECT, RELEASE, ConsumerMember, FetchSession, settle
@@ -207,6 +207,27 @@ def pattern_matches_only_topics_that_the_member_may_describe(cluster, admin):
     # A new topic makes the coordinator match the pattern again.
     admin.create("log-new", [1])
     member.await_partitions(4)
+
+
+@extended_scenario
+def directing_dead_letters_needs_rights_to_the_cluster_and_the_topic(cluster, admin):
+    (node,) = cluster.form(combined=1, settings=AUTHORIZER)
+    changes = [("topic.name", "dlq.jobs"), ("copy.record.enable", "true"), ("copy.record.enable", "false")]
+
+    def is_allowed(api, key, value):
+        configs = [{"Name": f"errors.deadletterqueue.{key}", "Value": value}]
+        resources = [{"ResourceType": GROUP_RESOURCE, "ResourceName": "workers", "Configs": configs}]
+        return not node.call(api, 1, Resources=resources)["Responses"][0]["ErrorCode"]
+
+    # Once a resource has an ACL, the user has only the listed rights to it.
+    for rights, expected in (
+        (["ClusterAction Cluster", "Alter Cluster"], [False, False, True]),
+        (["Read Topic dlq."], [False, True, True]),
+        ([], [True, True, True]),
+    ):
+        set_acls(admin, *(acl(USER, right) for right in rights))
+        for api in ("alter_configs", "incremental_alter_configs"):
+            equal(expected, [is_allowed(api, *change) for change in changes], f"what {api} allows with {rights}")
 
 
 @extended_scenario
