@@ -468,11 +468,11 @@ fn asked_wait(request: &Request) -> Duration {
 fn lane(request: &Request) -> Lane {
     match request {
         Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::Exclusive,
-        Request::ShareFetch(fetch) if fetch.max_wait_ms > 0 => Lane::Exclusive,
         // These wait for other brokers.
-        Request::ShareAcknowledge(_) | Request::ShareGroupHeartbeat(_) | Request::DescribeShareGroupOffsets(_) => {
-            Lane::Exclusive
-        }
+        Request::ShareFetch(_)
+        | Request::ShareAcknowledge(_)
+        | Request::ShareGroupHeartbeat(_)
+        | Request::DescribeShareGroupOffsets(_) => Lane::Exclusive,
         Request::JoinGroup(_) | Request::SyncGroup(_) => Lane::Exclusive,
         // These wait for replication, and some for the markers of the previous transaction.
         Request::InitProducerId(init) if init.transactional_id.is_some() => Lane::Exclusive,

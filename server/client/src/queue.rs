@@ -268,7 +268,7 @@ impl Received {
             let Some(index) = PartitionIndex::from_wire(row.partition_index) else {
                 continue;
             };
-            let (records, decoded_end) = match decode(topic, index, row, room_bytes) {
+            let (records, decoded_end) = match decode(topic, index, row, room_bytes.max(1)) {
                 Ok(decoded) => decoded,
                 Err(error) => {
                     self.failures.insert(index, error);

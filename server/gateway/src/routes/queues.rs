@@ -135,6 +135,10 @@ pub(crate) async fn receive(
     if wait_ms > WAIT_MS_MAX {
         return Err(Problem::field("wait", format!("must be at most {WAIT_MS_MAX}")));
     }
+    // Records that cannot be shown would use up their deliveries without reaching a worker.
+    if [wanted.key_format, wanted.value_format].contains(&Some(ReadFormat::Schema)) {
+        Box::pin(gateway.plugins.registry.catch_up()).await?;
+    }
     let queue = Queue {
         client: gateway.client.clone(),
         context,
