@@ -33,8 +33,8 @@ from http_node import HttpNode  # noqa: E402
 from security import JSON, PAGE_CACHE, counted_node, running  # noqa: E402
 
 SHARE = 50 if "--quick" in sys.argv else 1
-ROUNDS, CPU_ROUNDS, COUNTED_ROUNDS = 3, 5, 10
-LOOKUPS, SCHEMAS, REQUESTS, BATCHES = (it // SHARE for it in (10_000, 100_000, 500, 1_000))
+ROUNDS, CPU_ROUNDS = 3, 5
+LOOKUPS, SCHEMAS, REQUESTS, BATCHES = (it // SHARE for it in (10_000, 100_000, 2_000, 1_000))
 VERSIONS_PER_SUBJECT, RECORDS_PER_BATCH = 10, 1000
 POLL_SECONDS = 0.05
 FILTER = "value.amount > 1000"
@@ -170,8 +170,8 @@ def validation(directory):
         found = {}
         for records, data in batches.items():
             write(node, topic, data, requests // 10)
-            rounds = [cost.instructions(node, lambda: write(node, topic, data, requests)) for _ in range(COUNTED_ROUNDS)]
-            # The node's periodic work only ever adds instructions. A round must be short enough to miss it.
+            rounds = [cost.instructions(node, lambda: write(node, topic, data, requests)) for _ in range(ROUNDS)]
+            # The node's periodic work only ever adds instructions.
             found[records] = min(it["million instructions"] for it in rounds) * 1e6 / requests
         return found
 
