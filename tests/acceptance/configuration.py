@@ -16,6 +16,7 @@ import traceback
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TESTS / "harness"))
 import server as harness  # noqa: E402
+from messages import Request  # noqa: E402
 
 BINARY = harness.binary().resolve()
 LISTENER_ONLY = ["--set", "listeners=PLAINTEXT://127.0.0.1:19092"]
@@ -164,6 +165,19 @@ def case_a_misspelt_log_level_hides_no_warning():
     _, file = config("zookeeper.connect=localhost:2181\n")
     with node([file], {"MILLSTREAM_LOG": "warning"}) as log:
         assert "zookeeper.connect" in log and "INFO" not in log, log
+
+
+def case_a_log_level_changes_while_the_node_runs():
+    def lines_after_a_new_topic(name):
+        cli("topic", "create", name)
+        return [it for it in pathlib.Path("node.log").read_text().splitlines() if " INFO " in it]
+
+    with node([], {"MILLSTREAM_LOG": "warn"}):
+        assert not lines_after_a_new_topic("quiet")
+        resources = [{"ResourceType": 8, "ResourceName": "1", "Configs": [{"Name": "broker", "Value": "INFO"}]}]
+        [result] = Request(9092, "incremental_alter_configs", 1, {"Resources": resources}).response()["Responses"]
+        lines = lines_after_a_new_topic("loud")
+        assert lines and all(" broker::" in it for it in lines), (result, lines)
 
 
 def main():

@@ -17,11 +17,12 @@ use security::{Authorizer, Operation, Resource, Verdict};
 
 use crate::consumer_sessions::SESSIONLESS_EPOCH;
 use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
+use crate::handlers::loggers::Loggers;
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
-    list_config_resources, list_offsets, metadata, offset_for_leader_epoch, produce, share_fetch, share_offsets,
-    transactions, txn_offset_commit, write_txn_markers,
+    list_config_resources, list_offsets, loggers, metadata, offset_for_leader_epoch, produce, share_fetch,
+    share_offsets, transactions, txn_offset_commit, write_txn_markers,
 };
 use crate::refusals;
 use crate::workers::Workers;
@@ -30,6 +31,7 @@ use crate::workers::Workers;
 pub struct BrokerDispatch {
     workers: Arc<Workers>,
     report: Arc<Mutex<NodeReport>>,
+    loggers: Option<&'static dyn Loggers>,
     versions: Vec<ApiVersionRange>,
 }
 
@@ -78,8 +80,16 @@ impl BrokerDispatch {
         BrokerDispatch {
             workers,
             report,
+            loggers: None,
             versions,
         }
+    }
+
+    /// Lets clients read and change the log levels of the process.
+    #[must_use]
+    pub fn with_loggers(mut self, loggers: &'static dyn Loggers) -> Self {
+        self.loggers = Some(loggers);
+        self
     }
 }
 
@@ -192,7 +202,16 @@ impl BrokerDispatch {
             Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),
-            Request::DescribeConfigs(request) => describe_configs::handle(broker, &request),
+            Request::DescribeConfigs(request) => describe_configs::handle(broker, self.loggers, &request),
+            Request::IncrementalAlterConfigs(mut request) => {
+                let own = loggers::alter(broker, self.loggers, &mut request);
+                if request.resources.is_empty() {
+                    return Answer::now(own);
+                }
+                Box::pin(forwarded::handle(broker, context, request.into()))
+                    .await
+                    .with_refusals(Box::new(own.into()))
+            }
             Request::ListConfigResources(request) => list_config_resources::handle(broker, context, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
             Request::AlterReplicaLogDirs(request) => Box::pin(alter_replica_log_dirs::handle(workers, request)).await,

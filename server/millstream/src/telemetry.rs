@@ -2,6 +2,8 @@
 //!
 //! The latest warnings and errors are also kept in memory, for the overview of the HTTP API.
 
+mod levels;
+
 use std::fmt;
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,24 +24,24 @@ const DEFAULT_FILTER: &str = "info";
 const QUOTING_TARGETS: [&str; 2] = ["processors", "gateway"];
 const QUOTING_FIELDS: [&str; 3] = ["reason", "detail", "error"];
 
+pub(crate) static LEVELS: levels::Levels = levels::Levels::new();
 static HIDES_QUOTES: AtomicBool = AtomicBool::new(false);
 
 /// Installs the process-wide logger. An invalid filter is reported and replaced by the default.
 pub(crate) fn install() {
     let wanted = std::env::var(VARIABLE).ok().filter(|filter| !filter.trim().is_empty());
-    let parsed = wanted.as_deref().map(with_default_level).map(EnvFilter::try_new);
-    let (filter, wrong) = match parsed {
-        Some(Ok(filter)) => (filter, None),
-        Some(Err(error)) => (EnvFilter::new(DEFAULT_FILTER), Some(error)),
-        None => (EnvFilter::new(DEFAULT_FILTER), None),
-    };
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
+    let wanted = with_default_level(wanted.as_deref().unwrap_or(DEFAULT_FILTER));
+    let wrong = EnvFilter::try_new(&wanted).err();
+    let filter = if wrong.is_some() { DEFAULT_FILTER } else { &wanted };
+    let logger = tracing_subscriber::fmt()
+        .with_env_filter(EnvFilter::new(filter))
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
-        .finish()
-        .with(WarningLayer(report()))
-        .init();
+        .with_filter_reloading();
+    let handle = logger.reload_handle();
+    logger.finish().with(WarningLayer(report())).init();
+    // A reload fails only if the logger is gone.
+    LEVELS.start(filter, move |filter| drop(handle.reload(EnvFilter::new(filter))));
     if let Some(error) = wrong {
         tracing::warn!(variable = VARIABLE, %error, "invalid log filter; using the default");
     }

@@ -5,7 +5,8 @@ from broker import BROKER_RESOURCE, OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, TOPIC_
 from suite import Suite, equal, eventually, name
 
 CASES = Suite()
-METRICS_RESOURCE, GROUP_RESOURCE = 16, 32
+LOGGER_RESOURCE, METRICS_RESOURCE, GROUP_RESOURCE = 8, 16, 32
+SET, DELETE, APPEND = range(3)
 TOPIC_OPERATIONS, GROUP_OPERATIONS = 3576, 3400
 # EndTxn, ConsumerGroupHeartbeat, ShareGroupHeartbeat and StreamsGroupHeartbeat.
 FEATURE_API_KEYS = {"transaction.version": 26, "group.version": 68, "share.version": 76, "streams.version": 88}
@@ -187,7 +188,39 @@ def list_config_resources_names_topics_brokers_and_what_has_values(broker):
     eventually("all kinds are listed", lambda: listed(1) == set(names.values()))
     for kind, resource in names.items():
         equal({resource}, listed(1, kind), f"type {kind}")
+    equal({names[BROKER_RESOURCE]}, listed(1, LOGGER_RESOURCE), "loggers")
     equal({metrics}, listed(0), "version 0")
     equal(Error.UNSUPPORTED_VERSION, broker.call("list_config_resources", 1, ResourceTypes=[99])["ErrorCode"], "an unknown type")
     broker.call("alter_configs", 2, Resources=[it | {"Configs": []} for it in configured])
     eventually("resources without values are gone", lambda: not listed(1, GROUP_RESOURCE, METRICS_RESOURCE))
+
+
+@CASES.case("configs")
+def log_levels_change_together_or_not_at_all(broker):
+    node, logger = str(broker.identity[1]), "wasm" if broker.is_millstream else "kafka.server.ReplicaManager"
+
+    def levels():
+        resources = [{"ResourceType": LOGGER_RESOURCE, "ResourceName": node, "ConfigurationKeys": ["root", logger]}]
+        return {it["Name"]: it["Value"] for it in broker.call("describe_configs", 4, Resources=resources)["Results"][0]["Configs"]}
+
+    def alter(*changes, resource=node, beside=(), **fields):
+        configs = [{"Name": key, "ConfigOperation": operation, "Value": value} for key, operation, value in changes]
+        resources = [{"ResourceType": LOGGER_RESOURCE, "ResourceName": resource, "Configs": configs}, *beside]
+        return error_codes(broker.call("incremental_alter_configs", 1, Resources=resources, **fields)["Responses"])
+
+    before, valid = levels(), (logger, SET, "TRACE")
+    for changes, expected in [
+        ([valid, ("no.such.logger", SET, "INFO")], Error.INVALID_CONFIG),
+        ([valid, ("root", SET, "LOUD")], Error.INVALID_CONFIG),
+        ([valid, ("root", DELETE, None)], Error.INVALID_REQUEST),
+        ([valid, ("root", APPEND, "INFO")], Error.INVALID_REQUEST),
+        ([valid, valid], Error.INVALID_REQUEST),
+    ]:
+        equal([expected], alter(*changes), changes)
+    equal([Error.INVALID_REQUEST], alter(valid, resource="77"), "another broker")
+    equal(([Error.NONE], before), (alter(valid, ValidateOnly=True), levels()), "nothing has changed")
+    topic = broker.new_topic()
+    equal([Error.NONE] * 2, alter((logger, SET, "OFF"), beside=[replacement(topic, ("retention.ms", "900000"))]), "beside a topic")
+    equal(before | {logger: "OFF"}, levels(), "the new level")
+    eventually("the topic has changed too", lambda: broker.overrides(topic) == {"retention.ms": "900000"})
+    equal(([Error.NONE], before), (alter((logger, DELETE, None)), levels()), "after a deletion")

@@ -1,4 +1,4 @@
-//! DescribeConfigs, versions 1–4: returns the configuration of topics, this broker, groups and client metrics. Each key
+//! DescribeConfigs, versions 1–4: returns the configuration of topics, this broker and its loggers, groups and client metrics. Each key
 //! has its effective value, source and synonyms (KIP-133, KIP-226, KIP-569).
 
 use std::collections::BTreeMap;
@@ -17,13 +17,14 @@ use protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
 };
 
+use super::loggers::{self, Loggers};
 use crate::errors::Refusal;
 use crate::node::Broker;
 use crate::view::View;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=4;
 
-pub(crate) fn handle(broker: &Arc<Broker>, request: &DescribeConfigsRequest) -> Answer {
+pub(crate) fn handle(broker: &Arc<Broker>, loggers: Option<&dyn Loggers>, request: &DescribeConfigsRequest) -> Answer {
     let view = broker.view();
     // Resolving the defaults is slow, and most topics of a large request have the same overrides.
     let mut rendered = BTreeMap::new();
@@ -34,6 +35,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &DescribeConfigsRequest) -> 
                 .entry((overrides, &resource.configuration_keys))
                 .or_insert_with(describe)
                 .clone(),
+            None if resource.resource_type == loggers::RESOURCE_TYPE => loggers::describe(broker, loggers, resource),
             None => describe(),
         };
         let (code, message, configs) = match described {

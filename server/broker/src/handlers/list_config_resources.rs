@@ -1,6 +1,6 @@
-//! ListConfigResources, versions 0–1: names all topics and brokers, and the groups and client metrics that have values (KIP-1142).
+//! ListConfigResources, versions 0–1: names all topics, brokers and their loggers, and the groups and client metrics that have values (KIP-1142).
 //!
-//! Version 0 lists only client metrics. No broker loggers are listed, because DescribeConfigs does not serve them.
+//! Version 0 lists only client metrics.
 
 use std::ops::RangeInclusive;
 
@@ -11,10 +11,10 @@ use protocol::Text;
 use protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use protocol::messages::list_config_resources_response::{ConfigResource, ListConfigResourcesResponse};
 
+use super::loggers::RESOURCE_TYPE as BROKER_LOGGER;
 use crate::node::Broker;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=1;
-const BROKER_LOGGER: i8 = 8;
 
 pub(crate) fn handle(broker: &Broker, context: &RequestContext, request: &ListConfigResourcesRequest) -> Answer {
     let (types, mut response) = (&request.resource_types, ListConfigResourcesResponse::default());
@@ -25,19 +25,21 @@ pub(crate) fn handle(broker: &Broker, context: &RequestContext, request: &ListCo
         response.error_code = ErrorCode::UnsupportedVersion.code();
         return Answer::now(response);
     }
-    let is_wanted = |kind: &Kind| match context.api_version {
-        0 => *kind == Kind::ClientMetrics,
-        _ => types.is_empty() || types.contains(&kind.wire()),
+    let is_wanted = |wire: &i8| match context.api_version {
+        0 => *wire == Kind::ClientMetrics.wire(),
+        _ => types.is_empty() || types.contains(wire),
     };
     let image = &broker.view().image;
-    for kind in [Kind::Group, Kind::ClientMetrics, Kind::Broker, Kind::Topic]
+    let [groups, metrics, brokers, topics] =
+        [Kind::Group, Kind::ClientMetrics, Kind::Broker, Kind::Topic].map(Kind::wire);
+    for resource_type in [groups, metrics, BROKER_LOGGER, brokers, topics]
         .into_iter()
         .filter(is_wanted)
     {
-        let names: Vec<Text> = match kind {
-            Kind::Topic => image.topics.iter().map(|it| it.name.as_str().into()).collect(),
-            Kind::Broker => image.cluster.brokers.keys().map(|id| id.to_string().into()).collect(),
-            Kind::Group | Kind::ClientMetrics => {
+        let names: Vec<Text> = match Kind::from_wire(resource_type) {
+            Some(Kind::Topic) => image.topics.iter().map(|it| it.name.as_str().into()).collect(),
+            Some(Kind::Broker) | None => image.cluster.brokers.keys().map(|id| id.to_string().into()).collect(),
+            Some(kind) => {
                 let configured = image.configs.iter().filter(|(it, _)| it.kind == kind);
                 configured.map(|(it, _)| it.name.clone()).collect()
             }
@@ -46,7 +48,7 @@ pub(crate) fn handle(broker: &Broker, context: &RequestContext, request: &ListCo
             .config_resources
             .extend(names.into_iter().map(|resource_name| ConfigResource {
                 resource_name,
-                resource_type: kind.wire(),
+                resource_type,
                 ..Default::default()
             }));
     }
