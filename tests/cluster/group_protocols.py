@@ -178,8 +178,9 @@ def sessions_get_no_records_without_the_right_to_read(cluster, admin):
     node, queue = local_queue(cluster, admin, AUTHORIZER)
     denied, end = Error.TOPIC_AUTHORIZATION_FAILED, {0: {"FetchOffset": 1}}
     queue.topic.write("public")
-    waiting, idle = (FetchSession(node.bootstrap, "jobs", queue.topic_id) for _ in range(2))
-    with queue.session() as share, waiting, idle:
+    waiting, idle, astray = (FetchSession(node.bootstrap, "jobs", queue.topic_id) for _ in range(3))
+    with queue.session() as share, waiting, idle, astray:
+        equal({7: Error.UNKNOWN_TOPIC_OR_PARTITION}, astray.fetch({7: {}}), "a partition that the broker lacks")
         equal([{0: 1}, {0: []}, {0: []}], [share.take_through(0), waiting.fetch(end), idle.fetch(end)], "with the right")
         for session in (share, waiting):
             session.send_fetch(MinBytes=1, MaxWaitMs=ENDLESS_MS)
@@ -189,7 +190,7 @@ def sessions_get_no_records_without_the_right_to_read(cluster, admin):
         assert share.result() in (denied, {}) and "secret" not in repr(share.response), share.response
         equal([denied] * 2, [share.fetch(), share.acknowledge({0: ACCEPT})], "later requests")
         # A fetch session ends, and the client's next full fetch gets the denial.
-        equal([Error.FETCH_SESSION_ID_NOT_FOUND] * 2, [waiting.result(), idle.fetch()], "the fetch sessions")
+        equal([Error.FETCH_SESSION_ID_NOT_FOUND] * 3, [waiting.result(), idle.fetch(), astray.fetch()], "the fetch sessions")
         equal({0: denied}, idle.fetch(end, SessionEpoch=OPEN), "a full fetch")
         set_acls(admin)
         equal((1, {0: [1]}), (share.take_through(1)[1], idle.fetch(end, SessionEpoch=OPEN)), "with the right again")
@@ -203,6 +204,10 @@ def pattern_matches_only_topics_that_the_member_may_describe(cluster, admin):
     set_acls(admin, acl(USER, "Describe Topic log-secret", DENY))
     member = ConsumerMember(node, "readers", SubscribedTopicRegex="log-.*").join()
     equal(1, until(member.step, "the member has partitions"), "their number")
+    # The classic protocol would name the topics, also those that another member's rights have matched.
+    classic = {"ProtocolType": "consumer", "Protocols": [{"Name": "range", "Metadata": bytes(10)}], "SessionTimeoutMs": TIMEOUT_MS}
+    joined = node.call("join_group", 5, GroupId=member.group, MemberId=member.id, **classic)
+    equal(Error.UNKNOWN_MEMBER_ID, joined["ErrorCode"], "a classic join with the member's id")
     set_acls(admin)
     # A new topic makes the coordinator match the pattern again.
     admin.create("log-new", [1])

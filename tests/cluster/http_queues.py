@@ -1,6 +1,9 @@
 """Work queues over HTTP, through nodes that do not lead the partition."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from cluster import until, until_equal
+from http_logins import with_token
 from security import READS
 from steps.scenario import equal, extended_scenario, scenario
 from steps.security import Secured
@@ -41,6 +44,22 @@ def any_node_serves_a_queue_to_those_who_may_read(cluster, _admin):
     equal((1, 1), (large["offset"], large["delivery_count"]), "the second record")
     equal(429, other.status("POST", RECEIVE, ORDERS), "a receive above the quota")
     equal([], other.api("POST", ACKNOWLEDGE, {"accept": [large["receipt"]]})["failed"], "an acknowledgement above the quota")
+
+
+@extended_scenario
+def a_waiting_receive_locks_nothing_after_its_token_is_revoked(cluster, _admin):
+    secured = Secured(cluster, 1)
+    secured.run("topic create orders --partitions 1")
+    root = secured.nodes[0].https(secured.admin)
+    token = root.api("POST", "tokens", {"name": "worker"})
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(secured.nodes[0].https(with_token(token)).status, "POST", RECEIVE, ORDERS)
+        until_equal(200, lambda: root.status("GET", QUEUE), "the status of the queue that the receive creates")
+        until_equal(0, lambda: root.api("GET", QUEUE)["waiting"], "its backlog")
+        root.api("DELETE", f"tokens/{token['id']}")
+        secured.run("topic produce orders", '"job"\n')
+        equal(401, waiting.result(), "the status of the receive")
+    equal([1], [it["delivery_count"] for it in root.api("POST", RECEIVE, ORDERS)["records"]], "the deliveries")
 
 
 @extended_scenario

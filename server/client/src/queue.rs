@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::record_batch::Record;
 use model::{BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, TopicName, Uuid};
+use network::quotas::part_of_request;
 use protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
 use protocol::messages::share_fetch_response::{PartitionData, ShareFetchResponse};
 use protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
@@ -74,7 +75,7 @@ impl Queue {
     /// If the topic cannot be read at all, or GROUP_ID_NOT_FOUND if the name belongs to another kind of group.
     pub fn receive(&self, topic: &TopicName, records_max: usize) -> Boxed<'static, Result<Received, Error>> {
         let (queue, name) = (self.clone(), topic.clone());
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(part_of_request(async move {
             queue.client.authorize(&queue.context, Operation::Read, &name)?;
             let topic = queue.client.describe_topic(&queue.context, &name).await?;
             let mut received = queue.ask_leaders(&topic, records_max).await;
@@ -96,7 +97,7 @@ impl Queue {
                 );
             }
             Ok(received)
-        });
+        }));
         Box::pin(async { task.await.unwrap_or(Err(Error::Closed(ApiKey::ShareFetch))) })
     }
 
@@ -106,7 +107,7 @@ impl Queue {
         for (leader, mut request) in last.idle {
             request.max_wait_ms = wire_millis(wait);
             let queue = self.clone();
-            waiting.spawn(async move { drop(queue.fetch(leader, request).await) });
+            waiting.spawn(part_of_request(async move { drop(queue.fetch(leader, request).await) }));
         }
         Box::pin(async move {
             if waiting.is_empty() {

@@ -102,15 +102,47 @@ impl Budget {
     }
 }
 
+tokio::task_local! {
+    /// The nanoseconds of the request that is being [`timed`].
+    static BUSY: Arc<AtomicU64>;
+}
+
 /// Also returns how long a thread was busy with `work`, which leaves out its waits.
 pub async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
-    let (mut work, mut busy) = (pin!(work), Duration::ZERO);
+    let busy = Arc::new(AtomicU64::new(0));
+    let done = add_time(Some(busy.clone()), work).await;
+    (done, Duration::from_nanos(busy.load(Ordering::Relaxed)))
+}
+
+/// Counts the time of a task for the request that spawns it, if that is being [`timed`].
+pub fn part_of_request<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
+    add_time(BUSY.try_with(Arc::clone).ok(), Box::pin(work))
+}
+
+async fn add_time<T>(busy: Option<Arc<AtomicU64>>, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
     let polling = poll_fn(|context| {
+        let Some(busy) = &busy else {
+            return work.as_mut().poll(context);
+        };
         let start = Instant::now();
-        let polled = work.as_mut().poll(context);
-        busy += start.elapsed();
+        let polled = BUSY.sync_scope(busy.clone(), || work.as_mut().poll(context));
+        busy.fetch_add(start.elapsed().as_nanos() as u64, Ordering::Relaxed);
         polled
     });
-    let done = polling.await;
-    (done, busy)
+    polling.await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_time_of_a_request_includes_that_of_its_tasks() {
+        const WORK: Duration = Duration::from_millis(20);
+        let inner = || part_of_request(async { std::thread::sleep(WORK) });
+        let outer = move || part_of_request(async move { tokio::spawn(inner()).await.unwrap() });
+        let ((), busy) = timed(async { tokio::spawn(outer()).await.unwrap() }).await;
+        assert!(busy >= WORK, "{busy:?}");
+    }
 }

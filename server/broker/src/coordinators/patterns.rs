@@ -37,11 +37,12 @@ pub(super) fn matching(broker: &Broker, caller: &CallContext, pattern: &str) -> 
     let (mut found, deadline) = (Vec::new(), Instant::now() + TIME_MAX);
     for (at, topic) in broker.view().image.topics.iter().enumerate() {
         let name = topic.name.as_str();
-        if regex.is_match(name.as_bytes())
-            && !is_own(&topic.name)
+        // The time that a match takes would tell about the names of hidden topics.
+        if !is_own(&topic.name)
             && broker
                 .authorizer()
                 .allows(caller, Operation::Describe, Resource::Topic(name))
+            && regex.is_match(name.as_bytes())
         {
             found.push(name.into());
         }

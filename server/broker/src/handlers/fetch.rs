@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use coordinator::TopicLookup;
 use model::{Arrivals, BrokerId, ErrorCode, LeaderEpoch, Offset};
 use network::{Answer, RequestContext};
 use protocol::messages::fetch_request::{FetchRequest, FetchTopic};
@@ -28,7 +29,7 @@ use protocol::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 use replication::FollowerIdentity;
-use security::{Authorizer, CallContext, Operation, Resource};
+use security::{CallContext, Operation, Resource};
 use storage::Wait;
 use tokio::time::Instant;
 
@@ -130,7 +131,7 @@ async fn answer(
                 leader_hints::add_to_fetch(broker, context, &mut found.response);
             }
             // The client's next request then gets the denial.
-            if has_waited && found.bytes > 0 && !fetch.is_still_allowed(broker.authorizer(), &context.caller) {
+            if has_waited && found.bytes > 0 && !fetch.is_still_allowed(broker, &context.caller) {
                 let partitions = found.response.responses.iter_mut().flat_map(|it| &mut it.partitions);
                 partitions.for_each(|it| it.records = Some(bytes::Bytes::new()));
             }
@@ -213,10 +214,16 @@ impl Fetch {
     }
 
     /// The client chooses how long a fetch waits, and its right can end meanwhile.
-    fn is_still_allowed(&self, authorizer: &Authorizer, caller: &CallContext) -> bool {
-        let may_read = |(_, wanted): &(FetchTopic, Vec<Wanted>)| {
-            let partition = wanted.iter().find_map(|it| it.partition.as_ref().ok());
-            partition.is_none_or(|it| authorizer.allows(caller, Operation::Read, Resource::Topic(it.topic().as_str())))
+    fn is_still_allowed(&self, broker: &Broker, caller: &CallContext) -> bool {
+        let authorizer = broker.authorizer();
+        let allows = |name: &str| authorizer.allows(caller, Operation::Read, Resource::Topic(name));
+        let may_read = |(topic, wanted): &(FetchTopic, Vec<Wanted>)| {
+            match wanted.iter().find_map(|it| it.partition.as_ref().ok()) {
+                Some(partition) => allows(partition.topic().as_str()),
+                // The response would tell whether the topic exists, and who leads it.
+                None if topic.topic.is_empty() => broker.view().name(topic.topic_id).is_none_or(|it| allows(&it)),
+                None => allows(&topic.topic),
+            }
         };
         authorizer.allows_all(caller)
             || (authorizer.check_lease(caller, network::lease::monotonic).is_ok() && self.topics.iter().all(may_read))

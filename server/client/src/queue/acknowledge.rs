@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use model::{ErrorCode, TopicPartition};
+use network::quotas::part_of_request;
 use protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
@@ -52,7 +53,9 @@ impl Queue {
                 {
                     let (queue, partition) = (self.clone(), all[part[0]].0.partition.clone());
                     let request = self.acknowledgement(all, &part);
-                    sent.spawn(async move { (part, queue.send(partition, request).await) });
+                    sent.spawn(part_of_request(
+                        async move { (part, queue.send(partition, request).await) },
+                    ));
                 }
                 let Ok(Some(Ok((part, outcome)))) = timeout_at(deadline, sent.join_next()).await else {
                     return Ok(outcomes);

@@ -91,6 +91,10 @@ pub(super) async fn admit(
     }
     let route = request.extensions().get::<MatchedPath>();
     let is_read = request.method() == Method::GET || route.is_some_and(|it| guard::is_poll(it.as_str()));
+    if let Some(pass) = pass.as_ref().filter(|_| is_read && request.method() == Method::POST) {
+        // A poll takes records while it waits, so withholding its response would come too late.
+        request.extensions_mut().insert(pass.clone());
+    }
     guard::require_content_type(&request)?;
     refuse_on_worker(&gateway, rule)?;
     let quotas = gateway.client.quotas();
@@ -116,7 +120,7 @@ fn refuse_on_worker(gateway: &Shared, rule: Rule) -> Result<(), Problem> {
 }
 
 /// What has admitted a request.
-struct Pass {
+pub(crate) struct Pass {
     caller: CallContext,
     proof: Option<Proof>,
     rule: Rule,
@@ -183,7 +187,7 @@ impl Pass {
         Ok(response)
     }
 
-    fn check(&self, gateway: &Shared) -> Result<(), Problem> {
+    pub(super) fn check(&self, gateway: &Shared) -> Result<(), Problem> {
         if let Some(proof) = &self.proof {
             gateway.authenticator.confirm(&self.caller.principal.name, proof)?;
         }

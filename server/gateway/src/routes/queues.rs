@@ -5,16 +5,18 @@
 pub(super) mod management;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use client::queue::{AcknowledgeType, Queue, Receipt, Received};
 use model::{ErrorCode, TopicName};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 use utoipa::ToSchema;
 
+use super::access::Pass;
 use super::consume::{Formats, ReadRecord};
 use super::parameters::{Caller, NamedGroup};
 use crate::bodies::{RecordsBody, SmallBody, at_most};
@@ -125,6 +127,7 @@ pub(crate) async fn receive(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
     NamedGroup(group): NamedGroup,
+    pass: Option<Extension<Arc<Pass>>>,
     body: SmallBody,
 ) -> Result<Json<ReceivedRecords>, Problem> {
     let wanted: QueueReceive = body.parse()?;
@@ -144,7 +147,8 @@ pub(crate) async fn receive(
         context,
         group,
     };
-    let received = lock_records(&gateway, &queue, &topic, limit, Duration::from_millis(wait_ms)).await?;
+    let (pass, wait) = (pass.map(|it| it.0), Duration::from_millis(wait_ms));
+    let received = lock_records(&gateway, pass.as_deref(), &queue, &topic, limit, wait).await?;
     let stored = Vec::from_iter(
         received
             .records
@@ -172,6 +176,7 @@ pub(crate) async fn receive(
 
 async fn lock_records(
     gateway: &Gateway,
+    pass: Option<&Pass>,
     queue: &Queue,
     topic: &TopicName,
     limit: usize,
@@ -180,6 +185,7 @@ async fn lock_records(
     let (start, mut stop) = (Instant::now(), gateway.stop.clone());
     loop {
         let turn = gateway.reads.queue_turns.acquire().await;
+        pass.map(|it| it.check(gateway)).transpose()?;
         let received = queue.receive(topic, limit).await.map_err(|error| match error.code() {
             ErrorCode::GroupIdNotFound => {
                 let detail = format!(

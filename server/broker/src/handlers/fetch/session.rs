@@ -46,7 +46,7 @@ pub(super) async fn handle(
         }
     };
     // Only the topics in a request are judged when it arrives. The client now sends all of them, and gets the denial.
-    if !fetch.is_still_allowed(broker.authorizer(), &context.caller) {
+    if !fetch.is_still_allowed(broker, &context.caller) {
         return Err(ErrorCode::FetchSessionIdNotFound);
     }
     if found.refused {

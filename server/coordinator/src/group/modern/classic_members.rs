@@ -57,6 +57,15 @@ impl Update<'_> {
         } else {
             join.new_member_id().into()
         };
+        // A sync would tell it the names of the topics that another member's pattern has matched.
+        if self
+            .group()
+            .members
+            .get(&member_id)
+            .is_some_and(|it| classic_of(it).is_none())
+        {
+            return Err(ErrorCode::UnknownMemberId.into());
+        }
         match (instance_id, join.has_member_id()) {
             (None, false) if call.version >= KNOWN_MEMBER_ID_VERSION => {
                 return Ok(JoinGroupResponse {

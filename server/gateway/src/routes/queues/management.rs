@@ -154,8 +154,8 @@ pub(crate) async fn alter(
         // The broker will write there at the caller's request.
         client.authorize(&context, Operation::Write, &topic)?;
         check_writable(&gateway, &topic)?;
-        Box::pin(check_prefix(client, &topic)).await?;
         client.alter_configs(&context, &group, &changes, true).await?;
+        Box::pin(check_prefix(client, &topic)).await?;
         Box::pin(prepare_topic(client, &context, topic)).await?;
     }
     client.alter_configs(&context, &group, &changes, false).await?;
