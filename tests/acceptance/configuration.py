@@ -169,15 +169,16 @@ def case_a_misspelt_log_level_hides_no_warning():
 
 def case_a_log_level_changes_while_the_node_runs():
     def lines_after_a_new_topic(name):
-        cli("topic", "create", name)
+        Request(9092, "metadata", 12, {"Topics": [{"Name": name}], "AllowAutoTopicCreation": True}).response()
         return [it for it in pathlib.Path("node.log").read_text().splitlines() if " INFO " in it]
 
     with node([], {"MILLSTREAM_LOG": "warn"}):
         assert not lines_after_a_new_topic("quiet")
         resources = [{"ResourceType": 8, "ResourceName": "1", "Configs": [{"Name": "broker", "Value": "INFO"}]}]
         [result] = Request(9092, "incremental_alter_configs", 1, {"Resources": resources}).response()["Responses"]
-        lines = lines_after_a_new_topic("loud")
-        assert lines and all(" broker::" in it for it in lines), (result, lines)
+        assert not result["ErrorCode"], result
+        harness.wait_for(lambda: lines_after_a_new_topic("loud"), "the topic's creation is logged")
+        assert all(" broker::" in it for it in lines_after_a_new_topic("louder"))
 
 
 def main():

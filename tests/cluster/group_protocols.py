@@ -115,6 +115,10 @@ def unusable_dead_letter_topic_is_a_fault_and_loses_no_record(cluster, admin):
             equal({offset: 1}, session.take_through(offset, retried=TRANSIENT), "the deliveries")
             equal(Error.NONE, session.acknowledge({offset: answer}), "acknowledging")
         until(is_stalled, "the queue is reported as stalled")
+    node.kill()
+    node.start()
+    until_equal(1, lambda: node.api("GET", "queues/workers")["awaiting_dead_letter"], "the dead letters after a restart without workers")
+    until(is_stalled, "the queue is reported again")
     equal([], letters.read(), "the records of a topic that takes no dead letters")
     admin.configure("topics", letters.name, {"errors.deadletterqueue.group.enable": "true"})
     queue.expect_progress(2, lag=0)
@@ -123,8 +127,30 @@ def unusable_dead_letter_topic_is_a_fault_and_loses_no_record(cluster, admin):
 
 
 @extended_scenario
+def rejected_record_that_compaction_has_removed_gets_a_dead_letter(cluster, admin):
+    (node,) = cluster.form(combined=1, settings=SETTINGS | {"log.cleaner.backoff.ms": 100})
+    topic, letters = admin.create("jobs", [1]), admin.create("dlq.jobs", [1])
+    admin.configure("topics", topic.name, {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"})
+    admin.configure("topics", letters.name, {"errors.deadletterqueue.group.enable": "true"})
+    queue = Queue(topic, {"errors.deadletterqueue.topic.name": letters.name, "errors.deadletterqueue.copy.record.enable": "true"})
+
+    def replace():
+        topic.append(wire.batch(b"job", key=b"same"))
+        return node.api("GET", "topics/jobs/records?from=earliest&limit=1&value_format=text")["records"][0]["offset"]
+
+    replace()
+    with queue.session() as session:
+        session.take_through(0)
+        until(replace, "compaction has removed the locked record")
+        equal(Error.NONE, session.acknowledge({0: REJECT}), "acknowledging")
+    until_equal(1, letters.offset, "the number of dead letters")
+
+
+@extended_scenario
 def pruned_state_topic_keeps_busy_and_idle_queues_across_a_restart(cluster, admin):
-    node, busy = local_queue(cluster, admin)
+    # The locks must outlast thousands of acknowledgements.
+    hour_ms = 3_600_000
+    node, busy = local_queue(cluster, admin, {"group.share.max.record.lock.duration.ms": hour_ms}, {"share.record.lock.duration.ms": str(hour_ms)})
     with Queue(admin.create("rare", [1])).surviving():
         busy.topic.append(wire.batch_of([(None, b"job")] * PRUNED_WRITES))
         last = PRUNED_WRITES - 1
@@ -162,6 +188,20 @@ def heartbeat_on_a_members_older_connection_is_refused(cluster, admin):
         fields = {"GroupId": member.group, "MemberId": member.id, "MemberEpoch": member.epoch}
         assert old.call("consumer_group_heartbeat", 1, SubscribedTopicNames=[], **fields)["ErrorCode"]
         equal(1, member.step(), "the member's partitions")
+
+
+@extended_scenario
+def offset_in_a_deleted_topic_is_not_committed_to_its_successor(cluster, admin):
+    (node,) = cluster.form(combined=1)
+    member = ConsumerMember(node, "readers", admin.create("input", [1]).name).join().await_partitions(1)
+    old = member.assigned
+    admin.call("delete_topics", 5, TopicNames=["input"], TimeoutMs=TIMEOUT_MS)
+    admin.create("input", [1])
+    equal(Error.UNKNOWN_TOPIC_OR_PARTITION, member.commit("input"), "a commit before the next heartbeat")
+    equal(0, member.step(), "the member's partitions while it revokes the old one")
+    equal(Error.UNKNOWN_TOPIC_OR_PARTITION, member.commit("input"), "a commit at the revocation")
+    assert member.await_partitions(1).assigned != old
+    equal(Error.NONE, member.commit("input"), "a commit in the new topic")
 
 
 def set_acls(admin, *acls):

@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import json
+import secrets
 import subprocess
 
 import confluent_kafka
@@ -88,6 +89,32 @@ def failed_records_go_to_the_dead_letter_topic():
 
 
 @case
+def a_record_that_fills_its_batch_gets_its_dead_letter():
+    TOPICS.extend([created := f"dlq.{unique()}", existing := f"dlq.{unique()}"])
+    call("POST", "/api/v1/topics", {"name": existing, "configs": {"max.message.bytes": "10000"}}, ok=201)
+    # The second topic takes the record only if it is compressed.
+    for letters, value in ((created, secrets.token_urlsafe(1_500_000)), (existing, "x" * 100_000)):
+        call("POST", "/api/v1/topics", {"name": (name := unique()), "configs": {"max.message.bytes": "3000000"}}, ok=201)
+        TOPICS.append(name)
+        produce(name, [value, "small"])
+        queue = Queue(name, dead_letter_topic=letters)
+        while records := queue.receive(wait=0):
+            assert queue.acknowledge(reject=records) == {}
+        queue.expect(lag=0, dead_letter_topic_records=2)
+        assert values(read(letters))[0] == value
+
+
+@case
+def the_backlog_includes_a_partition_that_no_worker_has_seen():
+    queue = filled(1)
+    queue.acknowledge(accept=queue.receive())
+    call("PATCH", f"{cluster_path()}/topics/{queue.topic}", {"partitions_count": 2}, ok=200)
+    produce(queue.topic, range(7), 1)
+    queue.expect(waiting=7, lag=7)
+    assert len(queue.receive()) == 7
+
+
+@case
 def workers_share_a_queue_and_get_each_record_once():
     queue = Queue(topic(3))
     for partition in range(3):
@@ -152,6 +179,7 @@ def mistakes_with_queues_are_explained():
     queue = filled(1)
     queue.request(topic=unique()).problem(404, "unknown_topic_or_partition")
     call("GET", queue.path).problem(404, "group_id_not_found")
+    assert "the first receive" in call("GET", queue.path).text
     for fields in ({"limit": 0}, {"wait": 30_001}):
         queue.request(**fields).problem(422, "invalid_field")
     receipt = queue.receive()[0]["receipt"]

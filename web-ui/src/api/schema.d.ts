@@ -3005,7 +3005,8 @@ export interface components {
         Fault: {
             /**
              * @description A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
-             *     `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
+             *     `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying` or
+             *     `queue_missed_records`.
              */
             code: string;
             /** @description The cause, as far as it is known. */

@@ -1,6 +1,6 @@
 // The frame around every page: navigation, time zone, theme and keyboard shortcuts.
 import { useQuery } from "@tanstack/react-query";
-import { Link } from "@tanstack/react-router";
+import { Link, useMatchRoute } from "@tanstack/react-router";
 import { Fragment, type MouseEvent, useCallback, useState } from "react";
 import { CLUSTER, userName, useRight, whoamiQuery } from "../access/identity";
 import { serverUrl } from "../api/client";
@@ -67,13 +67,20 @@ function Navigation() {
   const { attention, faults = [] } = useQuery({ ...overviewQuery, enabled: describes }).data ?? {};
   const counts: Partial<Record<string, number>> = { ...attention, ...attentionOf(faults, useProcessorsFor(faults)) };
   const isShown: Partial<Record<string, boolean>> = { overview: describes, brokers: describes, schemas: useRegistry().isServed };
+  const showsQueues = useMatchRoute()({ to: "/queues", fuzzy: true }) !== false;
   return (
     <nav className="nav" aria-label="Pages">
       {PAGES.filter(({ area }) => isShown[area] ?? true).map(({ area, name, to }) => {
         const count = counts[area] ?? 0;
         const description = count > 0 ? `${formatQuantity(count, "needs", "need")} attention` : undefined;
         return (
-          <Link key={area} to={to} title={description} activeOptions={{ exact: to === "/", includeSearch: false }}>
+          <Link
+            key={area}
+            to={to}
+            title={description}
+            activeOptions={{ exact: to === "/", includeSearch: false }}
+            aria-current={showsQueues && area === "groups" ? "page" : undefined}
+          >
             <Icon name={area} />
             <span className="label">{name}</span>
             {count > 0 && (

@@ -13,7 +13,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::GroupOptions;
+use config::{GroupOptions, OffsetReset};
 use coordinator::share::is_member_id;
 use coordinator::{PartitionId, TopicLookup};
 use metadata::image::FeaturesImage;
@@ -30,6 +30,7 @@ use security::{Operation, Resource};
 use crate::errors::Refusal;
 use crate::leader_hints;
 use crate::partitions::{Partition, TopicKey};
+use crate::queues::{Queue, ShareQueues};
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
@@ -114,6 +115,9 @@ async fn answer(
         options,
         rows: BTreeMap::new(),
     };
+    if !has_session && !is_fetch {
+        exchange.resume_dead_letters().await;
+    }
     let unsaved = exchange.acknowledge(is_fetch);
     if has_session && request.share_session_epoch == CLOSING_EPOCH {
         workers.queues.close_session(broker, &key);
@@ -173,6 +177,20 @@ impl Exchange<'_> {
                 .map_err(|it| it.code)?;
         }
         broker.leader(TopicKey::Id(topic_id), index, None).map_err(|it| it.code)
+    }
+
+    fn open(&self, partition: &Arc<Partition>) -> Result<Arc<Queue>, ErrorCode> {
+        let usual = if self.has_session {
+            OffsetReset::Latest
+        } else {
+            OffsetReset::Earliest
+        };
+        ShareQueues::open(
+            self.workers,
+            self.group_id,
+            partition,
+            self.options.offset_reset.unwrap_or(usual),
+        )
     }
 
     fn row(&mut self, id: PartitionId) -> &mut PartitionData {

@@ -132,7 +132,7 @@ async fn describe(workers: &Arc<Workers>, context: &RequestContext, groups: &[As
     Answer::now(response)
 }
 
-/// A topic that is unknown or denied has no id.
+/// A topic that is unknown or denied has no id. A partition that was added to a topic starts at 0, although the group has yet to notice it.
 fn empty_rows(workers: &Workers, context: &RequestContext, asked: &AskedGroup) -> Result<Vec<Topic>, ErrorCode> {
     let (view, authorizer) = (workers.broker.view(), workers.broker.authorizer());
     let mut known = workers.coordinators.share_topics(&asked.group_id)?.topics;
@@ -141,9 +141,15 @@ fn empty_rows(workers: &Workers, context: &RequestContext, asked: &AskedGroup) -
             && !indexes.is_empty()
             && authorizer.allows(&context.caller, Operation::Describe, Resource::Topic(name))
     });
-    let wanted: Vec<_> = match &asked.topics {
-        Some(topics) => topics.iter().map(|it| (&it.topic_name, &it.partitions)).collect(),
-        None => known.iter().map(|it| (&it.1, &it.2)).collect(),
+    let wanted: Vec<(_, Vec<i32>)> = match &asked.topics {
+        Some(topics) => topics
+            .iter()
+            .map(|it| (&it.topic_name, it.partitions.clone()))
+            .collect(),
+        None => known
+            .iter()
+            .map(|it| (&it.1, (0..view.partitions(&it.1)).collect()))
+            .collect(),
     };
     let topics = wanted.into_iter().map(|(name, indexes)| {
         let denial = authorizer
@@ -151,12 +157,15 @@ fn empty_rows(workers: &Workers, context: &RequestContext, asked: &AskedGroup) -
             .err()
             .map(|it| it.code);
         let id = view.id(name).filter(|_| denial.is_none());
+        let initialized = known.iter().find(|it| Some(it.0) == id).map(|it| &it.2);
         let rows = indexes.iter().map(|&partition_index| {
             let unknown = (id.is_some() && !view.has_partition(name, partition_index))
                 .then_some(ErrorCode::UnknownTopicOrPartition);
+            let is_added =
+                unknown.is_none() && initialized.is_some_and(|it| it.binary_search(&partition_index).is_err());
             Row {
                 partition_index,
-                start_offset: NO_START,
+                start_offset: if is_added { 0 } else { NO_START },
                 error_code: denial.or(unknown).map_or(0, ErrorCode::code),
                 ..Default::default()
             }
@@ -185,7 +194,10 @@ async fn fill(workers: &Arc<Workers>, group_id: &Text, topic: &mut Topic) {
             PartitionIndex::from_wire(row.partition_index).and_then(|it| view.image.topics.partition(name, it)?.leader);
         match outcome {
             Err(code) => row.error_code = code.code(),
-            Ok(state) => {
+            Ok(mut state) => {
+                if state.start == NO_START && row.start_offset != NO_START {
+                    (state.start, state.finished) = (row.start_offset, 0);
+                }
                 (row.start_offset, row.leader_epoch) = (state.start, state.leader_epoch);
                 if let Some(leader) = leader.filter(|_| state.start != NO_START && state.finished >= 0) {
                     by_leader.entry(leader).or_default().push((row, state));

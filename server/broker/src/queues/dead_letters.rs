@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordinator::share::DeadLetters;
-use model::record_batch::{BatchBuilder, BatchOptions, Record, records};
+use model::record_batch::{BatchBuilder, BatchOptions, Compression, Record, records};
 use model::{BrokerId, ErrorCode, Offset, PartitionIndex, Uuid};
 use protocol::Response;
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -70,12 +70,9 @@ async fn write(
     let (to, queue) = (destination(workers, queue, topic).await?, queue.clone());
     let built = tokio::task::spawn_blocking(move || build(&queue, &due, copies, to.bytes_max)).await;
     let (records, done) = built.map_err(|error| error.to_string())??;
-    if records.is_none() {
-        return Ok(done);
-    }
     let partition_data = vec![PartitionProduceData {
         index: to.index,
-        records,
+        records: Some(records),
         ..Default::default()
     }];
     let request = ProduceRequest {
@@ -144,13 +141,13 @@ async fn destination(workers: &Workers, queue: &Queue, name: &str) -> Result<Des
     })
 }
 
-/// Blocks on the disk. A record that retention has deleted gets a letter with only the headers. One that compaction has replaced gets none.
+/// Blocks on the disk. A record that retention or compaction has deleted gets a letter with only the headers.
 fn build(
     queue: &Queue,
     due: &[DeadLetters],
     copies: bool,
     bytes_max: usize,
-) -> Result<(Option<Bytes>, Vec<DeadLetters>), String> {
+) -> Result<(Bytes, Vec<DeadLetters>), String> {
     let (mut builder, mut done) = (BatchBuilder::new(BatchOptions::default()), Vec::new());
     let (mut batch, mut batch_end) = (Vec::new(), 0);
     let overhead = OVERHEAD_BYTES + queue.key.0.len() + queue.partition.topic().as_str().len();
@@ -176,18 +173,17 @@ fn build(
             offsets: offset..offset + 1,
             ..*letters
         };
-        if record.is_some() || !is_copied {
-            append(&mut builder, queue, &letter, record)?;
+        if overhead + bytes > bytes_max {
+            // The record may have fitted into its own topic only because it was compressed. Every client can read gzip.
+            builder = BatchBuilder::new(BatchOptions {
+                compression: Compression::Gzip,
+                ..Default::default()
+            });
         }
+        append(&mut builder, queue, &letter, record)?;
         done.push(letter);
     }
-    Ok((
-        (!builder.is_empty())
-            .then(|| builder.build())
-            .transpose()
-            .map_err(|error| error.to_string())?,
-        done,
-    ))
+    Ok((builder.build().map_err(|error| error.to_string())?, done))
 }
 
 /// Also returns the offset after the batch.

@@ -145,6 +145,12 @@ impl Queue {
             .unwrap_or(Err(ErrorCode::InvalidRecordState))
     }
 
+    /// Also returns when the queue has ended.
+    pub(crate) async fn until_loaded(&self) {
+        let mut saves = self.saved.subscribe();
+        while self.ending().is_none() && lock(&self.state).share.is_none() && saves.changed().await.is_ok() {}
+    }
+
     pub(crate) async fn until_saved(&self, version: u64) -> Result<(), ErrorCode> {
         let mut versions = self.saved.subscribe();
         let reached = versions.wait_for(|it| !it.is_ok_and(|saved| saved < version)).await;

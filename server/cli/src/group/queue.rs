@@ -27,7 +27,11 @@ pub(super) async fn describe(session: &Session, group: &GroupDescription, output
         .print()?;
     print_line(&format!("\ntotal lag {}", TotalLag::of_queue(&queue)))?;
     match queue.settings.map(|it| it.dead_letter_topic) {
-        Some(Some(topic)) => print_line(&printable(&format!("failed records go to topic {topic}"))),
+        Some(Some(topic)) => {
+            let held = queue.dead_letter_topic_records.map(|it| format!(", which holds {it}"));
+            let held = held.unwrap_or_default();
+            print_line(&printable(&format!("failed records go to topic {topic}{held}")))
+        }
         Some(None) => print_line("failed records are skipped, because the queue has no dead-letter topic"),
         None => Ok(()),
     }

@@ -93,12 +93,18 @@ impl GroupShard {
             .map(|retention| plus(now, Duration::from_millis(retention)));
         let mut records = Vec::new();
         let mut response = OffsetCommitResponse::default();
+        let modern = self.modern.get(&request.group_id);
+        let means_deleted_topic =
+            |partition| modern.is_some_and(|it| it.means_deleted_topic(&request.member_id, partition, call.topics));
         for topic in &request.topics {
             let known = self.resolve(&topic.name, topic.topic_id, call);
             let partitions = topic.partitions.iter().map(|partition| {
                 let error = match &known {
                     Err(error) => *error,
                     Ok((name, _)) if !call.topics.has_partition(name, partition.partition_index) => {
+                        ErrorCode::UnknownTopicOrPartition
+                    }
+                    Ok((_, id)) if means_deleted_topic((*id, partition.partition_index)) => {
                         ErrorCode::UnknownTopicOrPartition
                     }
                     Ok(_) if self.is_too_long(partition) => ErrorCode::OffsetMetadataTooLarge,

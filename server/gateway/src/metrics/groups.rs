@@ -48,7 +48,7 @@ pub(super) fn figures(stats: &Stats, now: i64) -> Vec<Figure> {
     figures.push(Figure::gauge(
         "millstream_cluster_groups_with_missed_records",
         "Groups whose records were deleted before they committed them, in the last 24 hours.",
-        overtaken.count() as f64,
+        (overtaken.count() + stats.groups.queues_with_missed_records(now).count()) as f64,
     ));
     for ((group, topic), lag) in bounded(lags(stats)) {
         let range = [

@@ -94,8 +94,11 @@ impl Controller {
         if level < 0 {
             return Err(invalid("A feature version cannot be less than 0."));
         }
-        self.check_nodes_support(feature, level, voters)
-            .map_err(|cause| invalid(&cause))?;
+        // `kafka-features upgrade --release-version` names all features, also those that Millstream's brokers do not serve.
+        if level != current {
+            self.check_nodes_support(feature, level, voters)
+                .map_err(|cause| invalid(&cause))?;
+        }
         if level < current && update.upgrade_type == UPGRADE {
             return Err(invalid(
                 "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe \

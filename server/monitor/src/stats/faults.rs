@@ -26,7 +26,8 @@ const ABANDONED_AFTER_MS: i64 = DAY_MS;
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Fault {
     /// A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
-    /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting` or `processor_retrying`.
+    /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying` or
+    /// `queue_missed_records`.
     pub code: &'static str,
     #[schema(inline)]
     pub severity: Severity,
@@ -60,6 +61,7 @@ impl Faults {
         let of_groups = [
             of_skipping_groups(groups),
             of_overtaken_groups(groups, now),
+            of_overtaken_queues(groups, now),
             of_groups(groups, now),
         ];
         let mut faults: Vec<Fault> = self.0.iter().cloned().chain(of_groups.into_iter().flatten()).collect();
@@ -269,6 +271,24 @@ fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
         remedy:
             "Raise the topic's retention, or keep the group's lag lower. This fault ends 24 hours after the last loss."
                 .to_owned(),
+        subject: SubjectKind::Group.named(name),
+        partitions: vec![partition.clone()],
+    })
+}
+
+/// One fault for all queues whose records were deleted before a worker finished them. It explains the first.
+fn of_overtaken_queues(groups: &Groups, now: i64) -> Option<Fault> {
+    let mut overtaken = groups.queues_with_missed_records(now);
+    let (name, partition) = overtaken.next()?;
+    let also = also_holds_for(&Vec::from_iter(overtaken.map(|(name, _)| name.as_str())));
+    Some(Fault {
+        code: "queue_missed_records",
+        severity: Severity::Warning,
+        title: format!("Queue {name} has missed records"),
+        detail: format!(
+            "Records of {partition} were deleted before a worker finished them. With transactions, they may have been only markers.{also}"
+        ),
+        remedy: "Raise the topic's retention, or add workers. This fault ends after 24 hours.".to_owned(),
         subject: SubjectKind::Group.named(name),
         partitions: vec![partition.clone()],
     })

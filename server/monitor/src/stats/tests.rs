@@ -112,6 +112,30 @@ fn records_that_are_deleted_before_a_group_commits_them_are_a_fault_for_a_day() 
 }
 
 #[test]
+fn records_that_are_deleted_before_a_queue_finishes_them_are_a_fault_for_a_day() {
+    let mut script = Script::new();
+    let mut is_reported = |log_start, queue_start, after_ms| {
+        (script.start, script.end, script.elapsed_ms) = (log_start, 100, script.elapsed_ms + after_ms);
+        let progress = ShareProgress {
+            partition: partition(),
+            start: Some(Offset::new(queue_start)),
+            lag: None,
+            in_flight: None,
+        };
+        let mut sample = script.sample();
+        sample.queues.insert(GroupId::new("q").unwrap(), Some(vec![progress]));
+        script.restart();
+        script.observe(&sample);
+        script.fault("queue_missed_records").is_some()
+    };
+    assert!(!is_reported(50, 50, STEP_MS));
+    assert!(is_reported(51, 50, STEP_MS));
+    assert!(!is_reported(51, 50, DAY_MS));
+    assert!(is_reported(70, 60, STEP_MS));
+    assert!(is_reported(70, 100, STEP_MS));
+}
+
+#[test]
 fn a_group_misses_nothing_if_only_the_markers_after_its_offset_are_deleted() {
     let mut script = Script::new();
     (script.committed, script.end) = (50, 52);

@@ -1,6 +1,7 @@
 //! Applies the acknowledgements of a request. A ShareAcknowledge is handled as a ShareFetch that asks for no records.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::PartitionId;
 use coordinator::share::Acknowledgement;
@@ -9,7 +10,7 @@ use protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
 use protocol::messages::share_acknowledge_response::*;
 use protocol::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest};
 use protocol::messages::share_fetch_response::ShareFetchResponse;
-use protocol::share::AcknowledgeType;
+use protocol::share::{AcknowledgeType, InFlight};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Exchange, named};
@@ -17,11 +18,27 @@ use crate::queues::Queue;
 
 /// Far more than one partition has locks.
 const ACKNOWLEDGEMENTS_MAX: usize = 100_000;
+/// Less than a description of the group waits for a leader.
+const LOAD_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A partition, its queue, and the version that must be stored.
 type Unsaved = (PartitionId, Arc<Queue>, u64);
 
 impl Exchange<'_> {
+    /// Opens the queues whose counts the request asks for, because an earlier leader may have left dead letters. The statistics ask for
+    /// all, so these are written or shown as a fault even if no worker runs.
+    pub(super) async fn resume_dead_letters(&self) {
+        if self.options.dead_letter_topic.is_none() {
+            return;
+        }
+        let counted = named(self.request).filter(|it| it.1.acknowledgement_batches.is_empty());
+        let queues = Vec::from_iter(counted.filter_map(|it| self.open(&self.partition(it.0).ok()?).ok()));
+        let deadline = Instant::now() + LOAD_WAIT_MAX;
+        for queue in queues {
+            let _unknown_counts = timeout_at(deadline, queue.until_loaded()).await;
+        }
+    }
+
     /// Each partition that the request names gets a row.
     pub(super) fn acknowledge(&mut self, is_fetch: bool) -> Vec<Unsaved> {
         let mut unsaved = Vec::new();
@@ -57,11 +74,9 @@ impl Exchange<'_> {
         let all = read(batches, self.request.is_renew_ack).ok_or(ErrorCode::InvalidRequest)?;
         let queue = self.workers.queues.find(self.group_id, &*self.partition(id)?);
         if all.is_empty() {
-            if !self.has_session {
-                queue
-                    .and_then(|it| it.change(|it| it.in_flight()))
-                    .unwrap_or_default()
-                    .add_to(&mut self.row(id).unknown_tagged_fields);
+            let counts = queue.map_or(Some(InFlight::default()), |it| it.change(|it| it.in_flight()));
+            if let Some(counts) = counts.filter(|_| !self.has_session) {
+                counts.add_to(&mut self.row(id).unknown_tagged_fields);
             }
             return Ok(None);
         }

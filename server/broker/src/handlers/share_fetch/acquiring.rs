@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use config::OffsetReset;
 use coordinator::PartitionId;
 use coordinator::share::Wanted;
 use model::{ErrorCode, Monotonic};
@@ -15,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Exchange;
 use crate::partitions::PartitionQueue;
-use crate::queues::{Offer, Queue, Room, SessionPartitions, ShareQueues};
+use crate::queues::{Offer, Queue, Room, SessionPartitions};
 
 /// A fetch without records waits this long for its queues to load, even if it has asked for less.
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -149,12 +148,7 @@ impl Exchange<'_> {
             return Err(code);
         }
         let partition = self.partition(id)?;
-        let reset = self.options.offset_reset.unwrap_or(if self.has_session {
-            OffsetReset::Latest
-        } else {
-            OffsetReset::Earliest
-        });
-        let queue = ShareQueues::open(self.workers, self.group_id, &partition, reset)?;
+        let queue = self.open(&partition)?;
         if !room.is_empty && (room.wanted.records_max <= 0 || room.bytes == 0) {
             return Ok(());
         }

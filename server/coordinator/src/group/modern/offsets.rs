@@ -5,7 +5,7 @@ use protocol::messages::offset_commit_request::OffsetCommitRequest;
 
 use super::classic_members::classic_of;
 use super::group::{Kind, ModernGroup};
-use crate::shard::Call;
+use crate::shard::{Call, PartitionId, TopicLookup};
 
 /// The first version of OffsetCommit with member epochs.
 const MEMBER_EPOCH_VERSION: i16 = 9;
@@ -49,6 +49,19 @@ impl ModernGroup {
         (epoch == current.epoch || (epoch < current.epoch && partitions.all(was_held)))
             .then_some(())
             .ok_or(stale)
+    }
+
+    /// Whether the member means a deleted topic, whose name a new one has taken. Its offset would make the group skip the new records.
+    pub(in crate::group) fn means_deleted_topic(
+        &self,
+        member_id: &str,
+        partition: PartitionId,
+        topics: &dyn TopicLookup,
+    ) -> bool {
+        let current = self.current(member_id);
+        let held = [&current.assigned, &current.revoking];
+        let is_deleted = |(id, index): &PartitionId| *index == partition.1 && topics.name(*id).is_none();
+        !held.iter().any(|it| it.contains_key(&partition)) && held.iter().flat_map(|it| it.keys()).any(is_deleted)
     }
 
     /// An operator names no member.

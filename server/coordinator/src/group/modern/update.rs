@@ -152,8 +152,8 @@ impl<'a> Update<'a> {
         self.drop_unused_patterns();
         self.next_epoch(self.group().topics_hash);
         if self.group().members.is_empty() {
-            // The retention of the group's offsets begins now.
-            self.push(Change::TargetEpoch(Some((self.group().target_epoch, self.now.wall))));
+            // The target is empty, and the retention of the group's offsets begins now.
+            self.push(Change::TargetEpoch(Some((self.group().epoch, self.now.wall))));
             self.local().assigned_at = None;
         }
     }

@@ -22,6 +22,8 @@ use crate::routes::parameters::{Caller, NamedGroup, Parameters, check_writable};
 
 /// Each one costs several requests.
 const LISTED_MAX: usize = 50;
+/// A dead letter is larger than its record, and a topic's default limit would stall the queue at a record that has just fitted.
+const DEAD_LETTER_BYTES_MAX: usize = 32 << 20;
 const PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
 const TAKES_DEAD_LETTERS_KEY: &str = "errors.deadletterqueue.group.enable";
 
@@ -98,6 +100,10 @@ pub(crate) async fn describe(
     NamedGroup(id): NamedGroup,
 ) -> Result<Json<Queue>, Problem> {
     match gateway.client.describe_share_group(&context, &id).await {
+        Err(error) if error.code() == ErrorCode::GroupIdNotFound => {
+            let detail = format!("there is no queue {id}; the first receive creates a queue, and its settings do not");
+            Err(Problem::not_found("group_id_not_found", detail))
+        }
         Err(error) if error.code() != ErrorCode::TopicAuthorizationFailed => Err(error.into()),
         _ => Ok(Json(Box::pin(Queue::read(&gateway.client, &context, &id)).await)),
     }
@@ -188,6 +194,8 @@ async fn prepare_topic(client: &Client, context: &CallContext, topic: TopicName)
     {
         let mut new = NewTopic::named(topic.clone());
         new.configs.insert(key.clone(), value.clone());
+        new.configs
+            .insert("max.message.bytes".to_owned(), DEAD_LETTER_BYTES_MAX.to_string());
         match client.create_topic(context, &new, false).await {
             Err(error) if error.code() == ErrorCode::TopicAlreadyExists => {}
             created => return created.map(drop),

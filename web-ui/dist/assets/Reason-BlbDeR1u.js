@@ -1,1 +1,0 @@
-import{Vn as e,Yt as t}from"./shared-BvIA1OJN.js";import{l as n,n as r}from"./describe-TRdMikPQ.js";function i({text:i}){let[a]=e();return t(n(r(i),a))}export{i as t};

@@ -1,1 +1,0 @@
-import{O as e,m as t}from"./libraries-D-TrkPtw.js";import{Tt as n,ct as r}from"./shared-BvIA1OJN.js";var i=e();function a({subject:e,version:a,className:o=`wrap`}){let s=a===void 0?e:`${e}, version ${a}`;return!n().isServed||r.has(e)?s:(0,i.jsx)(t,{to:`/schemas/$subject`,params:{subject:e},search:{version:a},className:o,children:s})}export{a as t};
