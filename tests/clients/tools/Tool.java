@@ -35,7 +35,7 @@ final class Tool {
 
     private Tool() {}
 
-    /** Calls the main method of `org.apache.kafka.tools.NAME`. */
+    /** Calls the main method of `org.apache.kafka.tools.NAME`, or of the class with this full name. */
     static Result run(String name, String input, String... arguments) throws Exception {
         PrintStream output = System.out;
         PrintStream errors = System.err;
@@ -56,8 +56,8 @@ final class Tool {
         System.setErr(new PrintStream(complained, true, StandardCharsets.UTF_8));
         System.setIn(new ByteArrayInputStream(input.getBytes(StandardCharsets.UTF_8)));
         try {
-            Class.forName("org.apache.kafka.tools." + name).getMethod("main", String[].class)
-                    .invoke(null, (Object) arguments);
+            Class.forName(name.contains("kafka.") ? name : "org.apache.kafka.tools." + name)
+                    .getMethod("main", String[].class).invoke(null, (Object) arguments);
         } catch (InvocationTargetException thrown) {
             if (!(thrown.getCause() instanceof Ended)) {
                 exit.compareAndSet(null, 1);
