@@ -25,6 +25,13 @@ PROGRESS_OFFSETS = 100
 PROGRESS_SECONDS_MAX = 180
 TRANSACTION_TIMEOUT_MS = 20_000
 COPIED_BATCHES_PER_KILL, RECORDS_PER_BATCH = 20, 100
+# These only make a Connect worker start and restart sooner.
+QUICK_WORKER = {
+    "offset.storage.partitions": PARTITIONS,
+    "plugin.discovery": "service_load",
+    "scheduled.rebalance.max.delay.ms": 0,
+    "producer.transaction.timeout.ms": TRANSACTION_TIMEOUT_MS,
+}
 
 
 def partitions(topic):
@@ -170,11 +177,7 @@ def connect_source_writes_each_record_once(cluster, admin):
         "exactly.once.source.support": "enabled",
         **{f"{kind}.converter": "org.apache.kafka.connect.storage.StringConverter" for kind in ("key", "value")},
         **{f"{kind}.storage.topic": f"connect-{kind}" for kind in ("config", "offset", "status")},
-        "offset.storage.partitions": PARTITIONS,
-        # These only make a restart quicker.
-        "plugin.discovery": "service_load",
-        "scheduled.rebalance.max.delay.ms": 0,
-        "producer.transaction.timeout.ms": TRANSACTION_TIMEOUT_MS,
+        **QUICK_WORKER,
     }
     config.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     connector = {"connector.class": "NumberSource", "topic": numbers.name, "exactly.once.support": "required"}

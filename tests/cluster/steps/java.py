@@ -24,7 +24,7 @@ def _class_path(directory):
 class Program:
     """A JVM that can be killed and started again. Leaving the block kills it, and adds its log to a failure."""
 
-    def __init__(self, directory, main_class, *arguments):
+    def __init__(self, directory, main_class, *arguments, class_path=None):
         self.name, self.process = main_class.rpartition(".")[2], None
         self._log_file = directory / f"{self.name}.log"
         self._log_file.touch()
@@ -32,8 +32,8 @@ class Program:
         self._temporary = tempfile.TemporaryDirectory(dir=harness.TESTS / ".cache")
         self._command = [
             "java", "-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Djava.io.tmpdir={self._temporary.name}",
-            f"-Dlog4j2.configurationFile={PEER / 'log4j2-tools.xml'}", "-cp", _class_path(directory), main_class,
-            *map(str, arguments),
+            f"-Dlog4j2.configurationFile={PEER / 'log4j2-tools.xml'}", "-cp", class_path or _class_path(directory),
+            main_class, *map(str, arguments),
         ]  # fmt: skip
 
     def __enter__(self):
