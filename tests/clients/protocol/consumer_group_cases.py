@@ -207,4 +207,5 @@ def consumer_group_replaces_an_empty_classic_group_and_back_with_its_offsets(bro
     equal(("consumer", 0), (member.listed()[0][0], group_offset(broker, member.group, topic)), "type and offset")
     member.leave()
     equal(Error.NONE, join_classic(broker, member.group), "a classic member")
+    eventually("the new group is stored", member.listed)
     equal(("classic", 0), (member.listed()[0][0], group_offset(broker, member.group, topic)), "type and offset")

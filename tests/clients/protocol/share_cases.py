@@ -314,6 +314,9 @@ def share_coordinator_merges_writes_and_fences_old_epochs(broker):
     check_table({(key, 5): Error.INVALID_REQUEST, (group, 6): Error.INVALID_REQUEST}, find)
     equal([Error.INVALID_REQUEST] * 2, final_answer(lambda: [call("read")["ErrorCode"], write()]), "without state")
     equal(Error.NONE, call("initialize", StateEpoch=5)["ErrorCode"], "initializing")
+    if broker.is_millstream:
+        equal(Error.FENCED_STATE_EPOCH, write(), "a write of a leader that has not read this state")
+    equal(Error.NONE, call("read", LeaderEpoch=3)["ErrorCode"], "the leader's read")
     equal([Error.NONE] * 2, [write(0, 9, available, 1), write(4, 5, accepted, 2, StartOffset=2, DeliveryCompleteCount=2)], "writes")
     runs = [tuple(it.values()) for it in call("read", LeaderEpoch=4)["StateBatches"]]
     equal([(2, 3, available, 1), (4, 5, accepted, 2), (6, 9, available, 1)], runs, "the merged batches")
