@@ -17,6 +17,7 @@ pub fn compatibility_table() -> String {
     ];
     for (scope, title) in scopes {
         let mut keys = Vec::from_iter(all(scope).filter(|key| key.support == KeySupport::InEffect));
+        keys.retain(|key| scope == Scope::Broker || !key.is_local());
         keys.sort_by_key(|key| key.name);
         if !keys.is_empty() {
             let _ = writeln!(

@@ -231,6 +231,9 @@ pub fn hint(scope: Scope, name: &str) -> Option<String> {
     if scope == Scope::Topic
         && let Some(topic_key) = all(Scope::Topic).find(|key| key.synonyms.iter().any(|each| each.name == name))
     {
+        if topic_key.is_local() {
+            return Some(format!("{name} can only be set for a whole broker"));
+        }
         return Some(format!(
             "{name} is a broker config; for a topic, use {}",
             topic_key.name
@@ -294,6 +297,10 @@ mod tests {
         assert_eq!(
             hint(Scope::Topic, "log.cleanup.policy"),
             Some("log.cleanup.policy is a broker config; for a topic, use cleanup.policy".to_owned())
+        );
+        assert_eq!(
+            hint(Scope::Topic, "millstream.acks.durability").unwrap(),
+            "millstream.acks.durability can only be set for a whole broker"
         );
         assert_eq!(hint(Scope::Broker, "bogus"), None);
         assert_eq!(hint(Scope::Broker, &"x".repeat(100_000)), None);

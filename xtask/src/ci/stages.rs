@@ -98,12 +98,13 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("plugin-tests", 300, &["tests/acceptance/plugin-tests.py"]),
 ];
 
-/// The stages that do not fit into the 30 minutes of CI. `cargo xtask soak acceptance` runs them, in about 290 s.
+/// The stages that do not fit into the 30 minutes of CI. `cargo xtask soak acceptance` runs them, in about ten minutes.
 pub(super) const SOAK: &[Stage] = &[
     Stage::new("install", 900, &["tests/install/run"]),
     Stage::new("schema-limits", 600, &["tests/acceptance/schema-limits.py"]),
     Stage::new("schema-clients", 900, &["tests/acceptance/schema-clients.py"]),
     Stage::new("avro-compatibility", 900, &["tests/acceptance/avro-compatibility.py"]),
+    Stage::new("kafka-tools", 900, &["tests/acceptance/kafka-tools.py"]),
     Stage::new("restart", 300, &["tests/acceptance/restart.py"]),
     Stage::new("processors", 600, &["tests/acceptance/processors.py"]),
     // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
