@@ -32,7 +32,7 @@ pub(super) fn run(wanted: &[String]) -> anyhow::Result<()> {
         let path = copy.join(rule.file);
         let original = fs::read_to_string(&path)?;
         fs::write(&path, rule.apply(&original)?)?;
-        let failure = first_failure(&copy, SEEDS_MAX);
+        let failure = first_failure(&copy, SEEDS_MAX, rule.needs_clusters());
         fs::write(&path, original)?;
         match failure.with_context(|| rule.name.to_owned())? {
             Some((seeds, message)) => {
@@ -46,7 +46,7 @@ pub(super) fn run(wanted: &[String]) -> anyhow::Result<()> {
         }
     }
     ensure!(
-        first_failure(&copy, seeds_needed)?.is_none(),
+        first_failure(&copy, seeds_needed, rules.iter().any(BrokenRule::needs_clusters))?.is_none(),
         "the unchanged sources fail too"
     );
     console::line(&format!("{} caught, {missed} missed", rules.len() - missed));
@@ -55,6 +55,11 @@ pub(super) fn run(wanted: &[String]) -> anyhow::Result<()> {
 }
 
 impl BrokenRule<'_> {
+    /// Groups and queues have a simulation of their own, which is much faster.
+    fn needs_clusters(&self) -> bool {
+        !self.name.starts_with("groups:") && !self.name.starts_with("queues:")
+    }
+
     fn apply(&self, source: &str) -> anyhow::Result<String> {
         let count = source.matches(self.old).count();
         ensure!(
@@ -104,7 +109,7 @@ fn copy_sources(root: &Path, copy: &Path) -> anyhow::Result<()> {
 }
 
 /// Returns the number of seeds up to the first that fails, and a checker's message.
-fn first_failure(sources: &Path, seeds: u64) -> anyhow::Result<Option<(u64, String)>> {
+fn first_failure(sources: &Path, seeds: u64, needs_clusters: bool) -> anyhow::Result<Option<(u64, String)>> {
     let output = Command::new("cargo")
         .args([
             "run",
@@ -117,6 +122,7 @@ fn first_failure(sources: &Path, seeds: u64) -> anyhow::Result<Option<(u64, Stri
             "--seeds",
         ])
         .arg(seeds.to_string())
+        .args((!needs_clusters).then_some("--only-groups"))
         .env("CARGO_TARGET_DIR", sources.join("target"))
         .current_dir(sources)
         .output()?;
