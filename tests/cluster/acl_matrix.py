@@ -277,9 +277,10 @@ def share_acknowledge(peer, names):
 
 
 def share_state(peer):
-    """Names state that exists."""
+    """Names state that exists, and that a leader has read."""
     fields = {"GroupId": peer.fresh(), "Topics": [{"TopicId": peer.topic_id("open"), "Partitions": [{}]}]}
-    peer.do("initialize_share_group_state", 0, **fields)
+    for verb in ("initialize", "read"):
+        peer.do(f"{verb}_share_group_state", 0, **fields)
     return fields
 
 

@@ -53,6 +53,8 @@ def consumer_group_moves_a_partition_only_after_its_owner_has_revoked_it(broker)
     first.await_partitions(1)
     equal((Error.NONE, epoch), (first.report(both), first.epoch), "the owner before it revokes")
     equal((0, "Reconciling"), (second.step(), first.describe()["GroupState"]), "the new member")
+    described = {it["MemberId"]: partition_set(it["Assignment"]) for it in first.describe()["Members"]}
+    equal({first.id: both, second.id: set()}, described, "the described assignments")
     settle([first, second], [1, 1])
     assert first.epoch == second.epoch > epoch
     second.leave()

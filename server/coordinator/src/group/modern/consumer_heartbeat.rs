@@ -112,8 +112,9 @@ impl Update<'_> {
         }
     }
 
-    /// A request that its client has given up can still arrive. It would free partitions that the member has taken since.
-    fn check_connection(&self, id: &Text, connection: u64) -> Result<(), Refused> {
+    /// A request that its client has given up can still arrive. It would free partitions that the member has taken since, or bring back
+    /// an old subscription.
+    pub(super) fn check_connection(&self, id: &Text, connection: u64) -> Result<(), Refused> {
         match self
             .group()
             .local

@@ -52,7 +52,7 @@ macro_rules! groups {
                             client_id: $it.client_id.clone(),
                             client_host: $it.client_host.clone(),
                             subscribed_topic_names: $it.subscribed_topic_names.clone(),
-                            assignment: assignment!($module, $group.current($id).assigned.keys(), $topics),
+                            assignment: assignment!($module, $group.current($id).held(), $topics),
                             ..$rest
                         })),
                         ..Default::default()

@@ -101,6 +101,13 @@ pub(crate) struct Local {
     pub(crate) connections: BTreeMap<Text, u64>,
 }
 
+impl Current {
+    /// The assigned partitions, and those that the member has yet to give up.
+    pub(super) fn held(&self) -> BTreeSet<&PartitionId> {
+        self.assigned.keys().chain(self.revoking.keys()).collect()
+    }
+}
+
 impl Kind {
     pub(crate) fn name(self) -> &'static str {
         match self {

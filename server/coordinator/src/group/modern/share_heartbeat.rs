@@ -37,6 +37,7 @@ impl Update<'_> {
             "a joining member must state its subscription",
         )?;
         self.open(epoch == JOINING_EPOCH)?;
+        self.check_connection(id, call.connection)?;
         let mut response = ShareGroupHeartbeatResponse {
             member_id: Some(id.clone()),
             member_epoch: epoch,
@@ -78,6 +79,7 @@ impl Update<'_> {
                 }),
             ));
         }
+        self.local().connections.insert(id.clone(), call.connection);
         response.heartbeat_interval_ms = self.heard(id, context);
         Ok(response.into())
     }
