@@ -234,6 +234,11 @@ def sessions_get_no_records_without_the_right_to_read(cluster, admin):
         equal({0: denied}, idle.fetch(end, SessionEpoch=OPEN), "a full fetch")
         set_acls(admin)
         equal((1, {0: [1]}), (share.take_through(1)[1], idle.fetch(end, SessionEpoch=OPEN)), "with the right again")
+        share.send_fetch(MaxWaitMs=ENDLESS_MS)
+        assert not share.responds_within(SILENCE_SECONDS)
+        set_acls(admin, acl(USER, "Describe Group workers"))
+        queue.topic.write("later")
+        assert share.result() in (Error.GROUP_AUTHORIZATION_FAILED, {}), share.response
 
 
 @extended_scenario

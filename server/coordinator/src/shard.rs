@@ -85,6 +85,8 @@ pub struct Call<'a> {
     /// Random bytes, new ones for each request that may need a member id.
     pub entropy: [u8; 16],
     pub topics: &'a dyn TopicLookup,
+    /// Whether the caller may describe a topic. The authorizer has not seen the names within a classic member's subscription.
+    pub may_describe: &'a dyn Fn(&str) -> bool,
     pub heartbeat: Option<&'a HeartbeatContext<'a>>,
 }
 

@@ -65,6 +65,10 @@ impl<Key: Ord + Clone> Timers<Key> {
         true
     }
 
+    pub(crate) fn is_set(&self, key: &Key) -> bool {
+        self.by_key.contains_key(key)
+    }
+
     pub(crate) fn clear(&mut self) {
         self.by_due.clear();
         self.by_key.clear();

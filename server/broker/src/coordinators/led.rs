@@ -15,6 +15,7 @@ use model::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerId, Uuid, coordinato
 use network::RequestContext;
 use protocol::{Request, Response};
 use replication::VerificationGuard;
+use security::{Operation, Resource};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
@@ -172,8 +173,15 @@ impl<S: Shard + Send + 'static> Led<S> {
             heartbeat_interval: it.heartbeat_interval,
             session_timeout: it.session_timeout,
             assignment_interval: it.assignment_interval,
+            principal: &context.caller.principal.name,
             matching,
         });
+        let may_describe = &|topic: &str| {
+            let authorizer = self.broker.authorizer();
+            authorizer
+                .check(&context.caller, Operation::Describe, Resource::Topic(topic))
+                .is_ok()
+        };
         let call = Call {
             request,
             version: context.api_version,
@@ -183,6 +191,7 @@ impl<S: Shard + Send + 'static> Led<S> {
             new_producer_id: extras.new_producer_id,
             entropy,
             topics: view,
+            may_describe,
             heartbeat: heartbeat.as_ref(),
         };
         coordinator.submit(call, extras.guard)

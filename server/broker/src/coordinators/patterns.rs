@@ -14,8 +14,8 @@ const PATTERN_BYTES_MAX: usize = i16::MAX as usize;
 const COMPILED_BYTES_MAX: usize = 2 << 20;
 /// The other groups of the coordinator wait meanwhile.
 const TIME_MAX: Duration = Duration::from_secs(2);
-/// A smaller number of topics is matched whatever the time, so that a stalled node refuses no pattern.
-const UNTIMED_TOPICS_MAX: usize = 100;
+/// No more counts for one topic, so that a node that was paused refuses no pattern.
+const TIME_PER_TOPIC_MAX: Duration = Duration::from_millis(20);
 
 /// The pattern must match a whole name. The nodes' own topics never match.
 pub(super) fn matching(broker: &Broker, caller: &CallContext, pattern: &str) -> Result<Vec<Text>, String> {
@@ -34,9 +34,9 @@ pub(super) fn matching(broker: &Broker, caller: &CallContext, pattern: &str) -> 
     let regex = compile(&pattern)
         .and_then(|_| compile(&format!("^(?:{pattern})$")))
         .map_err(|error| error.to_string())?;
-    let (mut found, deadline) = (Vec::new(), Instant::now() + TIME_MAX);
-    for (at, topic) in broker.view().image.topics.iter().enumerate() {
-        let name = topic.name.as_str();
+    let (mut found, mut spent) = (Vec::new(), Duration::ZERO);
+    for topic in broker.view().image.topics.iter() {
+        let (name, start) = (topic.name.as_str(), Instant::now());
         // The time that a match takes would tell about the names of hidden topics.
         if !is_own(&topic.name)
             && broker
@@ -46,7 +46,8 @@ pub(super) fn matching(broker: &Broker, caller: &CallContext, pattern: &str) -> 
         {
             found.push(name.into());
         }
-        if at > UNTIMED_TOPICS_MAX && Instant::now() > deadline {
+        spent += start.elapsed().min(TIME_PER_TOPIC_MAX);
+        if spent > TIME_MAX {
             return Err(format!(
                 "matching the pattern takes more than {} seconds",
                 TIME_MAX.as_secs()

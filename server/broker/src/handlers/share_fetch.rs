@@ -95,13 +95,14 @@ async fn answer(
         .image
         .check_enabled(FeaturesImage::SHARE)
         .map_err(|reason| Refusal::new(ErrorCode::UnsupportedVersion, reason))?;
-    let key = check(request, is_fetch).map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, reason))?;
+    let ids = check(request, is_fetch).map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, reason))?;
+    let key = (ids.0, ids.1, context.caller.principal.clone());
     let (group_id, member_id, has_session) = (&key.0, &key.1, !is_sessionless(&request.unknown_tagged_fields));
     let lately = Monotonic::from_start(broker.clock().monotonic().since_start().saturating_sub(STATE_AGE_MAX));
     let partitions = match has_session {
         true => workers
             .queues
-            .continue_session(broker, context.connection, &key, request, is_fetch)?,
+            .continue_session(broker, context, &key, request, is_fetch)?,
         false => named(request).map(|it| (it.0, lately)).collect(),
     };
     let options = broker.group_options(group_id);
@@ -120,7 +121,7 @@ async fn answer(
     }
     let unsaved = exchange.acknowledge(is_fetch);
     if has_session && request.share_session_epoch == CLOSING_EPOCH {
-        workers.queues.close_session(broker, &key);
+        workers.queues.close_session(broker, &key, &context.caller);
     }
     exchange.await_saves(unsaved).await;
     if is_fetch && !partitions.is_empty() && (request.max_records > 0 || !has_session) {
@@ -177,6 +178,11 @@ impl Exchange<'_> {
                 .map_err(|it| it.code)?;
         }
         broker.leader(TopicKey::Id(topic_id), index, None).map_err(|it| it.code)
+    }
+
+    fn may_read_group(&self) -> bool {
+        let authorizer = self.workers.broker.authorizer();
+        authorizer.allows(&self.context.caller, Operation::Read, Resource::Group(self.group_id))
     }
 
     fn open(&self, partition: &Arc<Partition>) -> Result<Arc<Queue>, ErrorCode> {

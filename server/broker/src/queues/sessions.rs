@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use coordinator::PartitionId;
 use model::{ErrorCode, Monotonic};
+use network::RequestContext;
 use protocol::Text;
 use protocol::messages::share_fetch_request::ShareFetchRequest;
 use protocol::share::{CLOSING_EPOCH, OPENING_EPOCH};
+use security::{CallContext, Operation, Principal, Resource};
 
 use super::{ShareQueues, lock};
 use crate::node::Broker;
@@ -15,13 +17,14 @@ const PARTITIONS_PER_SESSION_MAX: usize = 20_000;
 /// The partitions of all sessions.
 const PARTITIONS_MAX: usize = 2_000_000;
 
-/// By group and member.
-pub(super) type Sessions = BTreeMap<(Text, Text), Session>;
+/// The group, the member and its user. Member ids are no secret.
+type SessionKey = (Text, Text, Principal);
+pub(super) type Sessions = BTreeMap<SessionKey, Session>;
 /// Each partition with the time at which it was added.
 pub(crate) type SessionPartitions = BTreeMap<PartitionId, Monotonic>;
 
-#[derive(Default)]
 pub(super) struct Session {
+    caller: CallContext,
     next_epoch: i32,
     connection: u64,
     partitions: SessionPartitions,
@@ -32,12 +35,12 @@ impl ShareQueues {
     pub(crate) fn continue_session(
         &self,
         broker: &Broker,
-        connection: u64,
-        key: &(Text, Text),
+        context: &RequestContext,
+        key: &SessionKey,
         request: &ShareFetchRequest,
         is_fetch: bool,
     ) -> Result<SessionPartitions, ErrorCode> {
-        let mut sessions = lock(&self.sessions);
+        let (mut sessions, connection) = (lock(&self.sessions), context.connection);
         if request.share_session_epoch == OPENING_EPOCH {
             if !is_fetch {
                 return Err(ErrorCode::InvalidShareSessionEpoch);
@@ -45,7 +48,13 @@ impl ShareQueues {
             if !sessions.contains_key(key) && sessions.len() >= broker.settings().share_groups.sessions_max {
                 return Err(ErrorCode::ShareSessionLimitReached);
             }
-            sessions.insert(key.clone(), Session::default());
+            let session = Session {
+                caller: context.caller.clone(),
+                next_epoch: OPENING_EPOCH,
+                connection,
+                partitions: SessionPartitions::new(),
+            };
+            sessions.insert(key.clone(), session);
         }
         let session = sessions.get_mut(key).ok_or(ErrorCode::ShareSessionNotFound)?;
         match request.share_session_epoch {
@@ -79,19 +88,24 @@ impl ShareQueues {
         Ok(partitions)
     }
 
-    pub(crate) fn close_session(&self, broker: &Broker, key: &(Text, Text)) {
+    pub(crate) fn close_session(&self, broker: &Broker, key: &SessionKey, caller: &CallContext) {
         lock(&self.sessions).remove(key);
-        self.release(broker, key);
+        self.release(broker, key, caller);
     }
 
     pub(crate) fn close_connection(&self, broker: &Broker, connection: u64) {
         let closed = Vec::from_iter(lock(&self.sessions).extract_if(.., |_, it| it.connection == connection));
-        closed.iter().for_each(|it| self.release(broker, &it.0));
+        closed.iter().for_each(|it| self.release(broker, &it.0, &it.1.caller));
     }
 
-    fn release(&self, broker: &Broker, (group_id, member_id): &(Text, Text)) {
+    /// A release uses up a delivery, so it needs the same right as an acknowledgement.
+    fn release(&self, broker: &Broker, (group_id, member_id, _): &SessionKey, caller: &CallContext) {
         let limits = super::queue::limits(&broker.group_options(group_id));
         for queue in self.of_group(group_id) {
+            let topic = Resource::Topic(queue.partition.topic().as_str());
+            if !broker.authorizer().allows(caller, Operation::Read, topic) {
+                continue;
+            }
             queue.change(|it| {
                 it.limits = limits;
                 it.release(|holder, _| holder == member_id);

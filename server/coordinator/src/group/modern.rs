@@ -45,6 +45,7 @@ pub struct HeartbeatContext<'a> {
     pub session_timeout: Duration,
     /// Members that come or go within this time share one new target assignment.
     pub assignment_interval: Duration,
+    pub principal: &'a str,
     pub matching: &'a Matching<'a>,
 }
 

@@ -6,7 +6,7 @@ use model::{ErrorCode, Monotonic, Offset, ProducerId};
 use protocol::messages::heartbeat_response::HeartbeatResponse;
 use protocol::{ApiKey, Request, Response, Text};
 
-use super::classic::group::{ClassicGroup, GroupState};
+use super::classic::group::{CONSUMER_PROTOCOL, ClassicGroup, GroupState};
 use super::classic::member::MemberId;
 use super::classic::{Classic, Join, leave_refusal, sync_check, sync_refusal};
 use super::config::{GROUPS_MAX, GroupConfig, WRITES_IN_FLIGHT_MAX};
@@ -149,17 +149,23 @@ impl GroupShard {
     /// Writes a new group's first record, which describes an empty group. Discards the group if its first join was
     /// rejected. It replaces a consumer group without members.
     fn store_new_group(&mut self, group_id: &Text, now: Now, effects: &mut Effects) {
-        let Some(group) = self.groups.get(group_id) else {
+        let Some(group) = self.groups.get_mut(group_id) else {
             return;
         };
         if group.members.is_empty() && group.pending_members.is_empty() {
             self.groups.remove(group_id);
             return;
         }
+        // Without a type, old offsets would expire at once if this member never finished joining.
+        let protocol_type = self
+            .modern
+            .contains_key(group_id)
+            .then(|| Text::from(CONSUMER_PROTOCOL));
+        group.protocol_type = group.protocol_type.take().or(protocol_type.clone());
         let record = GroupRecord::Group {
             group_id: group_id.clone(),
             value: Some(GroupSnapshot {
-                protocol_type: None,
+                protocol_type,
                 generation: 0,
                 protocol_name: None,
                 leader: None,

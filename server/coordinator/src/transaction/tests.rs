@@ -131,6 +131,7 @@ impl World {
             client_address: Ipv4Addr::LOCALHOST.into(),
             connection: self.connection,
             new_producer_id: Some(ProducerId::new(self.requests as i64)),
+            may_describe: &|_| true,
             heartbeat: None,
             entropy: [0; 16],
             topics: &FourPartitions,

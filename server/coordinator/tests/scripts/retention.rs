@@ -1,6 +1,7 @@
 //! Tests of offset and group expiry.
 
 use model::ErrorCode;
+use protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 
 use crate::world::{World, join, member_commit, simple_commit};
@@ -53,6 +54,31 @@ fn the_time_of_a_group_that_had_members_begins_when_the_last_one_left() {
     world.pass(2 * CHECK);
     assert_eq!(world.offset("g", 0), -1);
     assert_eq!(world.state("g"), "Dead");
+}
+
+#[test]
+fn an_unfinished_classic_join_does_not_shorten_the_retention_of_a_consumer_group() {
+    let mut world = World::new();
+    world.commit(9, simple_commit("g", 0, 1));
+    world.pass(6 * DAY);
+    let joining = ConsumerGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 1000,
+        subscribed_topic_names: Some(Vec::new()),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    };
+    world.call(1, joining);
+    world.pass(CHECK);
+    world.member_id("g");
+    for _ in 0..2 {
+        world.pass(3 * DAY);
+        assert_eq!(world.offset("g", 0), 1);
+        world.fail_over();
+    }
+    world.pass(2 * DAY);
+    assert_eq!(world.offset("g", 0), -1);
 }
 
 #[test]

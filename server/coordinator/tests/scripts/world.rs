@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
-use coordinator::group::GroupConfig;
+use coordinator::group::{GroupConfig, HeartbeatContext};
 use coordinator::{Call, Effect, GroupShard, Now, Record, Shard, Token, TopicLookup, WriteId};
 use model::{ErrorCode, Monotonic, Offset, Timestamp, Uuid};
 use protocol::messages::heartbeat_request::HeartbeatRequest;
@@ -215,7 +216,14 @@ impl World {
             client_address: self.client_address,
             connection: self.connection,
             new_producer_id: None,
-            heartbeat: None,
+            may_describe: &|_| true,
+            heartbeat: Some(&HeartbeatContext {
+                heartbeat_interval: Duration::from_secs(5),
+                session_timeout: Duration::from_secs(45),
+                assignment_interval: Duration::ZERO,
+                principal: "",
+                matching: &|_| Ok(Vec::new()),
+            }),
             entropy: self.entropy.unwrap_or_else(|| u128::from(self.tokens).to_be_bytes()),
             topics: &self.topics,
         };

@@ -238,6 +238,7 @@ impl BrokerHalf {
             client_address: Ipv4Addr::LOCALHOST.into(),
             connection,
             new_producer_id: None,
+            may_describe: &|_| true,
             heartbeat: None,
             entropy: [0; 16],
             topics: &OneTopic,

@@ -82,6 +82,7 @@ impl BrokerHalf {
             client_address: Ipv4Addr::LOCALHOST.into(),
             connection: connection.map_or(0, |it| it.number),
             new_producer_id: Some(ProducerId::new(PRODUCERS as i64 + number as i64)),
+            may_describe: &|_| true,
             heartbeat: None,
             entropy: [0; 16],
             topics: &OneTopic,

@@ -81,6 +81,7 @@ impl<S: Shard> Hosted<S> {
             heartbeat_interval: second,
             session_timeout: SESSION_TIMEOUT,
             assignment_interval: second,
+            principal: "",
             matching,
         };
         for (_, token, connection, request) in Vec::from_iter(self.requests.extract_if(.., |it| it.0 <= world.now)) {
@@ -94,6 +95,7 @@ impl<S: Shard> Hosted<S> {
                 new_producer_id: None,
                 entropy: u128::from(token.0).to_be_bytes(),
                 topics,
+                may_describe: &|_| true,
                 heartbeat: Some(&heartbeat),
             };
             self.input(world, |shard, now, effects| shard.handle(token, call, now, effects));

@@ -47,6 +47,7 @@ async fn call(coordinator: &Arc<Coordinator<GroupShard>>, request: Request) -> O
                 client_address: Ipv4Addr::LOCALHOST.into(),
                 connection: 0,
                 new_producer_id: None,
+                may_describe: &|_| true,
                 heartbeat: None,
                 entropy: [0; 16],
                 topics: &AnyTopic,

@@ -20,7 +20,7 @@ use crate::queues::{Offer, Queue, Room, SessionPartitions};
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(3);
 /// A fetch without a session waits this long for all its queues, even if one has records.
 const PREPARATION_WAIT_MAX: Duration = Duration::from_millis(200);
-/// The right to the group is checked only when a request arrives.
+/// A login that has ended is noticed only when the next request arrives.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A read can find only markers, or records that another fetch takes first.
 const READS_PER_VISIT_MAX: usize = 16;
@@ -77,6 +77,7 @@ impl Exchange<'_> {
             if progress.has_news
                 || Instant::now() >= deadline
                 || timeout_at(deadline, progress.changed.added()).await.is_err()
+                || !self.may_read_group()
             {
                 break;
             }

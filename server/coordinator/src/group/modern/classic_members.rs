@@ -33,6 +33,8 @@ use crate::shard::{Call, Token, TopicLookup, by_topic};
 
 /// Of subscriptions and assignments. Later versions only append fields.
 const EMBEDDED_VERSION_MAX: i16 = 3;
+/// A member whose id is forgotten asks for another.
+const PENDING_IDS_MAX: usize = 100;
 
 impl Update<'_> {
     pub(super) fn classic_join(
@@ -50,8 +52,10 @@ impl Update<'_> {
                 .protocols
                 .iter()
                 .any(|it| common.as_ref().is_none_or(|all| all.contains(&it.name)));
-        let converted = from_classic(&join.join_settings(), instance_id, call.topics).filter(|_| fits);
-        let (member, owned) = converted.ok_or(ErrorCode::InconsistentGroupProtocol)?;
+        if !fits {
+            return Err(ErrorCode::InconsistentGroupProtocol.into());
+        }
+        let (member, owned) = from_classic(&join.join_settings(), instance_id, call)?;
         let member_id = if join.has_member_id() {
             request.member_id.clone()
         } else {
@@ -68,6 +72,8 @@ impl Update<'_> {
         }
         match (instance_id, join.has_member_id()) {
             (None, false) if call.version >= KNOWN_MEMBER_ID_VERSION => {
+                self.local().pending_ids.push_front(member_id.clone());
+                self.local().pending_ids.truncate(PENDING_IDS_MAX);
                 return Ok(JoinGroupResponse {
                     member_id,
                     ..join.refusal(ErrorCode::MemberIdRequired)
@@ -79,7 +85,11 @@ impl Update<'_> {
                     self.replace_member(&old, &member_id);
                 }
             }
-            // A new member has only been told its id. One with partitions was removed, and must learn that it has lost them.
+            // After its removal, franz-go joins with a new id and its old partitions. The sync takes them away.
+            (None, _) if self.group().local.pending_ids.contains(&member_id) => {
+                self.local().pending_ids.retain(|it| *it != member_id);
+            }
+            // Any other unknown member with partitions was removed, and must learn that it has lost them.
             (None, has_id) if !has_id || owned.is_empty() => {}
             _ => drop(self.member(&member_id, instance_id)?),
         }
@@ -209,13 +219,15 @@ pub(super) fn classic_of(member: &Member) -> Option<&ClassicMemberMetadata> {
         .filter(|it| !it.supported_protocols.is_empty())
 }
 
-/// Also returns the partitions that the member keeps while it joins. `None` if its subscription is not a consumer's.
+/// Also returns the partitions that the member keeps while it joins.
 pub(super) fn from_classic(
     settings: &JoinSettings,
     instance_id: Option<&Text>,
-    topics: &dyn TopicLookup,
-) -> Option<(Member, Partitions)> {
-    let subscription: ConsumerProtocolSubscription = embedded(&settings.protocols.first()?.metadata)?;
+    call: &Call<'_>,
+) -> Result<(Member, Partitions), ErrorCode> {
+    let subscription = settings.protocols.first().and_then(|it| embedded(&it.metadata));
+    let subscription: ConsumerProtocolSubscription = subscription.ok_or(ErrorCode::InconsistentGroupProtocol)?;
+    subscription.topics.iter().try_for_each(|it| check_topic(it, call))?;
     let protocols = settings.protocols.iter().map(|it| ClassicProtocol {
         name: it.name.clone(),
         metadata: it.metadata.clone(),
@@ -233,26 +245,29 @@ pub(super) fn from_classic(
         }),
         ..new_member()
     };
-    Some((
-        member,
-        with_ids(
-            subscription
-                .owned_partitions
-                .iter()
-                .map(|it| (&it.topic, &it.partitions)),
-            topics,
-        ),
-    ))
+    let owned = subscription.owned_partitions.iter();
+    Ok((member, with_ids(owned.map(|it| (&it.topic, &it.partitions)), call)?))
 }
 
 pub(super) fn with_ids<'a>(
     named: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
-    topics: &dyn TopicLookup,
-) -> Partitions {
-    let known = named.filter_map(|(name, indexes)| Some((topics.id(name)?, indexes)));
-    known
-        .flat_map(|(id, indexes)| indexes.iter().map(move |it| (id, *it)))
-        .collect()
+    call: &Call<'_>,
+) -> Result<Partitions, ErrorCode> {
+    let mut partitions = Partitions::new();
+    for (name, indexes) in named {
+        check_topic(name, call)?;
+        if let Some(id) = call.topics.id(name) {
+            partitions.extend(indexes.iter().map(|it| (id, *it)));
+        }
+    }
+    Ok(partitions)
+}
+
+/// An assignment would tell the caller whether the topic exists.
+fn check_topic(name: &str, call: &Call<'_>) -> Result<(), ErrorCode> {
+    (call.may_describe)(name)
+        .then_some(())
+        .ok_or(ErrorCode::TopicAuthorizationFailed)
 }
 
 /// Some clients, such as kafka-go, state a version whose later fields they do not write.

@@ -44,10 +44,10 @@ impl Update<'_> {
             ..Default::default()
         };
         if epoch == JOINING_EPOCH {
-            self.upgrade(request, call.topics, context)?;
+            self.upgrade(request, call, context)?;
         }
         self.open(epoch == JOINING_EPOCH)?;
-        self.check_connection(id, call.connection)?;
+        self.check_sender(id, epoch, call, context)?;
         match epoch {
             JOINING_EPOCH => self.take_instance(id, instance_id)?,
             LEAVING_EPOCH | RESTARTING_EPOCH => return self.leave(id, instance_id, epoch).map(|()| response.into()),
@@ -59,8 +59,7 @@ impl Update<'_> {
         self.resolve_pattern(id, context)?;
         self.update_target(call.topics, context.assignment_interval);
         let has_changed = self.reconcile(id, owned.as_ref());
-        self.local().connections.insert(id.clone(), call.connection);
-        response.heartbeat_interval_ms = self.heard(id, context);
+        response.heartbeat_interval_ms = self.heard(id, call, context);
         let current = self.group().current(id);
         // A client repeats all fields after an error, when it may have missed an assignment.
         let is_full = request.rebalance_timeout_ms != -1 && owned.is_some();
@@ -112,21 +111,26 @@ impl Update<'_> {
         }
     }
 
-    /// A request that its client has given up can still arrive. It would free partitions that the member has taken since, or bring back
-    /// an old subscription.
-    pub(super) fn check_connection(&self, id: &Text, connection: u64) -> Result<(), Refused> {
-        match self
-            .group()
-            .local
-            .connections
-            .get(id)
-            .is_some_and(|newest| connection < *newest)
-        {
-            true => Err(Refused(
+    pub(super) fn check_sender(
+        &self,
+        id: &Text,
+        epoch: i32,
+        call: &Call<'_>,
+        context: &HeartbeatContext<'_>,
+    ) -> Result<(), Refused> {
+        match self.group().local.connections.get(id) {
+            // A request that its client has given up can still arrive. It would free partitions that the member has taken since, or bring
+            // back an old subscription.
+            Some((newest, _)) if call.connection < *newest => Err(Refused(
                 ErrorCode::CoordinatorNotAvailable,
                 "the member has used a newer connection".to_owned(),
             )),
-            false => Ok(()),
+            // Only a join states the whole subscription. Otherwise one user's pattern could be matched with the rights of another.
+            Some((_, principal)) if **principal != *context.principal && epoch != JOINING_EPOCH => Err(Refused(
+                ErrorCode::UnknownMemberId,
+                format!("member {id} has joined as another user"),
+            )),
+            _ => Ok(()),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Compaction leaves the records of a group in any order, so [`ModernGroup::apply`] assumes none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::replace;
 use std::time::Duration;
 
@@ -97,8 +97,10 @@ pub(crate) struct Local {
     pub(crate) session_timeout: Option<Duration>,
     pub(crate) assigned_at: Option<Monotonic>,
     pub(crate) resolved_at: BTreeMap<Text, Monotonic>,
-    /// The newest connection of each member.
-    pub(crate) connections: BTreeMap<Text, u64>,
+    /// The newest connection of each member, and its principal.
+    pub(crate) connections: BTreeMap<Text, (u64, Text)>,
+    /// The latest ids that classic members were told to join with.
+    pub(crate) pending_ids: VecDeque<Text>,
 }
 
 impl Current {

@@ -16,7 +16,7 @@ use super::{HeartbeatContext, Refused};
 use crate::group::classic::group::ClassicGroup;
 use crate::group::records::{GroupSnapshot, MemberSnapshot};
 use crate::group::writes::Before;
-use crate::shard::TopicLookup;
+use crate::shard::{Call, TopicLookup};
 
 struct Converted {
     id: Text,
@@ -31,13 +31,13 @@ impl Update<'_> {
     pub(super) fn upgrade(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-        topics: &dyn TopicLookup,
+        call: &Call<'_>,
         context: &HeartbeatContext<'_>,
     ) -> Result<(), Refused> {
         let Some(classic) = self.shard.groups.get(self.group_id) else {
             return Ok(());
         };
-        let members = self.convert(classic, topics).map_err(|reason| {
+        let members = self.convert(classic, call).map_err(|reason| {
             Refused(
                 ErrorCode::GroupIdNotFound,
                 format!(
@@ -93,7 +93,7 @@ impl Update<'_> {
         Ok(())
     }
 
-    fn convert(&self, classic: &ClassicGroup, topics: &dyn TopicLookup) -> Result<Vec<Converted>, &'static str> {
+    fn convert(&self, classic: &ClassicGroup, call: &Call<'_>) -> Result<Vec<Converted>, &'static str> {
         match &self.shard.config {
             _ if classic.members.is_empty() => {}
             _ if !classic.is_consumer_group() => return Err("they are not consumers"),
@@ -103,9 +103,13 @@ impl Update<'_> {
             }
             _ => {}
         }
+        let reason = |code: ErrorCode| match code {
+            ErrorCode::TopicAuthorizationFailed => "one of them reads a topic that the caller may not describe",
+            _ => "a subscription cannot be read",
+        };
         let members = classic.members.iter().map(|(id, it)| {
-            let (mut member, owned) = from_classic(&it.join_settings, it.group_instance_id.as_ref(), topics)
-                .ok_or("a subscription cannot be read")?;
+            let (mut member, owned) =
+                from_classic(&it.join_settings, it.group_instance_id.as_ref(), call).map_err(reason)?;
             (member.client_id, member.client_host) = (it.client_id.clone(), it.client_host.clone());
             let assignment = match it.assignment.is_empty() {
                 true => ConsumerProtocolAssignment::default(),
@@ -114,13 +118,8 @@ impl Update<'_> {
             if assignment.user_data.is_some_and(|it| !it.is_empty()) {
                 return Err("their assignor sends them data of its own, as that of Kafka Streams does");
             }
-            let assigned = with_ids(
-                assignment
-                    .assigned_partitions
-                    .iter()
-                    .map(|it| (&it.topic, &it.partitions)),
-                topics,
-            );
+            let named = assignment.assigned_partitions.iter();
+            let assigned = with_ids(named.map(|it| (&it.topic, &it.partitions)), call).map_err(reason)?;
             Ok(Converted {
                 id: id.clone().into(),
                 member,
@@ -134,6 +133,7 @@ impl Update<'_> {
     /// Returns whether the group is now classic. It then rebalances, because it needs a leader that watches the topics.
     ///
     /// All members must first be in the same epoch. Otherwise some would get ILLEGAL_GENERATION, and could not commit their offsets.
+    /// All must have synced too, because the classic group may have another protocol than a member was told.
     pub(super) fn downgrade(&mut self, topics: &dyn TopicLookup) -> bool {
         let (group, config) = (self.group(), &self.shard.config);
         let is_due = config.downgrades
@@ -141,7 +141,7 @@ impl Update<'_> {
             && group
                 .members
                 .iter()
-                .all(|(id, it)| classic_of(it).is_some() && group.is_reconciled(id));
+                .all(|(id, it)| classic_of(it).is_some() && group.is_reconciled(id) && !self.has_rebalance_timer(id));
         let Some(snapshot) = is_due.then(|| self.snapshot(topics)).flatten() else {
             return false;
         };

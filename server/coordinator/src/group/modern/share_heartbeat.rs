@@ -37,7 +37,7 @@ impl Update<'_> {
             "a joining member must state its subscription",
         )?;
         self.open(epoch == JOINING_EPOCH)?;
-        self.check_connection(id, call.connection)?;
+        self.check_sender(id, epoch, call, context)?;
         let mut response = ShareGroupHeartbeatResponse {
             member_id: Some(id.clone()),
             member_epoch: epoch,
@@ -79,8 +79,7 @@ impl Update<'_> {
                 }),
             ));
         }
-        self.local().connections.insert(id.clone(), call.connection);
-        response.heartbeat_interval_ms = self.heard(id, context);
+        response.heartbeat_interval_ms = self.heard(id, call, context);
         Ok(response.into())
     }
 }

@@ -10,14 +10,16 @@ use super::group::MemberState;
 use super::update::Update;
 use crate::group::classic::member::millis;
 use crate::group::shard::{Effects, GroupShard, TimerKey};
-use crate::shard::Now;
+use crate::shard::{Call, Now};
 
 /// A member that waits for partitions is told to ask again this soon.
 const WAITING_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Update<'_> {
     /// Renews the session. Returns the milliseconds until the next heartbeat.
-    pub(super) fn heard(&mut self, id: &Text, context: &HeartbeatContext<'_>) -> i32 {
+    pub(super) fn heard(&mut self, id: &Text, call: &Call<'_>, context: &HeartbeatContext<'_>) -> i32 {
+        let sender = (call.connection, context.principal.into());
+        self.local().connections.insert(id.clone(), sender);
         if self.local().session_timeout.replace(context.session_timeout).is_none() {
             self.group().member_ids().iter().for_each(|it| self.renew_session(it));
         }
@@ -62,6 +64,11 @@ impl Update<'_> {
         self.shard
             .timers
             .cancel(&TimerKey::Rebalance(self.group_id.clone(), id.clone().into()));
+    }
+
+    pub(super) fn has_rebalance_timer(&self, id: &Text) -> bool {
+        let key = TimerKey::Rebalance(self.group_id.clone(), id.clone().into());
+        self.shard.timers.is_set(&key)
     }
 
     pub(super) fn time_revocation(&mut self, id: &Text) {
