@@ -2,6 +2,7 @@
 
 use std::mem::discriminant;
 
+use super::encoding::DECIMAL_DEFAULT_HINT;
 use super::{Avro, Enum, Field, Kind, Logical, Record, Type, split_name};
 use crate::comparison::{Comparison, all};
 use crate::tree::Tree;
@@ -78,7 +79,8 @@ impl Pair<'_> {
         let mut unread = written.fields.iter().filter(|it| !read.places.contains_key(&it.name));
         let only_unread = unread.next().filter(|_| unread.next().is_none());
         let renamed = only_unread.filter(|old| read.fields.iter().all(|it| !it.aliases.contains(&old.name)));
-        let or_alias = renamed.map(|it| format!(", or add \"{}\" to its aliases if that field was renamed", it.name));
+        let or_alias =
+            renamed.map(|it| format!("add \"{}\" to its aliases if that field was renamed, or else ", it.name));
         let or_alias = or_alias.as_deref().unwrap_or_default();
         all(read
             .fields
@@ -100,7 +102,7 @@ impl Pair<'_> {
             || self.reader.encode_default(field).is_ok()
             || check.warn(format_args!(
                 "its default is not a value of its type ({tag}), so {reader} cannot read the records of {writer}; a time needs a number, \
-                 and null needs a union with \"null\""
+                 {DECIMAL_DEFAULT_HINT}, and null needs a union with \"null\""
             ))
     }
 
@@ -110,6 +112,10 @@ impl Pair<'_> {
             .chain(&field.aliases)
             .filter_map(|it| written.places.get(it));
         let first = matching.next();
+        let hint = match self.reader.types[field.type_at].logical {
+            Some(Logical::Decimal { .. }) => format!(" ({DECIMAL_DEFAULT_HINT})"),
+            _ => String::new(),
+        };
         match (first, matching.find(|it| Some(*it) != first)) {
             (Some(place), None) => self.types(field.type_at, written.fields[*place].type_at, check),
             (Some(_), Some(_)) => check.refuse(
@@ -120,7 +126,7 @@ impl Pair<'_> {
             (None, _) if field.default.is_some() => self.default(field, check),
             (None, _) => check.refuse(
                 format_args!("{reader} needs this field, but {writer} does not write it"),
-                format_args!("give `{name}` a default{or_alias}"),
+                format_args!("{or_alias}give `{name}` a default{hint}"),
                 format_args!("keep `{name}`, or first register a version that gives it a default"),
             ),
         }

@@ -10,6 +10,7 @@ use crate::value::{
 };
 
 const CHOICES_SHOWN_MAX: usize = 20;
+pub(super) const DECIMAL_DEFAULT_HINT: &str = r#"a decimal needs its bytes, such as "\u0000" for 0"#;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -50,6 +51,13 @@ impl Encoder<'_> {
     fn value(&mut self, at: usize, value: &Tree, form: Form, depth: usize) -> Converted {
         self.budget.spend(depth, self.out.len())?;
         let (of, is_plain) = (&self.avro.types[at], form == Form::Given(Style::Plain));
+        if form == Form::Default && matches!(of.logical, Some(Logical::Decimal { .. })) {
+            // Avro would take the characters of "0.00" as bytes, which mean 8083333.60.
+            let is_number = |text: &str| text.bytes().any(|it| it.is_ascii_digit()) && text.parse::<f64>().is_ok();
+            if !matches!(value, Tree::Text(text) if !is_number(text)) {
+                return Err(refuse(DECIMAL_DEFAULT_HINT));
+            }
+        }
         match (&of.kind, value) {
             (Kind::Undefined | Kind::Null, Tree::Null) => {}
             (Kind::Boolean, Tree::Bool(value)) => self.out.push(u8::from(*value)),

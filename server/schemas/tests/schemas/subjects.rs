@@ -458,8 +458,16 @@ fn a_default_of_the_wrong_type_is_compatible_with_a_warning() {
     );
     topic.register("a", record(json!([]))).unwrap();
     let time = json!({"type": "long", "logicalType": "timestamp-millis"});
-    for (default, warnings) in [(json!(0), 0), (json!(null), 1), (json!("2026-01-01T00:00:00Z"), 1)] {
-        let new = candidate(record(json!([{"name": "due", "type": time, "default": default}])));
+    let money = json!({"type": "bytes", "logicalType": "decimal", "precision": 12, "scale": 2});
+    for (kind, default, warnings) in [
+        (&time, json!(0), 0),
+        (&time, json!(null), 1),
+        (&time, json!("2026-01-01T00:00:00Z"), 1),
+        (&money, json!("\0"), 0),
+        (&money, json!("0.00"), 1),
+        (&money, json!(0), 1),
+    ] {
+        let new = candidate(record(json!([{"name": "due", "type": kind, "default": default}])));
         let found = topic.store.check("a", &new, Some(Which::Latest)).unwrap();
         assert_eq!(
             (found.incompatible.len(), found.warnings.len()),
