@@ -179,6 +179,18 @@ def partition_that_is_added_to_a_queue_starts_at_its_first_record(cluster, admin
 
 
 @extended_scenario
+def topic_that_is_created_again_starts_at_its_first_record(cluster, admin):
+    _, queue = local_queue(cluster, admin, configs={"share.auto.offset.reset": "latest"})
+    for _ in range(3):
+        admin.call("delete_topics", 5, TopicNames=["jobs"], TimeoutMs=TIMEOUT_MS)
+        queue.member.await_partitions(0)
+        admin.create("jobs", [1]).write("early")
+        ((queue.topic_id, _),) = queue.member.await_partitions(1).assigned
+        with queue.session() as session:
+            equal({0: 1}, session.take_through(0), "the deliveries")
+
+
+@extended_scenario
 def heartbeat_on_a_members_older_connection_is_refused(cluster, admin):
     (node,) = cluster.form(combined=1)
     with Broker(node.bootstrap) as old:

@@ -98,6 +98,9 @@ async fn write(
     {
         ErrorCode::None => Ok(done),
         ErrorCode::MessageTooLarge => Err("a record is larger than its max.message.bytes".to_owned()),
+        ErrorCode::InvalidRecord => {
+            Err("a letter has no key although the topic is compacted, or fails its validation".to_owned())
+        }
         code => Err(code.name().to_owned()),
     }
 }

@@ -3,6 +3,8 @@
 //! The state itself is with the share coordinators. The group first stores what it intends. The broker then does that [`ShareWork`], and
 //! reports it. The group's next request finishes what a crash has interrupted.
 
+use std::collections::BTreeSet;
+
 use model::{ErrorCode, Uuid};
 use protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
 use protocol::messages::alter_share_group_offsets_response::*;
@@ -35,10 +37,11 @@ pub struct ShareGroupTopics {
 }
 
 impl Update<'_> {
-    /// Notes the partitions of these topics that have no state yet. Deleted topics are forgotten then.
+    /// Notes the partitions of these topics that have no state yet. Deleted topics are forgotten then, except one for each of these
+    /// names. It tells [`GroupShard::share_work`] that a topic has been created again.
     pub(super) fn track_topics(&mut self, names: Vec<Text>, topics: &dyn TopicLookup) {
         let (known, mut changed) = (&self.group().share_topics, None);
-        for (id, name) in names.into_iter().filter_map(|it| Some((topics.id(&it)?, it))) {
+        for (id, name) in names.iter().filter_map(|it| Some((topics.id(it)?, it.clone()))) {
             let all = 0..topics.partitions(&name);
             if known
                 .get(&id)
@@ -49,7 +52,9 @@ impl Update<'_> {
             }
         }
         if let Some(mut changed) = changed {
-            changed.retain(|id, _| topics.name(*id).is_some());
+            let mut names = BTreeSet::from_iter(names);
+            changed
+                .retain(|id, it| topics.name(*id).is_some() || (!it.initialized.is_empty() && names.remove(&it.name)));
             self.push(Change::ShareTopics(Some(changed)));
         }
     }
@@ -156,12 +161,15 @@ impl GroupShard {
             })
     }
 
-    /// A partition that is added to a topic starts at 0. With `share.auto.offset.reset=latest`, its first records would be skipped.
+    /// A partition that is added to a topic starts at 0, and so does a topic that is created again. With `share.auto.offset.reset=latest`,
+    /// their first records would be skipped.
     #[must_use]
     pub fn share_work(&self, group_id: &str) -> ShareWork {
         let mut work = ShareWork::default();
-        for (id, topic) in self.modern.get(group_id).into_iter().flat_map(|it| &it.share_topics) {
-            let start = if topic.initialized.is_empty() { NO_START } else { 0 };
+        let known = || self.modern.get(group_id).into_iter().flat_map(|it| &it.share_topics);
+        let begun = BTreeSet::from_iter(known().filter(|it| !it.1.initialized.is_empty()).map(|it| &it.1.name));
+        for (id, topic) in known() {
+            let start = if begun.contains(&topic.name) { 0 } else { NO_START };
             work.initialize
                 .extend(topic.initializing.iter().map(|it| ((*id, *it), start)));
             work.delete.extend(topic.is_deleting.then_some(*id));
