@@ -186,6 +186,8 @@ class Sarama(Suite):
     settings = {
         "auto.create.topics.enable": "false",
         "default.replication.factor": 2,
+        # A test writes records from 2023, which the harness's frequent retention would delete at once.
+        "log.retention.check.interval.ms": None,
         "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector",
     }
     toxiproxy, toxiproxy_port = "github.com/Shopify/toxiproxy/v2/cmd/server@v2.11.0", 8474
