@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Measures what the schema registry costs: a lookup, many schemas, validation, and a filter on an Avro field.
 
-    tests/bench/schemas.py [--quick] [lookup] [many] [validation] [filter]
+    tests/bench/schemas.py [--quick] [--no-scan] [lookup] [many] [validation] [filter] [counted-filter]
 
-The binary is $MILLSTREAM, or this checkout's release build. `validation` counts instructions, and needs valgrind.
+The binary is $MILLSTREAM, or this checkout's release build. `validation` and `counted-filter` count instructions, and need valgrind.
+`--no-scan` counts them without the background scan for corruption, which begins 30 seconds after a start.
 `--quick` does a fiftieth of the work, which only shows that the script runs.
 """
 
@@ -206,22 +207,37 @@ def search(node, topic, value_format):
     assert (read, matched) == (BATCHES * RECORDS_PER_BATCH, [order(0)] * BATCHES), f"{len(matched)} of {read} records match"
 
 
-def run_pipeline(node, topic, turns):
+def run_pipeline(node, topic, turns, batches=BATCHES, poll_seconds=POLL_SECONDS):
     name = f"filter-{next(turns)}"
     node.api("PUT", f"pipelines/{name}", {"from": topic, "steps": [{"filter": FILTER}], "to": "large"})
     deadline = time.monotonic() + CLIENT_SECONDS_MAX
-    while (step := node.get(f"pipelines/{name}/status")["steps"][0])["received"] < BATCHES * RECORDS_PER_BATCH:
+    while (step := node.get(f"pipelines/{name}/status")["steps"][0])["received"] < batches * RECORDS_PER_BATCH:
         assert time.monotonic() < deadline, f"the pipeline does not finish: {step}"
-        time.sleep(POLL_SECONDS)
-    assert (step["passed"], step["rejected"]) == (BATCHES, 0), step
+        time.sleep(poll_seconds)
+    assert (step["passed"], step["rejected"]) == (batches, 0), step
     node.api("DELETE", f"pipelines/{name}")
+
+
+def write_both_formats(node, batches):
+    for topic, encode in [("avro", register(node, "avro")), ("json", as_json)]:
+        create(node, topic)
+        write(node, topic, batch(encode, RECORDS_PER_BATCH), batches)
+
+
+def counted_filter(directory):
+    """Under valgrind, the node is about twenty times slower, so there are fewer records and polls."""
+    batches, turns = BATCHES // 10, itertools.count()
+    with counted_node(directory, {}) as node:
+        write_both_formats(node, batches)
+        works = [functools.partial(run_pipeline, node, it, turns, batches, 20 * POLL_SECONDS) for it in ("avro", "json")]
+        rounds = [[cost.instructions(node, it)["million instructions"] for it in works] for _ in range(ROUNDS)]
+    avro, plain = (min(it) * 1e6 / batches / RECORDS_PER_BATCH for it in zip(*rounds))
+    print(f"a pipeline with a filter on one field: {avro:,.0f} instructions per Avro record, JSON {plain:,.0f}: {avro / plain:.2f}× (at most 1×)")
 
 
 def filters(directory):
     with new_node(directory) as node:
-        for topic, encode in [("avro", register(node, "avro")), ("json", as_json)]:
-            create(node, topic)
-            write(node, topic, batch(encode, RECORDS_PER_BATCH), BATCHES)
+        write_both_formats(node, BATCHES)
         turns = itertools.count()
         for what, works in {
             "a search": [lambda: search(node, "avro", "schema"), lambda: search(node, "json", "json")],
@@ -232,7 +248,8 @@ def filters(directory):
 
 
 def main():
-    sections, names = {"lookup": lookup, "many": many, "validation": validation, "filter": filters}, [it for it in sys.argv[1:] if it != "--quick"]
+    sections = {"lookup": lookup, "many": many, "validation": validation, "filter": filters, "counted-filter": counted_filter}
+    names = [it for it in sys.argv[1:] if it not in ("--quick", "--no-scan")]
     if not set(names) <= set(sections):
         sys.exit(__doc__)
     sys.stdout.reconfigure(line_buffering=True)

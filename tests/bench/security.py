@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Measures what TLS, ACLs and logins cost, and what a crowd without a login does to a client with one.
 
-    tests/bench/security.py [tls] [acls] [rest] [crowd]
+    tests/bench/security.py [--no-scan] [tls] [acls] [rest] [crowd]
 
 The binary is $MILLSTREAM, or this checkout's release build. `acls` and `rest` count instructions, and need valgrind.
+`--no-scan` counts them without the background scan for corruption, which begins 30 seconds after a start.
 """
 
 import base64
@@ -33,6 +34,7 @@ from clients import CLIENT_SECONDS_MAX  # noqa: E402
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 PAGE_CACHE = {"millstream.acks.durability": "replicated"}
+SCAN = {"millstream.log.scrub.bytes.per.second": 0} if "--no-scan" in sys.argv else {}
 ROUNDS, RECORDS_PER_GIB = 3, 1 << 20
 ACLS, REQUESTS = 10_000, 5_000
 LATENCY_SECONDS, LATENCY_SAMPLES, CONNECTION_SAMPLES = 20, 4000, 1000
@@ -110,7 +112,7 @@ def tls(directory):
 def counted_node(directory, settings):
     node = cost.Node(directory, harness.binary())
     node.prefix = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={directory}/callgrind"]
-    node.settings = PAGE_CACHE | settings
+    node.settings = PAGE_CACHE | SCAN | settings
     with running(node):
         command(node.bootstrap, "topic", "create", "orders", "--partitions=1")
         yield node
@@ -139,7 +141,7 @@ def acls(directory):
                         results = connection.call(Codec("create_acls", 1), Creations=part)["Results"]
                         assert not any(it["ErrorCode"] for it in results), results[0]
                 node.stop()
-                node.settings = PAGE_CACHE | AUTHORIZER
+                node.settings = PAGE_CACHE | SCAN | AUTHORIZER
                 node.start()
             for records in (1, 150):
                 found[name, records] = instructions_per_request(node, lambda count: write_batches(node, records, count))
@@ -250,12 +252,13 @@ def crowded(directory):
 
 def main():
     sections = {"tls": tls, "acls": acls, "rest": rest, "crowd": crowded}
-    if not set(sys.argv[1:]) <= set(sections):
+    names = [it for it in sys.argv[1:] if it != "--no-scan"]
+    if not set(names) <= set(sections):
         sys.exit(__doc__)
     files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     cost.hide_auxiliary_vector()
-    for name in sys.argv[1:] or sections:
+    for name in names or sections:
         with tempfile.TemporaryDirectory(prefix="millstream-bench-security-") as directory:
             sections[name](pathlib.Path(directory))
 
