@@ -10,6 +10,7 @@ pub mod faults;
 pub mod groups;
 pub mod meter;
 pub mod processors;
+pub mod queues;
 #[cfg(any(test, feature = "testing"))]
 pub mod script;
 pub mod series;
@@ -20,8 +21,8 @@ mod waiting;
 
 use std::collections::BTreeMap;
 
-use client::admin::{ClusterSample, ShareProgress};
-use model::{GroupId, Monotonic, TopicPartition};
+use client::admin::ClusterSample;
+use model::{Monotonic, TopicPartition};
 use plugin::running::ProcessorStatus;
 use serde::{Deserialize, Serialize};
 
@@ -53,9 +54,6 @@ pub struct Stats {
     /// The open transactions of each partition that is held back, the oldest first.
     #[serde(skip)]
     pub open_transactions: BTreeMap<TopicPartition, Vec<OpenTransaction>>,
-    /// The share groups. `None` if the progress of one is unknown.
-    #[serde(skip)]
-    pub queues: BTreeMap<GroupId, Option<Vec<ShareProgress>>>,
     #[serde(skip)]
     pub sampled_at: i64,
     #[serde(skip)]
@@ -90,11 +88,6 @@ impl Stats {
             let of_partition = self.open_transactions.entry(found.partition.clone()).or_default();
             of_partition.push(found.into());
         }
-        if sample.has_all_groups {
-            self.queues.clear();
-        }
-        self.queues.values_mut().for_each(|it| *it = None);
-        self.queues.extend(sample.queues.clone());
         self.topics.observe(sample, tick);
         self.groups.observe(sample, &mut self.topics, &mut self.events, tick);
         if let Some(processors) = processors {

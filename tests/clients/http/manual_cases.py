@@ -239,6 +239,8 @@ def the_workers_of_the_queues_page_work():
             equal("mail to bob\n", read_line(worker, "the worker"))
             wait_for_json(shell, page.take("curl $queue"), lambda it: (it["lag"], it["dead_letter_topic_records"]) == (0, 1))
         equal(True, "go to topic dlq.jobs" in page.run("group describe"))
+        page.run("consume dlq.jobs")
+        wait_for_json(shell, "curl $queue", lambda it: it["lag"] == 1)
 
 
 @case

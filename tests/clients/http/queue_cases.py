@@ -60,6 +60,7 @@ def each_received_record_has_its_own_outcome():
     accepted, released, rejected, renewed = first = queue.receive(limit=4)
     assert deliveries(first) == [(0, 1), (1, 1), (2, 1), (3, 1)], first
     queue.expect(waiting=1, in_flight=4, lag=5, topics=[queue.topic])
+    until_equal([{"group": queue.group, "lag": 5}], lambda: call("GET", f"/api/v1/topics/{queue.topic}/usage").json["queues"], "the usage")
     assert queue.acknowledge(accept=[accepted], release=[released], reject=[rejected], renew=[renewed]) == {}
     assert deliveries(second := queue.receive()) == [(1, 2), (4, 1)], second
     assert queue.request(wait=0).json == {"records": []}

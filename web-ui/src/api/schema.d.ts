@@ -3005,8 +3005,8 @@ export interface components {
         Fault: {
             /**
              * @description A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
-             *     `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying` or
-             *     `queue_missed_records`.
+             *     `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying`,
+             *     `queue_missed_records` or `queues_behind`.
              */
             code: string;
             /** @description The cause, as far as it is known. */
@@ -5426,6 +5426,15 @@ export interface components {
             /** @enum {string} */
             role: "input" | "output" | "dead_letter" | "changelog" | "lookup";
         };
+        /** @description A share group that reads the topic. */
+        TopicQueue: {
+            group: string;
+            /**
+             * Format: int64
+             * @description Its lag in this topic, or null if unknown.
+             */
+            lag: number | null;
+        };
         /** @description A group with committed offsets or assignments in the topic. */
         TopicReader: {
             group: string;
@@ -5543,6 +5552,7 @@ export interface components {
             groups: components["schemas"]["TopicReader"][];
             plugins: components["schemas"]["TopicPluginUse"][];
             processors: components["schemas"]["TopicProcessor"][];
+            queues: components["schemas"]["TopicQueue"][];
         };
         /** @description The records of an atomic write for one topic. */
         TopicWrite: {

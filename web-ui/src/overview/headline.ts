@@ -6,5 +6,5 @@ export function headline(faults: Pick<Schemas["Fault"], "code" | "severity">[]):
   const count = faults.filter(({ severity }) => severity !== "recovering").length;
   if (count > 0) return `${formatQuantity(count, "fault needs", "faults need")} attention`;
   if (faults.length === 0) return "All is well";
-  return faults.every(({ code }) => code === "groups_behind") ? "Consumers are catching up" : "The cluster is recovering";
+  return faults.every(({ code }) => ["groups_behind", "queues_behind"].includes(code)) ? "Consumers are catching up" : "The cluster is recovering";
 }

@@ -34,6 +34,20 @@ const GROUP_COLUMNS: Column<Schemas["TopicReader"]>[] = [
   { header: "Lag in this topic", className: "num under last", before: "lag", cell: ({ lag }) => formatCount(lag) },
 ];
 
+const QUEUE_COLUMNS: Column<Schemas["TopicQueue"]>[] = [
+  {
+    header: "Queue",
+    before: "Queue",
+    className: "w45",
+    cell: ({ group }) => (
+      <Link to="/queues/$group" params={{ group }} className="name">
+        {group}
+      </Link>
+    ),
+  },
+  { header: "Unfinished in this topic", className: "num under last", before: "unfinished", cell: ({ lag }) => formatCount(lag) },
+];
+
 const PROCESSOR_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
   {
     header: "Processor",
@@ -55,18 +69,19 @@ export function UsagePage() {
   const change = (part: typeof search) => void navigate({ search: { ...search, ...part }, replace: true, resetScroll: false });
   const usage = useQuery(usageQuery(topic));
   const history = useQuery({ ...topicHistoryQuery(topic, search.range), placeholderData: keepPreviousData });
-  const { groups = [], processors = [], complete } = usage.data ?? {};
+  const { groups = [], queues = [], processors = [], complete } = usage.data ?? {};
   const page = pageOf(sortRows(groups, ({ lag }) => lag, true), GROUPS_PER_PAGE, search.page);
   const command = `millstream topic consume --bootstrap ${shellWord(useBootstrap())} --group my-group -- ${shellWord(topic)}`;
   return (
     <>
       <QueryState query={usage} what="the groups and processors" />
       {complete === false && <Note tone="warn">{INCOMPLETE_TEXT}</Note>}
-      {complete === true && groups.length + processors.length === 0 && (
+      {complete === true && groups.length + queues.length + processors.length === 0 && (
         <Starts starts={[{ title: "No group or processor uses this topic", text: "This command reads it as a group.", command }]} />
       )}
       {groups.length > 0 && <Rows label="Groups" columns={GROUP_COLUMNS} rows={page.rows} rowKey={({ group }) => group} />}
       <Pager page={page} onPage={(number) => change({ page: number })} />
+      {queues.length > 0 && <Rows label="Queues" columns={QUEUE_COLUMNS} rows={queues} rowKey={({ group }) => group} />}
       {processors.length > 0 && (
         <Rows label="Processors" columns={PROCESSOR_COLUMNS} rows={processors} rowKey={({ name, role }) => `${name} ${role}`} />
       )}

@@ -24,10 +24,11 @@ export function useFreshUsage(topic: string) {
 export function UsersNote({ usage }: { usage: ReturnType<typeof useFreshUsage> }) {
   if (usage.isError) return <ProblemNotice error={usage.error} title="Could not check who uses this topic" />;
   if (usage.data === undefined || !usage.isFetchedAfterMount) return <Loading what="its groups and processors" />;
-  const { groups, processors, complete } = usage.data;
+  const { groups, queues, processors, complete } = usage.data;
   const users = [
     ...processors.map(({ name, role }) => ["Processor", name, ROLE_TEXTS[role]]),
-    ...groups.map(({ group, members, lag }) => ["Group", group, `has ${formatQuantity(members, "member")} and ${lagText(lag)}`]),
+    ...groups.map(({ group, members, lag }) => ["Group", group, `has ${formatQuantity(members, "member")} and ${lagText(lag, "unread")}`]),
+    ...queues.map(({ group, lag }) => ["Queue", group, `has ${lagText(lag, "unfinished")}`]),
   ];
   if (users.length === 0 && complete) return <Note>No group or processor uses this topic. Other clients are not tracked.</Note>;
   return (
@@ -45,6 +46,6 @@ export function UsersNote({ usage }: { usage: ReturnType<typeof useFreshUsage> }
   );
 }
 
-function lagText(lag: number | null): string {
-  return lag === null ? "an unknown lag" : formatQuantity(lag, "unread message");
+function lagText(lag: number | null, state: string): string {
+  return lag === null ? "an unknown lag" : formatQuantity(lag, `${state} message`);
 }

@@ -83,11 +83,11 @@ fn lags(stats: &Stats) -> BTreeMap<(String, &str), Lag> {
             }
         }
     }
-    for (name, progress) in &stats.queues {
-        if progress.is_none() {
+    for (name, queue) in &stats.groups.queues {
+        if queue.progress.is_none() {
             lags.insert((label(name.as_str()), UNKNOWN_TOPIC), UNKNOWN);
         }
-        for row in progress.iter().flatten() {
+        for row in queue.progress.iter().flatten() {
             let lag = row.lag.map_or(UNKNOWN, |it| Lag {
                 min: it as f64,
                 max: it as f64,

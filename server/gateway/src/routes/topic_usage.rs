@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use model::TopicName;
+use monitor::stats::meter::complete_sum;
 use plugin::TopicPlugins;
 use plugin::running::Deployed;
 use processors::coders::Role;
@@ -19,6 +20,7 @@ use crate::routes::Rule;
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TopicUsage {
     groups: Vec<TopicReader>,
+    queues: Vec<TopicQueue>,
     processors: Vec<TopicProcessor>,
     plugins: Vec<TopicPluginUse>,
     /// False if a coordinator did not answer, so that groups may be missing.
@@ -31,6 +33,15 @@ pub(crate) struct TopicReader {
     group: String,
     state: String,
     members: usize,
+    /// Its lag in this topic, or null if unknown.
+    #[schema(required)]
+    lag: Option<i64>,
+}
+
+/// A share group that reads the topic.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TopicQueue {
+    group: String,
     /// Its lag in this topic, or null if unknown.
     #[schema(required)]
     lag: Option<i64>,
@@ -101,8 +112,21 @@ pub(crate) async fn usage(
         members: group.current.members(),
         lag: group.current.lag_in(&topic),
     });
+    let queues = stats.groups.queues.iter().filter_map(|(name, queue)| {
+        let mut rows = queue
+            .progress
+            .iter()
+            .flatten()
+            .filter(|it| it.partition.topic == topic)
+            .peekable();
+        (rows.peek().is_some() && gateway.allows(&context, Rule::Group(Describe), name)).then(|| TopicQueue {
+            group: name.clone(),
+            lag: complete_sum(rows.map(|it| it.lag)),
+        })
+    });
     Ok(Json(TopicUsage {
         groups: groups.collect(),
+        queues: queues.collect(),
         processors: gateway
             .plugins
             .processors()
@@ -116,7 +140,7 @@ pub(crate) async fn usage(
             .as_deref()
             .map(plugins)
             .unwrap_or_default(),
-        complete: stats.groups.is_complete,
+        complete: stats.groups.is_complete && stats.groups.queues.values().all(|it| it.progress.is_some()),
     }))
 }
 

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::brokers::{Brokers, Disk};
 use super::events::{EventCode, Events, Subject, SubjectKind, counted};
-use super::groups::{Group, Groups, LagTrend};
+use super::groups::{BEHIND_MS_MIN, Group, Groups, LagTrend};
 use super::meter::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 const PARTITIONS_NAMED_MAX: usize = 100;
@@ -26,8 +26,8 @@ const ABANDONED_AFTER_MS: i64 = DAY_MS;
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Fault {
     /// A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
-    /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying` or
-    /// `queue_missed_records`.
+    /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying`,
+    /// `queue_missed_records` or `queues_behind`.
     pub code: &'static str,
     #[schema(inline)]
     pub severity: Severity,
@@ -63,6 +63,7 @@ impl Faults {
             of_overtaken_groups(groups, now),
             of_overtaken_queues(groups, now),
             of_groups(groups, now),
+            of_queues(groups, now),
         ];
         let mut faults: Vec<Fault> = self.0.iter().cloned().chain(of_groups.into_iter().flatten()).collect();
         faults.sort_by_key(|fault| fault.severity);
@@ -353,6 +354,49 @@ fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
             count => format!("{count} groups are behind, {name} by {behind}"),
         },
         detail,
+        remedy: remedy.to_owned(),
+        subject: SubjectKind::Group.named(name),
+        partitions: Vec::new(),
+    })
+}
+
+/// One fault for all queues whose records wait. It explains the worst.
+fn of_queues(groups: &Groups, now: i64) -> Option<Fault> {
+    let behind = groups
+        .queues
+        .iter()
+        .filter(|(_, it)| it.lag_ms >= Some(BEHIND_MS_MIN) && it.active_at > Some(now - ABANDONED_AFTER_MS));
+    let (name, queue) = behind
+        .clone()
+        .max_by_key(|(_, it)| (it.gain.rate() <= Some(0.0), it.lag_ms))?;
+    let (severity, detail, remedy) = if queue.active_at <= Some(now - BEHIND_MS_MIN) {
+        (
+            Severity::Warning,
+            "No worker takes its records.",
+            "Start its workers. If the queue is no longer used, delete it.",
+        )
+    } else if queue.gain.rate() > Some(0.0) {
+        (
+            Severity::Recovering,
+            "Its backlog is shrinking.",
+            "No action is needed.",
+        )
+    } else {
+        (
+            Severity::Warning,
+            "Its backlog is not shrinking.",
+            "Add workers, or make them faster.",
+        )
+    };
+    let time = duration(queue.lag_ms?);
+    Some(Fault {
+        code: "queues_behind",
+        severity,
+        title: match behind.count() {
+            1 => format!("Queue {name} is {time} behind"),
+            count => format!("{count} queues are behind, {name} by {time}"),
+        },
+        detail: detail.to_owned(),
         remedy: remedy.to_owned(),
         subject: SubjectKind::Group.named(name),
         partitions: Vec::new(),

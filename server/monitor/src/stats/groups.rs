@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use super::events::{EventCode, Events, SubjectKind, counted};
 use super::meter::{DAY_MS, HOUR_MS, MINUTE_MS, Meter, Tick, complete_sum, known_sum};
+use super::queues::{self, Queue};
 use super::series::{COARSE, Series};
 use super::topics::Topics;
 use super::waiting::Waiting;
@@ -20,7 +21,7 @@ const DEPARTED_MAX: usize = 16;
 /// Clients choose the names of members.
 const DEPARTED_NAME_BYTES_MAX: usize = 128;
 const DEPARTURE_SHOWN_MS: i64 = 3 * HOUR_MS;
-const BEHIND_MS_MIN: i64 = MINUTE_MS;
+pub(super) const BEHIND_MS_MIN: i64 = MINUTE_MS;
 /// The offsets of a group without members that move after this long were reset, not read.
 const COMMIT_DISTANCE_MS_MAX: i64 = 5 * MINUTE_MS;
 /// Rates that differ by less than this share count as equal.
@@ -34,9 +35,8 @@ pub struct Groups {
     /// Whether all coordinators answered.
     #[serde(skip)]
     pub is_complete: bool,
-    /// The queues whose start offset the log start has passed: a partition, that offset, and when that was first seen.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    overtaken_queues: BTreeMap<String, (String, i64, i64)>,
+    pub queues: BTreeMap<String, Queue>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -146,29 +146,14 @@ pub enum LagTrend {
 impl Groups {
     /// The queues with a partition whose records were deleted in the last day before they were finished.
     pub fn queues_with_missed_records(&self, now: i64) -> impl Iterator<Item = (&String, &String)> {
-        let recent = self.overtaken_queues.iter().filter(move |(_, it)| now - it.2 < DAY_MS);
-        recent.map(|(name, it)| (name, &it.0))
-    }
-
-    fn observe_queues(&mut self, sample: &ClusterSample, now: i64) {
-        self.overtaken_queues
-            .retain(|name, _| !sample.has_all_groups || sample.queues.contains_key(name.as_str()));
-        for (id, progress) in &sample.queues {
-            let overtaken = progress.iter().flatten().find_map(|row| {
-                let (start, log_start) = (row.start?, *sample.starts.get(&row.partition)?);
-                (start < log_start).then(|| (row.partition.to_string(), start.get()))
-            });
-            // An abandoned queue stays below the log start for ever, and is reported once.
-            let known = self.overtaken_queues.get(id.as_str()).map(|it| (it.0.clone(), it.1));
-            if let Some((partition, start)) = overtaken.filter(|it| known.as_ref() != Some(it)) {
-                self.overtaken_queues.insert(id.to_string(), (partition, start, now));
-            }
-        }
+        self.queues
+            .iter()
+            .filter_map(move |(name, it)| Some((name, it.missed_records_in(now)?)))
     }
 
     pub(super) fn observe(&mut self, sample: &ClusterSample, topics: &mut Topics, events: &mut Events, tick: Tick) {
         self.is_complete = sample.has_all_groups;
-        self.observe_queues(sample, tick.now);
+        queues::observe(&mut self.queues, sample, topics, tick);
         self.by_name.retain(|name, group| {
             let is_listed = sample.groups.contains_key(name.as_str());
             if !is_listed {

@@ -1,6 +1,7 @@
 //! Scripts of samples, and what the statistics make of them.
 
-use model::{Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
+use client::admin::ShareProgress;
+use model::{GroupId, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 
 use super::faults::Severity;
 use super::groups::{LagRange, LagTrend};
@@ -133,6 +134,42 @@ fn records_that_are_deleted_before_a_queue_finishes_them_are_a_fault_for_a_day()
     assert!(!is_reported(51, 50, DAY_MS));
     assert!(is_reported(70, 60, STEP_MS));
     assert!(is_reported(70, 100, STEP_MS));
+}
+
+#[test]
+fn a_queue_counts_as_a_reader_and_is_behind_while_its_records_wait() {
+    let mut script = Script::new();
+    let mut after = |millis, lag, locked| {
+        (script.end, script.elapsed_ms) = (1000, script.elapsed_ms + millis);
+        let mut progress = ShareProgress {
+            partition: partition(),
+            start: Some(Offset::ZERO),
+            lag: Some(lag),
+            in_flight: None,
+        };
+        progress.in_flight.get_or_insert_default().locked = locked;
+        let mut sample = script.sample();
+        sample.groups.clear();
+        sample.queues.insert(GroupId::new("q").unwrap(), Some(vec![progress]));
+        script.observe(&sample);
+        let topic = &script.stats.topics.by_name[partition().topic.as_str()];
+        assert_eq!(topic.current.groups, 1);
+        (topic.rate_out.rate(), script.fault("queues_behind").map(|it| it.detail))
+    };
+    let says = |text: &str| Some(text.to_owned());
+    assert_eq!(after(STEP_MS, 1000, 0).1, None);
+    assert_eq!(
+        after(MINUTE_MS, 1000, 0),
+        (Some(0.0), says("No worker takes its records."))
+    );
+    assert_eq!(after(MINUTE_MS, 1000, 5).1, says("Its backlog is not shrinking."));
+    assert_eq!(
+        after(MINUTE_MS, 400, 5),
+        (Some(10.0), says("Its backlog is shrinking."))
+    );
+    assert_eq!(after(MINUTE_MS, 5, 5).1, None, "only long jobs are left");
+    assert_eq!(after(MINUTE_MS, 5, 0).1, says("No worker takes its records."));
+    assert_eq!(after(DAY_MS, 5, 0).1, None, "the queue is abandoned");
 }
 
 #[test]

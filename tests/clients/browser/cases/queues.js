@@ -11,6 +11,9 @@ journey("a_queue_shows_what_is_waiting_in_flight_and_dead_lettered", async ({ op
   await api.call("PATCH", `/api/v1/queues/${group}/settings`, '{"lock_ms": 60000}');
   const { records } = await post("receive", { topic, limit: 2, wait: 20_000 });
 
+  const usage = await open(`topics/${topic}/usage`);
+  await checkLayout(usage, "queue-usage", usage.getByRole("link", { name: group }));
+
   const page = await open("groups");
   await follow(page, "Queues");
   await checkLayout(page, "queues", page.locator(`[data-queue="${group}"]`).getByText("failed messages are skipped"));
