@@ -43,13 +43,14 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
         .push_str(code);
     }
     let in_effect = |scope| all(scope).filter(|key| key.support == KeySupport::InEffect);
-    let is_topic_default = |name| {
+    let is_default = |name| {
         in_effect(Scope::Topic)
+            .chain(in_effect(Scope::Group))
             .flat_map(|key| key.synonyms)
             .any(|synonym| synonym.name == name)
     };
     Ok(in_effect(Scope::Broker)
-        .filter(|key| !is_topic_default(key.name))
+        .filter(|key| !is_default(key.name))
         .chain(in_effect(Scope::Topic))
         .filter(|key| !is_read(key.name, &parsers, &users))
         .map(|key| format!("{TABLE}: {} is listed as in effect, but no code reads it", key.name))
