@@ -28,7 +28,7 @@ fn records_of_kafka_are_the_same_bytes_when_written_again() {
             Err(record_type) => assert!((3..=8).contains(&record_type), "those of the consumer group protocol"),
         }
     }
-    assert_eq!(written, 17);
+    assert_eq!(written, 27);
 }
 
 #[test]
@@ -243,8 +243,8 @@ fn records_of_other_kinds_of_groups_are_passed_over_and_damaged_ones_are_not() {
         key: bytes::Bytes::copy_from_slice(key),
         value: Some(bytes::Bytes::copy_from_slice(value)),
     };
-    let unknown = shard.replay(&record(b"\0\x03\0\x01g", b"\0\0\0\0\0\x01")).unwrap();
-    assert_eq!(unknown, Replayed::Unknown { record_type: 3 });
+    let unknown = shard.replay(&record(b"\0\x11\0\x01g", b"\0\0\0\0\0\x01")).unwrap();
+    assert_eq!(unknown, Replayed::Unknown { record_type: 17 });
     for (key, value) in [
         (&b"\0"[..], &b""[..]),
         (b"\0\x01\0\x01g", b""),
