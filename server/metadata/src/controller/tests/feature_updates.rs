@@ -93,7 +93,7 @@ fn validation_writes_nothing() {
 
 #[test]
 fn one_invalid_update_fails_the_request_with_its_cause() {
-    let mut cluster = formatted_with(&[(TRANSACTION, 1)]);
+    let mut cluster = formatted_with(&[(TRANSACTION, 1), (FeaturesImage::STREAMS, 0)]);
     start(&mut cluster, &current(0, 1));
     for (invalid, cause) in [
         ((TRANSACTION, 2, 0), "does not support the given upgrade type"),
@@ -103,7 +103,10 @@ fn one_invalid_update_fails_the_request_with_its_cause() {
         ((TRANSACTION, 2, DOWN), "Can't downgrade to a newer version."),
         (("other", 1, UP), "Local controller 1 does not support this feature."),
         (("other", 0, DOWN), "Feature other not found."),
-        ((FeaturesImage::GROUP, 1, UP), "Broker 0 does not support this feature."),
+        (
+            (FeaturesImage::STREAMS, 1, UP),
+            "Broker 0 does not support this feature.",
+        ),
         (
             (FeaturesImage::KRAFT, 0, DOWN),
             "Can't downgrade the version of this feature.",
