@@ -26,6 +26,8 @@ pub(super) struct Hosted<S> {
     pub(super) runner: Runner<S>,
     pub(super) log: Batches,
     committed: usize,
+    /// Nothing commits until then. A stall outlasts a request, so members repeat requests whose writes are pending.
+    stalled_until: Monotonic,
     requests: Vec<(Monotonic, Token, u64, Request)>,
     responses: BTreeMap<Token, (Monotonic, Response)>,
     sent: u64,
@@ -44,6 +46,7 @@ impl<S: Shard> Hosted<S> {
             runner: Loader::new(shard).finish(),
             log: Batches::default(),
             committed: 0,
+            stalled_until: Monotonic::default(),
             requests: Vec::new(),
             responses: BTreeMap::new(),
             sent: 0,
@@ -101,7 +104,10 @@ impl<S: Shard> Hosted<S> {
             self.input(world, |shard, now, effects| shard.handle(token, call, now, effects));
         }
         self.input(world, S::on_tick);
-        if self.committed < self.log.all.len() && !fault(world, 500) {
+        if fault(world, 8) {
+            self.stalled_until = world.now.plus(world.random.millis(1000..3000));
+        }
+        if self.committed < self.log.all.len() && self.stalled_until <= world.now && !fault(world, 500) {
             self.committed = self.log.all.len() - usize::from(fault(world, 300));
             let end = Offset::new(self.committed as i64);
             self.input(world, |shard, now, effects| shard.committed(end, now, effects));
