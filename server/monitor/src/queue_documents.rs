@@ -22,9 +22,11 @@ pub const COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
 pub struct Queue {
     pub group: String,
     pub topics: Vec<String>,
-    /// The offsets that wait for a worker. With transactions or compaction, some have no record.
+    /// The records that wait for a worker.
     #[schema(required)]
     pub waiting: Option<i64>,
+    /// If false, fewer may wait: `waiting` and `lag` also count transaction markers, and aborted and compacted records.
+    pub waiting_is_exact: bool,
     /// The records that workers have locked.
     #[schema(required)]
     pub in_flight: Option<i64>,
@@ -54,6 +56,7 @@ pub struct QueuePartition {
     pub start_offset: Option<i64>,
     #[schema(required)]
     pub waiting: Option<i64>,
+    pub waiting_is_exact: bool,
     #[schema(required)]
     pub in_flight: Option<i64>,
     #[schema(required)]
@@ -99,15 +102,21 @@ impl Queue {
     #[must_use]
     pub fn of(id: &GroupId, progress: &[ShareProgress]) -> Self {
         let partitions = Vec::from_iter(progress.iter().map(|row| {
+            // The two figures are not from the same moment.
+            let waiting = row
+                .lag
+                .zip(row.in_flight)
+                .map(|(lag, it)| (lag - it.locked - it.archiving).max(0));
+            let dense_from = row.in_flight.and_then(|it| it.dense_from);
             QueuePartition {
                 topic: row.partition.topic.to_string(),
                 partition: row.partition.partition.get(),
                 start_offset: row.start.map(Offset::get),
-                // The two figures are not from the same moment.
-                waiting: row
-                    .lag
-                    .zip(row.in_flight)
-                    .map(|(lag, it)| (lag - it.locked - it.archiving).max(0)),
+                waiting,
+                waiting_is_exact: waiting == Some(0)
+                    || dense_from
+                        .zip(row.start)
+                        .is_some_and(|(from, start)| from <= start.get()),
                 in_flight: row.in_flight.map(|it| it.locked),
                 awaiting_dead_letter: row.in_flight.map(|it| it.archiving),
                 lag: row.lag,
@@ -125,6 +134,7 @@ impl Queue {
             group: id.to_string(),
             topics,
             waiting: total(|it| it.waiting),
+            waiting_is_exact: partitions.iter().all(|it| it.waiting_is_exact),
             in_flight: total(|it| it.in_flight),
             awaiting_dead_letter: total(|it| it.awaiting_dead_letter),
             lag: total(|it| it.lag),

@@ -9,6 +9,7 @@ pub mod events;
 pub mod faults;
 pub mod groups;
 pub mod meter;
+mod overtaken;
 pub mod processors;
 pub mod queues;
 #[cfg(any(test, feature = "testing"))]

@@ -45,23 +45,32 @@ pub struct InFlight {
     pub locked: i64,
     /// The records that still have to be written to the dead-letter topic.
     pub archiving: i64,
+    /// How many of both kinds are below the log start offset.
+    pub deleted: i64,
+    /// From here on, every offset is a record. `None` in a log with transactions or compaction.
+    pub dense_from: Option<i64>,
 }
 
 impl InFlight {
     #[must_use]
     pub fn of(fields: &UnknownTaggedFields) -> Option<Self> {
-        let (locked, rest) = fields.get(IN_FLIGHT_TAG)?.split_first_chunk()?;
+        let mut numbers = fields
+            .get(IN_FLIGHT_TAG)?
+            .as_chunks()
+            .0
+            .iter()
+            .map(|it| i64::from_be_bytes(*it));
         Some(InFlight {
-            locked: i64::from_be_bytes(*locked),
-            archiving: i64::from_be_bytes(*rest.first_chunk()?),
+            locked: numbers.next()?,
+            archiving: numbers.next()?,
+            deleted: numbers.next().unwrap_or(0),
+            dense_from: numbers.next().filter(|it| *it >= 0),
         })
     }
 
     pub fn add_to(self, fields: &mut UnknownTaggedFields) {
-        fields.push(
-            IN_FLIGHT_TAG,
-            Bytes::from([self.locked, self.archiving].map(i64::to_be_bytes).concat()),
-        );
+        let numbers = [self.locked, self.archiving, self.deleted, self.dense_from.unwrap_or(-1)];
+        fields.push(IN_FLIGHT_TAG, Bytes::from(numbers.map(i64::to_be_bytes).concat()));
     }
 }
 

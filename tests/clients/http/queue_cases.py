@@ -59,7 +59,7 @@ def each_received_record_has_its_own_outcome():
     queue = filled(5)
     accepted, released, rejected, renewed = first = queue.receive(limit=4)
     assert deliveries(first) == [(0, 1), (1, 1), (2, 1), (3, 1)], first
-    queue.expect(waiting=1, in_flight=4, lag=5, topics=[queue.topic])
+    queue.expect(waiting=1, waiting_is_exact=True, in_flight=4, lag=5, topics=[queue.topic])
     until_equal([{"group": queue.group, "lag": 5}], lambda: call("GET", f"/api/v1/topics/{queue.topic}/usage").json["queues"], "the usage")
     assert queue.acknowledge(accept=[accepted], release=[released], reject=[rejected], renew=[renewed]) == {}
     assert deliveries(second := queue.receive()) == [(1, 2), (4, 1)], second
@@ -155,6 +155,23 @@ def a_queue_decodes_schemas_and_has_an_isolation_level():
     with mixed_topic() as (name, _):
         assert values(Queue(name).request().json) == [0, 2, 4, 5]
         assert values(Queue(name, isolation_level="read_committed").request().json) == [0]
+
+
+@case
+def the_waiting_count_is_exact_or_an_upper_bound():
+    with mixed_topic() as (name, producer):
+        producer.commit()
+        until_equal([0, 4, 5], lambda: values(read(name)), "the marker is written")
+        queue = Queue(name, isolation_level="read_committed")
+        queue.acknowledge(accept=queue.receive(limit=1))
+        queue.expect(waiting=3, waiting_is_exact=False)
+        queue.acknowledge(accept=queue.receive(limit=2))
+        queue.expect(waiting=0, waiting_is_exact=True, lag=0)
+
+    queue = filled(5)
+    queue.receive(limit=2)
+    call("DELETE", f"/api/v1/topics/{queue.topic}/records", {"partitions": [{"partition": 0, "before": 3}]}, ok=200)
+    queue.expect(waiting=2, in_flight=2, lag=4)
 
 
 @case

@@ -4,12 +4,18 @@ import { TopicLink } from "../parts/Links";
 import type { Column } from "../parts/Rows";
 import type { Queue } from "./requests";
 
+type Backlog = Pick<Queue, "waiting" | "waiting_is_exact" | "in_flight">;
+
 export function countText(count: number | null): string {
   return count === null ? "unknown" : formatCount(count);
 }
 
-export const BACKLOG_COLUMNS: Column<Pick<Queue, "waiting" | "in_flight">>[] = [
-  { header: "Waiting", className: "num under", before: "waiting", cell: ({ waiting }) => countText(waiting) },
+export function waitingText({ waiting, waiting_is_exact: isExact }: Backlog): string {
+  return waiting === null || isExact ? countText(waiting) : `at most ${formatCount(waiting)}`;
+}
+
+export const BACKLOG_COLUMNS: Column<Backlog>[] = [
+  { header: "Waiting", className: "num under", before: "waiting", cell: waitingText },
   { header: "In flight", className: "num under", before: "in flight", cell: ({ in_flight: locked }) => countText(locked) },
 ];
 

@@ -11,7 +11,7 @@ import { Note, OffsetCounts, QueryState } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { type Column, Rows } from "../parts/Rows";
 import { DeleteQueue, EditSettings } from "./Dialogs";
-import { BACKLOG_COLUMNS, countText, DeadLetters } from "./Figures";
+import { BACKLOG_COLUMNS, countText, DeadLetters, waitingText } from "./Figures";
 import { type Queue, queueQuery, ROWS_PER_PAGE } from "./requests";
 
 type Partition = Schemas["QueuePartition"];
@@ -74,7 +74,7 @@ function Facts({ queue }: { queue: Queue }) {
       )}
       <dl className="facts">
         <dt>Waiting</dt>
-        <dd>{countText(queue.waiting)}</dd>
+        <dd>{waitingText(queue)}</dd>
         <dt>In flight</dt>
         <dd>{countText(queue.in_flight)}</dd>
         <dt>Dead-letter topic</dt>

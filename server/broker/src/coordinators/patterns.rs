@@ -14,7 +14,7 @@ const PATTERN_BYTES_MAX: usize = i16::MAX as usize;
 const COMPILED_BYTES_MAX: usize = 2 << 20;
 /// The other groups of the coordinator wait meanwhile.
 const TIME_MAX: Duration = Duration::from_secs(2);
-/// No more counts for one topic, so that a node that was paused refuses no pattern.
+/// The most time that one topic adds to the total. A longer match means that the node was paused, which is not the pattern's fault.
 const TIME_PER_TOPIC_MAX: Duration = Duration::from_millis(20);
 
 /// The pattern must match a whole name. The nodes' own topics never match.

@@ -213,16 +213,16 @@ async fn fill(workers: &Arc<Workers>, group_id: &Text, topic: &mut Topic) {
             in_flight(workers, leader, group_id, id, &indexes),
         );
         for (row, state) in rows {
+            let in_flight = in_flight.get(&(id, row.partition_index));
             if let Some((log_start, end)) = starts.get(&row.partition_index).zip(ends.get(&row.partition_index)) {
-                // Retention may have deleted records that the group has not finished.
+                // Retention may have deleted records that the group has not finished. Only those in flight still count.
                 row.lag = end
                     .saturating_sub(state.start)
                     .saturating_sub(state.finished.into())
-                    .min(end - log_start)
+                    .min((end - log_start).saturating_add(in_flight.map_or(0, |it| it.deleted)))
                     .max(0);
             }
             in_flight
-                .get(&(id, row.partition_index))
                 .into_iter()
                 .for_each(|it| it.add_to(&mut row.unknown_tagged_fields));
         }

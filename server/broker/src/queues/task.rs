@@ -55,7 +55,7 @@ async fn keep(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<In
             (
                 share.unsaved(),
                 share.next_expiry(),
-                share.in_flight() == InFlight::default(),
+                share.in_flight(0) == InFlight::default(),
             )
         });
         let (unsaved, expiry, is_settled) = step.filter(|_| queue.is_current()).ok_or(REOPEN)?;

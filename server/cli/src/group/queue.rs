@@ -21,7 +21,10 @@ pub(super) async fn describe(session: &Session, group: &GroupDescription, output
         .column("TOPIC", |row| &row.topic)
         .column("PARTITION", |row| row.partition)
         .column("START", |row| cell(row.start_offset))
-        .column("WAITING", |row| cell(row.waiting))
+        .column("WAITING", |row| match row.waiting {
+            Some(count) if !row.waiting_is_exact => format!("at most {count}"),
+            count => cell(count),
+        })
         .column("IN FLIGHT", |row| cell(row.in_flight))
         .column("LAG", |row| cell(row.lag))
         .print()?;

@@ -154,7 +154,8 @@ impl SharePartition {
         };
         let extra = if wanted.completes_batch { EXTRA_RECORDS_MAX } else { 0 };
         for batch in batches {
-            if room <= 0 || (self.records.len() >= RUNS_MAX && from >= self.end()) {
+            // A marker behind the last record must not be left to count as waiting.
+            if (room <= 0 && !batch.is_hidden) || (self.records.len() >= RUNS_MAX && from >= self.end()) {
                 break;
             }
             // Compaction leaves gaps between batches.
@@ -291,10 +292,16 @@ impl SharePartition {
     }
 
     #[must_use]
-    pub fn in_flight(&self) -> InFlight {
+    pub fn in_flight(&self, log_start: i64) -> InFlight {
+        let deleted = self
+            .records
+            .within(0..log_start)
+            .filter(|(_, it)| it.is_some_and(|it| it.1.is_in_flight()));
         InFlight {
             locked: self.count(|it| matches!(it, State::Locked { .. })),
             archiving: self.count(|it| matches!(it, State::Archiving { .. })),
+            deleted: deleted.map(|(it, _)| it.end - it.start).sum(),
+            dense_from: None,
         }
     }
 
@@ -361,7 +368,7 @@ impl SharePartition {
 
     /// Dead letters count, so that a queue stops if they cannot be written.
     fn room(&self) -> i64 {
-        self.limits.locks_max - self.count(|it| matches!(it, State::Locked { .. } | State::Archiving { .. }))
+        self.limits.locks_max - self.count(State::is_in_flight)
     }
 
     fn end(&self) -> i64 {
@@ -413,6 +420,10 @@ impl SharePartition {
 }
 
 impl State {
+    fn is_in_flight(&self) -> bool {
+        matches!(self, State::Locked { .. } | State::Archiving { .. })
+    }
+
     fn is_finished(&self) -> bool {
         matches!(self, State::Accepted | State::Archived)
     }

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::events::{EventCode, Events, SubjectKind, counted};
-use super::meter::{DAY_MS, HOUR_MS, MINUTE_MS, Meter, Tick, complete_sum, known_sum};
+use super::meter::{HOUR_MS, MINUTE_MS, Meter, Tick, complete_sum, known_sum};
+use super::overtaken::Overtaken;
 use super::queues::{self, Queue};
 use super::series::{COARSE, Series};
 use super::topics::Topics;
@@ -56,9 +57,8 @@ pub struct Group {
     /// sample could tell that those were no records.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     deleted_markers: BTreeMap<String, (i64, i64)>,
-    /// A partition whose log start has passed the committed offset, that offset, and when the group last lost records there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    overtaken: Option<(String, i64, i64)>,
+    overtaken: Option<Overtaken>,
     #[serde(skip)]
     pub current: GroupFigures,
 }
@@ -180,7 +180,7 @@ impl Groups {
                 group.active_at = Some(tick.now);
             }
             if let Some(position) = group.current.positions.iter().find(|it| it.is_below_start) {
-                let found = (position.partition.to_string(), position.committed, tick.now);
+                let found = Overtaken(position.partition.to_string(), position.committed, tick.now);
                 // An abandoned group stays below the log start for ever, and is reported once.
                 let is_known = group
                     .overtaken
@@ -213,8 +213,7 @@ fn lost_commits<'a>(group: &'a GroupSample, sample: &'a ClusterSample) -> impl I
 impl Group {
     /// A partition whose records were deleted in the last day before the group committed them.
     pub fn missed_records_in(&self, now: i64) -> Option<&String> {
-        let (partition, _, time) = self.overtaken.as_ref()?;
-        (now - time < DAY_MS).then_some(partition)
+        self.overtaken.as_ref()?.in_last_day(now)
     }
 
     fn has_history(&self) -> bool {

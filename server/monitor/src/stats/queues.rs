@@ -8,14 +8,14 @@ use client::admin::{ClusterSample, ShareProgress};
 use model::TopicPartition;
 use serde::{Deserialize, Serialize};
 
-use super::meter::{DAY_MS, Meter, Tick, known_sum};
+use super::meter::{Meter, Tick, known_sum};
+use super::overtaken::Overtaken;
 use super::topics::Topics;
 use super::waiting::Waiting;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Queue {
-    /// A partition whose log start has passed the start offset, that offset, and when that was first seen.
-    overtaken: Option<(String, i64, i64)>,
+    overtaken: Option<Overtaken>,
     /// When it last worked or had nothing to do.
     pub(super) active_at: Option<i64>,
     /// `None` if its coordinator has not answered.
@@ -60,8 +60,7 @@ pub(super) fn observe(queues: &mut BTreeMap<String, Queue>, sample: &ClusterSamp
 impl Queue {
     /// A partition whose records were deleted in the last day before they were finished.
     pub fn missed_records_in(&self, now: i64) -> Option<&String> {
-        let (partition, _, time) = self.overtaken.as_ref()?;
-        (now - time < DAY_MS).then_some(partition)
+        self.overtaken.as_ref()?.in_last_day(now)
     }
 
     fn note_missed_records(&mut self, rows: &[ShareProgress], sample: &ClusterSample, now: i64) {
@@ -72,7 +71,7 @@ impl Queue {
         // An abandoned queue stays below the log start for ever, and is reported once.
         let known = self.overtaken.as_ref().map(|it| (it.0.clone(), it.1));
         if let Some((partition, start)) = overtaken.filter(|it| known.as_ref() != Some(it)) {
-            self.overtaken = Some((partition, start, now));
+            self.overtaken = Some(Overtaken(partition, start, now));
         }
     }
 

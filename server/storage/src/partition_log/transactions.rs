@@ -65,7 +65,8 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Whether the log is known to have transactional batches. One that another program wrote may have old ones anyway.
-    pub(crate) fn has_transactions(&self) -> bool {
+    #[must_use]
+    pub fn has_transactions(&self) -> bool {
         self.has_transactions
     }
 

@@ -72,10 +72,15 @@ impl Exchange<'_> {
         batches: &[AcknowledgementBatch],
     ) -> Result<Option<Unsaved>, ErrorCode> {
         let all = read(batches, self.request.is_renew_ack).ok_or(ErrorCode::InvalidRequest)?;
-        let queue = self.workers.queues.find(self.group_id, &*self.partition(id)?);
+        let partition = self.partition(id)?;
+        let queue = self.workers.queues.find(self.group_id, &partition);
         if all.is_empty() {
-            let counts = queue.map_or(Some(InFlight::default()), |it| it.change(|it| it.in_flight()));
-            if let Some(counts) = counts.filter(|_| !self.has_session) {
+            let log_start = partition.ends().log_start_offset.get();
+            let counts = queue.map_or(Some(InFlight::default()), |it| it.change(|it| it.in_flight(log_start)));
+            if let Some(mut counts) = counts.filter(|_| !self.has_session) {
+                let has_gaps =
+                    partition.reader().may_have_gaps() || partition.with_replica(|it| it.log().has_transactions());
+                counts.dense_from = (!has_gaps).then_some(log_start);
                 counts.add_to(&mut self.row(id).unknown_tagged_fields);
             }
             return Ok(None);

@@ -167,6 +167,9 @@ impl GroupShard {
     pub fn share_work(&self, group_id: &str) -> ShareWork {
         let mut work = ShareWork::default();
         let known = || self.modern.get(group_id).into_iter().flat_map(|it| &it.share_topics);
+        if known().all(|(_, it)| it.initializing.is_empty() && !it.is_deleting) {
+            return work;
+        }
         let begun = BTreeSet::from_iter(known().filter(|it| !it.1.initialized.is_empty()).map(|it| &it.1.name));
         for (id, topic) in known() {
             let start = if begun.contains(&topic.name) { 0 } else { NO_START };
