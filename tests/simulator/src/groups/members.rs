@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use coordinator::group::{GroupConfig, ShareWork};
-use coordinator::{GroupShard, TopicLookup};
+use coordinator::{GroupShard, Token, TopicLookup};
 use metadata::Entropy;
+use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use protocol::{Response, Text};
 
 use super::classic_client::{CLASSIC_TOPIC, Phase};
-use super::client::{Client, Protocol, SHARE_GROUP};
+use super::client::{CONSUMER_GROUP, Client, Protocol, SHARE_GROUP};
 use super::fault;
 use super::hosted::{Hosted, SESSION_TIMEOUT, Topics, id_of};
 use crate::world::World;
@@ -22,6 +24,8 @@ pub(super) struct Members {
     topics: Topics,
     clients: Vec<Client>,
     classic_percent: usize,
+    /// The request that describes the group after the last failover, and the epochs that its members had been told by then.
+    told_epochs: Option<(Token, BTreeMap<Text, i32>)>,
     pub(super) taken: u64,
 }
 
@@ -41,6 +45,7 @@ impl Members {
                 .map(|slot| start(world, slot, classic_percent))
                 .collect(),
             classic_percent,
+            told_epochs: None,
             taken: 0,
         }
     }
@@ -51,7 +56,7 @@ impl Members {
             self.coordinator.compact();
         }
         if fault(world, 15) {
-            self.coordinator.fail_over(world, GroupShard::new(self.config.clone()));
+            self.fail_over(world);
         }
         let work = self.coordinator.runner.shard().share_work(SHARE_GROUP);
         if work != ShareWork::default() && world.random.percent(30) {
@@ -65,6 +70,7 @@ impl Members {
             self.act(world, slot);
         }
         self.check_owners(world);
+        self.check_epochs(world);
     }
 
     /// Whether the members of each group read exactly the partitions of their topics.
@@ -81,6 +87,17 @@ impl Members {
             BTreeSet::from_iter(wanted) == clients().flat_map(|it| &it.owned).copied().collect()
                 && clients().all(|it| it.epoch > 0)
         })
+    }
+
+    fn fail_over(&mut self, world: &mut World) {
+        self.coordinator.fail_over(world, GroupShard::new(self.config.clone()));
+        let request = ConsumerGroupDescribeRequest {
+            group_ids: vec![CONSUMER_GROUP.into()],
+            ..Default::default()
+        };
+        let members = self.clients.iter().filter(|it| it.protocol == Protocol::Consumer);
+        let told = members.map(|it| (it.id.clone(), it.epoch)).collect();
+        self.told_epochs = Some((self.coordinator.send(world, 0, request.into()), told));
     }
 
     fn disturb(&mut self, world: &mut World, slot: usize) {
@@ -138,6 +155,27 @@ impl Members {
                 false => client.on_heartbeat(response, sent_at),
             }
             self.taken += client.owned.len().saturating_sub(before) as u64;
+        }
+    }
+
+    /// A member cannot notice by itself that the coordinator has lost its epoch: it is fenced, and starts again at 0.
+    fn check_epochs(&mut self, world: &World) {
+        let Some((token, told)) = &self.told_epochs else { return };
+        let Some(Response::ConsumerGroupDescribe(response)) = self.coordinator.receive(*token, world.now) else {
+            return;
+        };
+        // A static member that has left has a negative epoch.
+        for member in response
+            .groups
+            .iter()
+            .flat_map(|it| &it.members)
+            .filter(|it| it.member_epoch >= 0)
+        {
+            let (id, epoch) = (&member.member_id, member.member_epoch);
+            assert!(
+                told.get(id) <= Some(&epoch),
+                "a failover takes the epoch of member {id} back to {epoch}"
+            );
         }
     }
 
