@@ -4607,9 +4607,11 @@ export interface components {
             topics: string[];
             /**
              * Format: int64
-             * @description The offsets that wait for a worker. With transactions or compaction, some have no record.
+             * @description The records that wait for a worker.
              */
             waiting: number | null;
+            /** @description If false, fewer may wait: `waiting` and `lag` also count transaction markers, and aborted and compacted records. */
+            waiting_is_exact: boolean;
         };
         /** @description Receipts, by what should happen to their records. Each list takes up to 10,000. */
         QueueAcknowledge: {
@@ -4672,6 +4674,7 @@ export interface components {
             topic: string;
             /** Format: int64 */
             waiting: number | null;
+            waiting_is_exact: boolean;
         };
         /**
          * @description What to receive.
