@@ -37,6 +37,17 @@ fn followers_wait_until_the_leader_has_assigned() {
 }
 
 #[test]
+fn a_member_that_syncs_late_has_its_partitions_for_a_whole_session() {
+    let mut world = World::new();
+    let member = world.stable_group("g", 1).remove(0);
+    world.pass(9_000);
+    let token = world.send(5, sync(&member, &[]));
+    assert_eq!(error(world.synced(token).error_code), ErrorCode::None);
+    world.pass(9_000);
+    assert_eq!(world.heartbeat(&member), ErrorCode::None);
+}
+
+#[test]
 fn a_member_that_the_leader_forgot_is_assigned_nothing() {
     let mut world = World::new();
     let [leader, follower] = joined_pair(&mut world);

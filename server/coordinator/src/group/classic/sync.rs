@@ -52,6 +52,8 @@ impl Classic<'_> {
             GroupState::Empty => self.respond(token, refusal(ErrorCode::UnknownMemberId)),
             GroupState::PreparingRebalance => self.respond(token, refusal(ErrorCode::RebalanceInProgress)),
             GroupState::Stable => {
+                // The member now takes its partitions, and counts on a whole session before they can go to another.
+                self.renew_session(&member_id);
                 self.has_synced(&member_id);
                 let response = self.assignment_of(&member_id);
                 self.respond(token, response);
