@@ -20,13 +20,9 @@ impl Prefixes {
             u64::from(u32::from_le_bytes([a, b, c, d])) | u64::from(e) << 32
         });
         if prefix != self.0 {
-            self.note_other(prefix);
+            std::hint::cold_path();
+            self.0 = if self.are_all_null() { prefix } else { MIXED };
         }
-    }
-
-    #[cold]
-    fn note_other(&mut self, prefix: u64) {
-        self.0 = if self.are_all_null() { prefix } else { MIXED };
     }
 
     /// `__key_schema_id` and `__value_schema_id` take the place of a prefix.

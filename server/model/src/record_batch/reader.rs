@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::compression::ZEROS;
 use super::prefix::Prefixes;
 use super::short_record::ShortRecord;
-use super::varint::{VARINT_BYTES_MAX, take_varint, take_varlong};
+use super::varint::{VARINT_BYTES_MAX, take_varint, take_varlong, take_zigzag};
 use super::{Batch, BatchError, BatchHeader, Compression, DecompressionLimit, Decompressor, TimestampType, decompress};
 use crate::{Offset, Timestamp};
 
@@ -117,7 +117,7 @@ pub(super) struct RawRecord<'a> {
 
 impl<'a> RawRecord<'a> {
     /// Parses exactly one record body, without its length prefix.
-    #[inline]
+    #[inline(always)]
     fn parse(mut body: &'a [u8]) -> Result<RawRecord<'a>, &'static str> {
         let (_attributes, rest) = body.split_first().ok_or("no attributes")?;
         body = rest;
@@ -145,6 +145,7 @@ impl<'a> RawRecord<'a> {
         })
     }
 
+    #[inline(always)]
     fn view(&self, header: &BatchHeader, index: i32) -> Result<RecordView<'a>, BatchError> {
         if self.offset_delta < 0 || self.offset_delta > header.last_offset_delta {
             return Err(BatchError::Record {
@@ -163,10 +164,13 @@ impl<'a> RawRecord<'a> {
 }
 
 impl RawRecord<'_> {
+    #[inline(always)]
     pub(super) fn note_prefixes(&self, both: &mut [Prefixes; 2]) {
         self.key.inspect(|it| both[0].note(it));
         self.value.inspect(|it| both[1].note(it));
-        self.headers.for_each(|it| Prefixes::note_header(both, it.key));
+        if !self.headers.is_empty() {
+            self.headers.for_each(|it| Prefixes::note_header(both, it.key));
+        }
     }
 }
 
@@ -189,17 +193,18 @@ pub(super) fn timestamp(header: &BatchHeader, delta: i64) -> i64 {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn take_nullable<'a>(input: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
-    let length = take_varint(input)?;
-    if length < 0 {
-        return (length == -1).then_some(None);
+    let zigzag = take_zigzag(input, u32::BITS)?;
+    if zigzag & 1 == 1 {
+        return (zigzag == 1).then_some(None);
     }
-    let (field, rest) = input.split_at_checked(usize::try_from(length).ok()?)?;
+    let (field, rest) = input.split_at_checked((zigzag >> 1) as usize)?;
     *input = rest;
     Some(Some(field))
 }
 
+#[inline(always)]
 fn take_header<'a>(input: &mut &'a [u8]) -> Result<HeaderView<'a>, &'static str> {
     let key = take_nullable(input).flatten().ok_or("bad header key")?;
     let value = take_nullable(input).ok_or("bad header value")?;
@@ -207,14 +212,14 @@ fn take_header<'a>(input: &mut &'a [u8]) -> Result<HeaderView<'a>, &'static str>
 }
 
 /// Takes one record off uncompressed `input`.
-#[inline]
+#[inline(always)]
 pub(super) fn take_record<'a>(input: &mut &'a [u8], index: i32) -> Result<RawRecord<'a>, BatchError> {
     let malformed = |what| BatchError::Record { index, what };
-    let length = take_varint(input).ok_or(malformed("bad length"))?;
+    let length = take_varint(input).ok_or_else(|| malformed("bad length"))?;
     let length = usize::try_from(length).map_err(|_| malformed("negative length"))?;
     let (body, rest) = input
         .split_at_checked(length)
-        .ok_or(malformed("length exceeds the rest of the batch"))?;
+        .ok_or_else(|| malformed("length exceeds the rest of the batch"))?;
     *input = rest;
     RawRecord::parse(body).map_err(malformed)
 }
@@ -397,6 +402,7 @@ impl Records {
         count.min((self.payload.len() - self.at) / RECORD_BYTES_MIN)
     }
 
+    #[inline(always)]
     fn step(&mut self, index: i32) -> Result<Record, BatchError> {
         let mut rest = &self.payload[self.at..];
         let before = rest.len();
@@ -404,18 +410,19 @@ impl Records {
         self.at += before - rest.len();
         let view = raw.view(&self.header, index)?;
         let share = |part: &[u8]| self.payload.slice_ref(part);
+        let mut headers = Vec::new();
+        if !view.headers.is_empty() {
+            headers.extend(view.headers.map(|header| RecordHeader {
+                key: share(header.key),
+                value: header.value.map(share),
+            }));
+        }
         Ok(Record {
             offset: view.offset,
             timestamp: view.timestamp,
             key: view.key.map(share),
             value: view.value.map(share),
-            headers: view
-                .headers
-                .map(|header| RecordHeader {
-                    key: share(header.key),
-                    value: header.value.map(share),
-                })
-                .collect(),
+            headers,
         })
     }
 }

@@ -73,7 +73,6 @@ fn batches_of_every_compression_written_by_kafka_are_read() {
         assert_eq!(read_all(golden(compression)).unwrap(), expected, "{compression:?}");
         let found = walk(&batch, LIMIT).unwrap();
         assert_eq!(found.max_timestamp, 1_700_000_000_005);
-        assert_eq!(found.max_timestamp_delta, 1);
         assert_eq!(found.min_timestamp, 1_699_999_999_990);
         assert_eq!(found.keyless_count, 1);
         assert_eq!(keyless_records(&batch, LIMIT), Ok(vec![1]));

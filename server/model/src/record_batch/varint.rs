@@ -5,52 +5,48 @@ pub(super) const VARINT_BYTES_MAX: usize = 5;
 pub(super) const VARLONG_BYTES_MAX: usize = 10;
 
 /// Consumes an i64. Returns `None` if it is truncated or too long.
-#[inline]
+#[inline(always)]
 pub(super) fn take_varlong(input: &mut &[u8]) -> Option<i64> {
-    let first = *input.first()?;
-    if first & 0x80 == 0 {
-        *input = &input[1..];
-        let bits = u64::from(first);
-        return Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
-    }
-    let mut bits = 0u64;
-    for (at, byte) in input.iter().take(VARLONG_BYTES_MAX).enumerate() {
-        let group = u64::from(byte & 0x7f);
-        if at == VARLONG_BYTES_MAX - 1 && group > 1 {
-            return None;
-        }
-        bits |= group << (7 * at);
-        if byte & 0x80 == 0 {
-            *input = &input[at + 1..];
-            return Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
-        }
-    }
-    None
+    let bits = take_zigzag(input, u64::BITS)?;
+    Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed())
 }
 
 /// Consumes an i32. Returns `None` if it is truncated, too long or out of range.
-#[inline]
+#[inline(always)]
 pub(super) fn take_varint(input: &mut &[u8]) -> Option<i32> {
-    // One byte holds nearly every delta, length and count.
-    let first = *input.first()?;
-    if first & 0x80 == 0 {
-        *input = &input[1..];
-        let bits = u32::from(first);
-        return Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
-    }
-    let mut bits = 0u32;
-    for (at, byte) in input.iter().take(VARINT_BYTES_MAX).enumerate() {
-        let group = u32::from(byte & 0x7f);
-        if at == VARINT_BYTES_MAX - 1 && group > 0x0f {
+    let bits = take_zigzag(input, u32::BITS)? as u32;
+    Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed())
+}
+
+/// Consumes a number of `width` bits and leaves it in zigzag form: 0, 1, 2 and 3 stand for 0, -1, 1 and -2.
+#[inline(always)]
+pub(super) fn take_zigzag(input: &mut &[u8], width: u32) -> Option<u64> {
+    // Two bytes hold nearly every delta, length and count.
+    let bits;
+    (bits, *input) = match **input {
+        [first @ ..0x80, ref rest @ ..] => (first.into(), rest),
+        [first, second @ ..0x80, ref rest @ ..] => (u64::from(first & 0x7f) | u64::from(second) << 7, rest),
+        _ => split_long(input, width)?,
+    };
+    Some(bits)
+}
+
+/// It takes the input by value, so that the callers can keep theirs in registers.
+#[cold]
+#[inline(never)]
+fn split_long(input: &[u8], width: u32) -> Option<(u64, &[u8])> {
+    let (mut bits, mut shift, mut bytes) = (0, 0, input.iter());
+    loop {
+        let byte = *bytes.next()?;
+        if width - shift <= 7 && byte >> (width - shift) > 0 {
             return None;
         }
-        bits |= group << (7 * at);
-        if byte & 0x80 == 0 {
-            *input = &input[at + 1..];
-            return Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
+        bits |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some((bits, bytes.as_slice()));
         }
+        shift += 7;
     }
-    None
 }
 
 #[inline]

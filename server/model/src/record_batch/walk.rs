@@ -20,8 +20,6 @@ pub struct Walk {
     pub max_timestamp: i64,
     /// -1 if no record has a timestamp.
     pub min_timestamp: i64,
-    /// Offset delta of the first record with the greatest timestamp.
-    pub max_timestamp_delta: i32,
     pub keyless_count: i32,
     /// The uncompressed size of the records.
     pub records_bytes: usize,
@@ -33,21 +31,15 @@ impl Walk {
     const EMPTY: Walk = Walk {
         max_timestamp: -1,
         min_timestamp: -1,
-        max_timestamp_delta: 0,
         keyless_count: 0,
         records_bytes: 0,
         prefixes: None,
     };
 
     #[inline]
-    fn note(&mut self, index: i32, timestamp: i64, keyless: bool) {
-        if timestamp > self.max_timestamp {
-            self.max_timestamp = timestamp;
-            self.max_timestamp_delta = index;
-        }
-        if index == 0 || timestamp < self.min_timestamp {
-            self.min_timestamp = timestamp;
-        }
+    fn note(&mut self, timestamp: i64, keyless: bool) {
+        self.max_timestamp = self.max_timestamp.max(timestamp);
+        self.min_timestamp = self.min_timestamp.min(timestamp);
         self.keyless_count += i32::from(keyless);
     }
 }
@@ -77,6 +69,9 @@ pub fn walk_noting_prefixes(batch: &Batch<'_>, limit: DecompressionLimit) -> Res
 fn walk_with(batch: &Batch<'_>, limit: DecompressionLimit, notes: Notes<'_>) -> Result<Walk, BatchError> {
     let header = &batch.header;
     let mut walk = Walk::EMPTY;
+    if header.record_count > 0 {
+        walk.min_timestamp = i64::MAX;
+    }
     walk.records_bytes = visit_records(
         batch,
         limit,
@@ -89,7 +84,7 @@ fn walk_with(batch: &Batch<'_>, limit: DecompressionLimit, notes: Notes<'_>) -> 
                     what: "offset delta does not match the record's index",
                 });
             }
-            walk.note(index, timestamp(header, record.timestamp_delta), record.is_keyless);
+            walk.note(timestamp(header, record.timestamp_delta), record.is_keyless);
             Ok(())
         },
     )?;
@@ -150,8 +145,15 @@ fn visit_records(
     let count = batch.header.record_count;
     let trailing = BatchError::TrailingBytes(count);
     let Some(mut chunks) = Chunks::open(batch.header.attributes.compression()?, batch.payload(), limit)? else {
-        let mut rest = batch.payload();
-        for index in 0..count {
+        // The records of a batch are alike, so the fast path is not tried again once it has failed.
+        let (mut rest, mut short_count) = (batch.payload(), 0);
+        while short_count < count
+            && let Some(record) = ShortRecord::take(&mut rest, notes.as_deref_mut())
+        {
+            visit(&record, short_count)?;
+            short_count += 1;
+        }
+        for index in short_count..count {
             visit(&take_summary(&mut rest, index, notes.as_deref_mut())?, index)?;
         }
         return rest.is_empty().then_some(batch.payload().len()).ok_or(trailing);
@@ -159,7 +161,11 @@ fn visit_records(
     for index in 0..count {
         let mut rest = chunks.unread()?;
         let available = rest.len();
-        let record = match take_summary(&mut rest, index, notes.as_deref_mut()) {
+        let taken = match ShortRecord::take(&mut rest, notes.as_deref_mut()) {
+            Some(record) => Ok(record),
+            None => take_summary(&mut rest, index, notes.as_deref_mut()),
+        };
+        let record = match taken {
             Ok(record) => {
                 let taken = available - rest.len();
                 chunks.consume(taken);
@@ -179,10 +185,7 @@ fn visit_records(
 }
 
 #[inline(always)]
-fn take_summary(input: &mut &[u8], index: i32, mut notes: Notes<'_>) -> Result<ShortRecord, BatchError> {
-    if let Some(record) = ShortRecord::take(input, notes.as_deref_mut()) {
-        return Ok(record);
-    }
+fn take_summary(input: &mut &[u8], index: i32, notes: Notes<'_>) -> Result<ShortRecord, BatchError> {
     let record = take_record(input, index)?;
     if let Some(both) = notes {
         record.note_prefixes(both);
