@@ -381,10 +381,13 @@ impl Client {
             let version_max = version_max(request.api_key()).min(version_limit);
             match (route, &self.inner.local) {
                 (Route::Local, Some(local)) => {
-                    let what = format!("in-process {:?} request", request.api_key());
+                    let api_key = request.api_key();
                     let call = local.call(context, &self.inner.options, request, version_max);
                     let answer = timeout(wait, call).await;
-                    answer.map_err(|_| Error::Timeout { what, waited: wait })?
+                    answer.map_err(|_| Error::Timeout {
+                        what: format!("in-process {api_key:?} request"),
+                        waited: wait,
+                    })?
                 }
                 (Route::Local, None) => unreachable!("only a client in process routes to its own node"),
                 (Route::Remote(address), _) => {

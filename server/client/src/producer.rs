@@ -383,15 +383,15 @@ impl Inner {
     }
 
     /// Waits for buffer space. Records that are larger than the buffer reserve all of it.
-    async fn make_room(&self, size_bytes: usize) -> OwnedSemaphorePermit {
+    async fn make_room(&self, size_bytes: usize, deadline: Instant) -> Option<OwnedSemaphorePermit> {
         let total = (self.options.buffer_bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let wanted = size_bytes.div_ceil(PERMIT_BYTES).clamp(1, total);
         let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
-        self.room
-            .clone()
-            .acquire_many_owned(wanted)
-            .await
-            .expect("the semaphore is never closed")
+        if let Ok(room) = self.room.clone().try_acquire_many_owned(wanted) {
+            return Some(room);
+        }
+        let waiting = Box::pin(timeout_at(deadline, self.room.clone().acquire_many_owned(wanted)));
+        Some(waiting.await.ok()?.expect("the semaphore is never closed"))
     }
 
     async fn enqueue(
@@ -404,9 +404,10 @@ impl Inner {
         let size_bytes = records.iter().map(Encoded::size_bytes).sum();
         let room = match collector.abort_reason(partition) {
             Some(error) => Err(error),
-            None => timeout_at(collector.deadline, self.make_room(size_bytes))
+            None => self
+                .make_room(size_bytes, collector.deadline)
                 .await
-                .map_err(|_| RecordError::not_sent_in_time(partition)),
+                .ok_or_else(|| RecordError::not_sent_in_time(partition)),
         };
         let ticket = match room {
             Ok(room) => Arc::new(Ticket::new(collector.clone(), contents, room)),

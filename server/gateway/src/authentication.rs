@@ -216,7 +216,7 @@ impl Authenticator {
     /// `None` if the headers name nobody. An error never quotes them.
     async fn check_headers(&self, head: &Parts, address: SocketAddr) -> Result<Option<(Principal, Proof)>, Problem> {
         let Some(header) = head.headers.get(AUTHORIZATION) else {
-            return self.check_session(head).await;
+            return Box::pin(self.check_session(head)).await;
         };
         let (scheme, rest) = header.to_str().unwrap_or_default().split_once(' ').unwrap_or_default();
         let basic = scheme
@@ -252,8 +252,7 @@ impl Authenticator {
         let detail =
             "this is no API token, and the node takes no JWT, because sasl.oauthbearer.jwks.endpoint.url is not set";
         let verifier = self.logins.jwts.as_ref().ok_or_else(|| unauthenticated(detail))?;
-        let bearer = verifier
-            .verify(text)
+        let bearer = Box::pin(verifier.verify(text))
             .await
             .map_err(|error| unauthenticated(error.to_string()))?;
         Ok((
@@ -291,6 +290,9 @@ impl Authenticator {
     /// Each proxy appends its client, so the list is true from its end up to the first address that is not trusted.
     fn address(&self, headers: &HeaderMap, socket: SocketAddr) -> SocketAddr {
         let is_trusted = |address: SocketAddr| self.logins.trusted_proxies.iter().any(|it| it.contains(address.ip()));
+        if !is_trusted(socket) {
+            return socket;
+        }
         let lists = headers.get_all("x-forwarded-for").into_iter().rev();
         let mut address = socket;
         for entry in lists.flat_map(|list| list.as_bytes().rsplit(|byte| *byte == b',')) {

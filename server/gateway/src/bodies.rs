@@ -5,6 +5,7 @@ mod streamed;
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::pin::pin;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -13,6 +14,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
+use network::within;
 use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -91,7 +93,7 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
         check_announced(&request, limit)?;
         let encoding = ContentEncoding::of(request.headers())?;
         let gathering = gather(request.into_body(), BytesMut::new(), limit, BodyMemory::shared(gateway));
-        let gathered = timeout(gateway.limits.body_wait_max, gathering).await;
+        let gathered = within(gateway.limits.body_wait_max, pin!(gathering)).await;
         let (bytes, memory) = gathered.map_err(|_| timed_out())??;
         let (bytes, memory) = match encoding {
             Some(encoding) => Box::pin(encoding.decode(bytes, limit, BodyMemory::shared(gateway))).await?,
@@ -250,7 +252,7 @@ impl BodyMemory {
 
 /// Writes hold their bodies until they are acknowledged. Those that wait for a stalled partition must give way.
 async fn await_memory(gateway: &Gateway, permits: u32) -> Result<OwnedSemaphorePermit, Problem> {
-    let mut acquiring = std::pin::pin!(gateway.bodies.clone().acquire_many_owned(permits));
+    let mut acquiring = pin!(gateway.bodies.clone().acquire_many_owned(permits));
     let until = Instant::now() + MEMORY_WAIT_MAX;
     while Instant::now() < until {
         let is_sending = gateway.producer.shed_stalled();

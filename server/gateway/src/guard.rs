@@ -1,22 +1,22 @@
-//! Middleware that runs around every handler.
+//! Runs around every handler.
 //!
-//! Any web page can make a browser send requests to a local port. The middleware therefore checks `Host` (against DNS
+//! Any web page can make a browser send requests to a local port. The guard therefore checks `Host` (against DNS
 //! rebinding) and `Origin`, and requires modifying requests to use a content type that triggers a CORS preflight.
 
+use std::fmt::Write;
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use axum::body::{Body, to_bytes};
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Request};
 use axum::http::header::{
     ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
-use axum::middleware::Next;
+use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use client::CallContext;
 use security::{ForwardingKeys, Principal};
@@ -27,10 +27,10 @@ use crate::authentication::forwarded::{self, CALLER};
 use crate::authentication::{LOGIN_PATH, unauthenticated};
 use crate::bodies::unsupported;
 use crate::cors;
-use crate::gateway::{Gateway, Shared};
-use crate::metrics::NO_ROUTE;
+use crate::gateway::Shared;
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::rest_proxy_errors::{V2_JSON, Version};
+use crate::routes::Endpoint;
 
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
@@ -59,9 +59,33 @@ pub(crate) struct ConnectionEnds {
     pub(crate) local: SocketAddr,
 }
 
+impl ConnectionEnds {
+    pub(crate) fn of(request: &Extensions) -> &Self {
+        request.get().expect("the server adds it to each request")
+    }
+}
+
+/// What follows from a route's path. It is worked out once, not for each request.
+pub(crate) struct RouteTraits {
+    path: String,
+    needs_plugins: bool,
+    may_be_forwarded: bool,
+}
+
+impl RouteTraits {
+    pub(crate) fn of(path: &str) -> Self {
+        RouteTraits {
+            path: path.to_owned(),
+            needs_plugins: needs_plugins(path),
+            may_be_forwarded: path.contains("/consumers/"),
+        }
+    }
+}
+
 /// Assigns a request id, checks the request and converts every error to a problem document.
-pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request, next: Next) -> Response {
-    let start = Instant::now();
+pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Response {
+    let (start, gateway, route) = (Instant::now(), &*endpoint.gateway, &endpoint.route.path);
+    endpoint.metrics.count_request_bytes(request.body_mut());
     let id = given_request_id(request.headers()).unwrap_or_else(next_request_id);
     let origins = &gateway.allowed_hosts.cors_origins;
     let origin = request
@@ -69,37 +93,32 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
         .get(ORIGIN)
         .filter(|it| cors::is_listed(origins, it))
         .cloned();
-    let logged = request
-        .extensions()
-        .get::<ConnectionEnds>()
-        .filter(|_| gateway.access_log);
+    let logged = gateway.access_log.then(|| ConnectionEnds::of(request.extensions()));
     let logged = logged.map(|ends| (ends.caller.address, request.uri().clone()));
     let method = request.method().clone();
-    let route = request.extensions().get::<MatchedPath>().cloned();
-    let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
     let rest_proxy = Version::of(&method, request.uri().path());
     let has_records = has_records(route, &method, rest_proxy);
     let preflight = origin.as_ref().and_then(|_| cors::preflight(&request));
     let is_from_page = route.starts_with(LOGIN_PATH) || request.headers().contains_key(CSRF);
-    let mut checked = check(&request, &gateway);
+    let mut checked = check(&request, route, gateway);
     if checked.is_ok()
         && preflight.is_none()
         && (!gateway.authenticator.is_off() || request.headers().contains_key(CALLER))
     {
         let (mut head, mut body) = request.into_parts();
-        checked = Box::pin(log_in(&gateway, &mut head, &mut body)).await;
+        checked = Box::pin(log_in(gateway, &mut head, &mut body)).await;
         request = Request::from_parts(head, body);
     }
     let checked = match checked {
         Ok(()) if preflight.is_some() => Ok(()),
         Ok(()) if gateway.plugins.is_only_broker() && gateway.plugins.is_caught_up() => Ok(()),
-        Ok(()) if has_records || needs_plugins(route) => Box::pin(gateway.plugins.catch_up(has_records))
+        Ok(()) if has_records || endpoint.route.needs_plugins => Box::pin(gateway.plugins.catch_up(has_records))
             .await
             .map_err(Problem::from),
         checked => checked,
     };
     // A consumer's request keeps its id if it is forwarded.
-    if route.contains("/consumers/")
+    if endpoint.route.may_be_forwarded
         && let Ok(id) = HeaderValue::from_str(&id)
     {
         request.headers_mut().insert(REQUEST_ID, id);
@@ -107,15 +126,18 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
     let response = match checked {
         Ok(()) => match preflight {
             Some(response) => response,
-            None => next.run(request).await,
+            None => endpoint.answer(request).await,
         },
         Err(problem) => problem.into_response(),
     };
     let mut response = as_problem(response, &id, rest_proxy);
     add_challenge(&mut response, is_from_page);
     let headers = response.headers_mut();
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(CROSS_ORIGIN_RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
+    headers.insert(
+        CROSS_ORIGIN_RESOURCE_POLICY,
+        const { HeaderValue::from_static("same-origin") },
+    );
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, id);
     }
@@ -129,27 +151,26 @@ pub(crate) async fn finish(State(gateway): State<Gateway>, mut request: Request,
         tracing::info!(target: "access", request_id = id, %client, %method, path, status, took_ms);
     }
     tracing::debug!(%method, route, status, request_id = id, took_ms = start.elapsed().as_millis(), "answered");
-    gateway
-        .metrics
-        .answered(method.as_str(), route, status, start.elapsed());
+    endpoint.metrics.answered(method.as_str(), status, start.elapsed());
+    endpoint.metrics.count_response_bytes(response.body_mut());
     response
 }
 
 async fn log_in(gateway: &Shared, head: &mut Parts, body: &mut Body) -> Result<(), Problem> {
-    let ends = head
-        .extensions
-        .remove::<ConnectionEnds>()
-        .expect("the server adds it to each request");
     let caller = if head.headers.contains_key(CALLER) {
         let detail = "the signature of the forwarded request is not valid; workers need the same password, and clocks that agree";
-        let caller = forwarded_caller(gateway, head, body).await;
+        let caller = Box::pin(forwarded_caller(gateway, head, body)).await;
         caller.ok_or_else(|| unauthenticated(detail))?
     } else {
-        let (caller, proof) = gateway.authenticator.identify(head, &ends).await?;
+        let (caller, proof) = gateway
+            .authenticator
+            .identify(head, ConnectionEnds::of(&head.extensions))
+            .await?;
         proof.map(|proof| head.extensions.insert(proof));
         caller
     };
-    head.extensions.insert(ConnectionEnds { caller, ..ends });
+    let ends = head.extensions.get_mut::<ConnectionEnds>();
+    ends.expect("the server adds it to each request").caller = caller;
     Ok(())
 }
 
@@ -243,17 +264,13 @@ fn as_problem(mut response: Response, id: &str, rest_proxy: Option<Version>) -> 
     document
 }
 
-fn check(request: &Request, gateway: &Shared) -> Result<(), Problem> {
+fn check(request: &Request, route: &str, gateway: &Shared) -> Result<(), Problem> {
     check_header_size(request, gateway.limits.header_bytes_max)?;
     // Load balancers probe with any `Host` or none. The health routes expose no data and change nothing.
-    let route = request.extensions().get::<MatchedPath>();
-    if route.is_some_and(|route| route.as_str().starts_with("/health/")) {
+    if route.starts_with("/health/") {
         return Ok(());
     }
-    let local_port = request
-        .extensions()
-        .get::<ConnectionEnds>()
-        .map(|ends| ends.local.port());
+    let local_port = Some(ConnectionEnds::of(request.extensions()).local.port());
     gateway.allowed_hosts.check(
         &the_host(request.headers(), request.uri())?,
         request.headers(),
@@ -332,11 +349,14 @@ fn given_request_id(headers: &HeaderMap) -> Option<String> {
 
 /// Unique within this process and almost certainly across restarts.
 pub(crate) fn next_request_id() -> String {
-    static START: OnceLock<u64> = OnceLock::new();
+    static START: OnceLock<String> = OnceLock::new();
     static COUNT: AtomicU64 = AtomicU64::new(1);
     let start = START.get_or_init(|| {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        since.as_secs() & 0xffff_ffff
+        format!("{:08x}-", since.as_secs() & 0xffff_ffff)
     });
-    format!("{start:08x}-{:06x}", COUNT.fetch_add(1, Ordering::Relaxed))
+    let mut id = String::with_capacity(start.len() + 2 * size_of::<u64>());
+    id.push_str(start);
+    write!(id, "{:06x}", COUNT.fetch_add(1, Ordering::Relaxed)).expect("a string takes any text");
+    id
 }

@@ -295,12 +295,8 @@ impl Answer {
 
 impl IntoResponse for Answer {
     fn into_response(self) -> Response {
-        (
-            self.0,
-            [(CONTENT_TYPE, HeaderValue::from_static("application/json"))],
-            self.1,
-        )
-            .into_response()
+        let json = const { HeaderValue::from_static("application/json") };
+        (self.0, [(CONTENT_TYPE, json)], axum::body::Body::from(self.1)).into_response()
     }
 }
 

@@ -4,26 +4,24 @@
 //! series of a deleted topic, group or processor end with it. A name that starts with `millstream_cluster_` describes the
 //! whole cluster and is the same on every broker.
 
-mod bodies;
 mod figure;
 mod groups;
 mod plugins;
+mod route;
 mod transactions;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use client::clock::now;
 use prometheus::core::Collector;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
 
 use crate::gateway::{Build, Figures, Shared};
-pub(crate) use bodies::count_body_bytes;
 pub use figure::{Figure, OTHER};
+pub(crate) use route::RouteMetrics;
 
 /// Upper bounds of the latency buckets, in seconds.
 const BUCKETS_SECONDS: [f64; 11] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];
-/// Clients can send any method, so only these become label values. The server chooses the routes and statuses.
-const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 /// The route label of unmatched requests.
 pub(crate) const NO_ROUTE: &str = "none";
 
@@ -94,14 +92,6 @@ impl Metrics {
         self.streams.dec();
     }
 
-    /// Records a response when its headers are ready.
-    pub(crate) fn answered(&self, method: &str, route: &str, status: u16, took: Duration) {
-        let method = if METHODS.contains(&method) { method } else { "other" };
-        let labels = [method, route, &status.to_string()];
-        self.requests.with_label_values(&labels).inc();
-        self.durations.with_label_values(&labels).observe(took.as_secs_f64());
-    }
-
     /// The body of `/metrics`. Blocks while a sample is added to the statistics.
     pub(crate) fn page(gateway: &Shared) -> String {
         let mut figures = (gateway.figures)();
@@ -166,6 +156,8 @@ fn open_files() -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn metrics() -> Metrics {
@@ -185,9 +177,12 @@ mod tests {
     #[test]
     fn answers_are_counted_by_method_route_and_status() {
         let metrics = metrics();
-        metrics.answered("GET", "/a/{b}", 200, Duration::from_millis(3));
-        metrics.answered("GET", "/a/{b}", 200, Duration::from_secs(99));
-        metrics.answered("INVENTED", NO_ROUTE, 404, Duration::ZERO);
+        let route = metrics.of_route("/a/{b}");
+        route.answered("GET", 404, Duration::ZERO);
+        route.answered("POST", 200, Duration::ZERO);
+        route.answered("GET", 200, Duration::from_millis(3));
+        route.answered("GET", 200, Duration::from_secs(99));
+        metrics.of_route(NO_ROUTE).answered("INVENTED", 404, Duration::ZERO);
         let text = metrics.text(Vec::new());
         let labels = r#"method="GET",route="/a/{b}",status="200""#;
         for expected in [

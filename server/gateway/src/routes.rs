@@ -7,6 +7,7 @@ mod configs;
 mod consume;
 mod consumers;
 mod docs;
+mod endpoint;
 mod export;
 mod forwarding;
 mod group_reset;
@@ -45,23 +46,20 @@ mod transactions;
 mod truncate;
 mod ui;
 
-use axum::extract::Request;
-use axum::http::StatusCode;
-use axum::response::Response;
-use axum::routing::MethodRouter;
-use axum::{Router, middleware};
+use std::collections::BTreeMap;
+
+use axum::Router;
 use security::Operation::*;
 
 use crate::gateway::Gateway;
-use crate::guard;
-use crate::metrics::count_body_bytes;
-use crate::problem::Problem;
+use crate::metrics::NO_ROUTE;
 use access::Rule::*;
 use accounts::{acls, client_quotas, login, tokens, users, whoami};
 use registry::{browsing, ids, settings, subjects};
 use reprocessing::{comparison, replay, rollback, shadow};
 
 pub use access::Rule;
+pub(crate) use endpoint::Endpoint;
 pub(crate) use export::ExportFormat;
 pub(crate) use produce::Reports;
 pub(crate) use record::RecordPart;
@@ -73,7 +71,7 @@ pub struct Route {
     pub method: &'static str,
     pub path: String,
     pub rule: Rule,
-    handler: MethodRouter<Gateway>,
+    handler: endpoint::Handler,
     #[cfg(test)]
     pub(crate) documentation: Option<utoipa_axum::router::UtoipaMethodRouter<Gateway>>,
 }
@@ -85,7 +83,7 @@ macro_rules! routes {
             method: stringify!($method),
             path: $path.to_owned(),
             rule: $rule,
-            handler: axum::routing::$method($($handler)::+),
+            handler: |request, gateway| axum::handler::Handler::call($($handler)::+, request, gateway),
             #[cfg(test)]
             documentation: routes!(@$kind $($handler)::+),
         }),+]
@@ -288,38 +286,24 @@ fn management_routes() -> Vec<Route> {
     }
 }
 
-/// The router with its middleware.
-pub(crate) fn router(gateway: Gateway, management: ManagementRoutes) -> Router {
-    let to_owner = middleware::from_fn_with_state(gateway.clone(), forwarding::to_owner);
-    let mut router = Router::new();
-    for Route {
-        path,
-        rule,
-        mut handler,
-        ..
-    } in management.with_all_others()
-    {
-        if forwarding::names_consumer(&path) {
-            handler = handler.route_layer(to_owner.clone());
-        }
-        handler = handler.route_layer(middleware::from_fn_with_state((gateway.clone(), rule), access::admit));
-        for spelling in rest_proxy::spellings(&path)
-            .into_iter()
-            .chain(registry::other_spellings(&path))
+pub(crate) fn router(gateway: &Gateway, management: ManagementRoutes) -> Router {
+    let (routes, mut by_path) = (management.with_all_others(), BTreeMap::<_, Vec<_>>::new());
+    for route in &routes {
+        for spelling in [
+            rest_proxy::spellings(&route.path),
+            registry::other_spellings(&route.path),
+        ]
+        .concat()
         {
-            router = router.route(&spelling, handler.clone());
+            by_path.entry(spelling).or_default().push(route);
         }
     }
-    router
-        .fallback(no_route)
-        .layer(middleware::from_fn_with_state(gateway.clone(), guard::finish))
-        .layer(middleware::from_fn_with_state(gateway.clone(), count_body_bytes))
-        .with_state(gateway)
-}
-
-async fn no_route(request: Request) -> Result<Response, Problem> {
-    let detail = format!("no route matches {}", request.uri().path());
-    Err(Problem::of_status(StatusCode::NOT_FOUND, detail))
+    let mut router = Router::new().fallback_service(Endpoint::service(gateway, NO_ROUTE, &[]));
+    for (path, routes) in by_path {
+        router = router.route(&path, Endpoint::service(gateway, &path, &routes));
+    }
+    // This builds each service once, instead of for every request.
+    router.with_state(())
 }
 
 #[cfg(test)]

@@ -15,11 +15,11 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::response::Response;
+use futures_util::{FutureExt, TryFutureExt};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
-use hyper::service::{Service, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use network::{Gate, Lobby, Refusal, Seat};
 use security::Interface;
 use tls::Socket;
@@ -28,6 +28,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tower_service::Service;
 
 use crate::authentication::{Logins, tokens};
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
@@ -134,7 +135,7 @@ impl Server {
             self.stop.clone(),
         ));
         self.open_logins(&gateway);
-        let router = routes::router(gateway.clone(), management);
+        let router = routes::router(&gateway, management);
         self.front.api.send_replace(Some((gateway.clone(), router)));
         let (recovering, mut stop) = (gateway.clone(), self.stop.clone());
         self.tasks.spawn(async move {
@@ -190,22 +191,17 @@ impl Front {
         self.api.borrow().as_ref().map(|(_, router)| router.clone())
     }
 
-    async fn answer(&self, mut request: Request, ends: ConnectionEnds) -> Result<Response, Infallible> {
-        let mut router = self.router();
-        if router.is_none() {
-            let (head, body) = request.into_parts();
-            if let Some(response) = Box::pin(self.probes.answer(&head, &ends)).await {
-                return Ok(response);
-            }
-            request = Request::from_parts(head, body);
-            drop(timeout(START_WAIT_MAX, self.api.subscribe().wait_for(Option::is_some)).await);
-            router = self.router();
+    /// Answers probes, and lets other requests wait for the API.
+    async fn answer_early(&self, request: Request, ends: &ConnectionEnds) -> Result<Response, Infallible> {
+        let (head, body) = request.into_parts();
+        if let Some(response) = self.probes.answer(&head, ends).await {
+            return Ok(response);
         }
-        let Some(router) = router else {
-            return Ok(self.probes.unavailable());
-        };
-        request.extensions_mut().insert(ends);
-        TowerToHyperService::new(router).call(request).await
+        drop(timeout(START_WAIT_MAX, self.api.subscribe().wait_for(Option::is_some)).await);
+        match self.router() {
+            Some(mut router) => router.call(Request::from_parts(head, body)).await,
+            None => Ok(self.probes.unavailable()),
+        }
     }
 }
 
@@ -316,12 +312,14 @@ async fn connection(
             partial.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
         replace_receipt(None);
-        Box::pin(async move {
-            let answer = front.answer(request.map(Body::new), ends.clone()).await;
-            answer.inspect(|response| {
-                was_turned_away.store(matches!(response.status().as_u16(), 401 | 403 | 429), Ordering::Relaxed);
-                replace_receipt(response.extensions().get().cloned());
-            })
+        request.extensions_mut().insert(ends.clone());
+        let answer = match front.router() {
+            Some(mut router) => router.call(request).left_future(),
+            None => front.answer_early(request.map(Body::new), ends).boxed().right_future(),
+        };
+        answer.inspect_ok(move |response| {
+            was_turned_away.store(matches!(response.status().as_u16(), 401 | 403 | 429), Ordering::Relaxed);
+            replace_receipt(response.extensions().get().cloned());
         })
     });
     let mut serving = http1::Builder::new()

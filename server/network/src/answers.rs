@@ -32,6 +32,8 @@ const READY_ANSWERS_MAX: usize = 8;
 const ANSWERS_PER_WRITE_MAX: usize = 64;
 /// The size at which no further response is added to a write. The first response may have any size.
 const BYTES_PER_WRITE_MAX: usize = 64 * 1024;
+/// The response to a produce request or a heartbeat fits without growing its buffer.
+const SMALL_RESPONSE_BYTES: usize = 256;
 
 /// What is needed to encode a response and to count its request.
 #[derive(Debug)]
@@ -195,7 +197,7 @@ fn encode(asked: &RequestIdentity, response: &Response) -> Result<Writer, Answer
         correlation_id,
         ..
     } = *asked;
-    let mut writer = Writer::new();
+    let mut writer = Writer::with_capacity(SMALL_RESPONSE_BYTES);
     encode_response_header(api_key, version, correlation_id, &mut writer)
         .and_then(|()| response.encode(&mut writer, version))
         .map_err(|source| AnswerError {

@@ -7,16 +7,14 @@
 //! ```
 //! Memory use grows with the bytes received, not with the declared length.
 
-use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+
+use crate::within;
 
 /// The initial read size. Small frames share one buffer of this size.
 const READ_BYTES_MIN: usize = 16 * 1024;
@@ -206,24 +204,15 @@ pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
     let mut rest = slices.as_mut_slice();
     while !rest.is_empty() {
         let count = rest.len().min(WRITE_SLICES_MAX);
-        let write = within(wait_max, stream.write_vectored(&rest[..count])).await;
+        let write = within(wait_max, pin!(stream.write_vectored(&rest[..count]))).await;
         let written = write.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
         IoSlice::advance_slices(&mut rest, written);
     }
-    let flushed = within(wait_max, stream.flush()).await;
+    let flushed = within(wait_max, pin!(stream.flush())).await;
     flushed.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
-}
-
-/// Like [`timeout`], but creates no timer if the future is ready immediately, as most writes are.
-async fn within<F: Future>(limit: Duration, future: F) -> Result<F::Output, Elapsed> {
-    let mut future = pin!(future);
-    match poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await {
-        Poll::Ready(output) => Ok(output),
-        Poll::Pending => timeout(limit, future).await,
-    }
 }
 
 fn length_of(pieces: &[Bytes]) -> [u8; LENGTH_BYTES] {

@@ -21,6 +21,7 @@ mod pool;
 mod process_watch;
 pub mod quotas;
 pub mod spare_time;
+mod time_limit;
 mod token_verifier;
 
 pub use admission::{Admission, ConnectionQuotas};
@@ -34,4 +35,5 @@ pub use metrics::ListenerMetrics;
 pub use peer::{CallError, Peer};
 pub use pool::{Lane, Pool};
 pub use process_watch::{Liveness, ProcessWatch};
+pub use time_limit::within;
 pub use token_verifier::TokenVerifier;

@@ -84,9 +84,19 @@ impl Passwords {
     /// The credential that the password matches. An unknown user takes as long as a wrong password.
     pub(super) async fn check(&self, user: &str, password: &str, address: SocketAddr) -> Option<Arc<Credential>> {
         let digest = Algorithm::Sha256.hash(&[&self.salt, password.as_bytes()].concat());
-        if let Some(credential) = self.recall(user, &digest, address) {
-            return Some(credential);
+        match self.recall(user, &digest, address) {
+            None => Box::pin(self.hash_and_remember(user, password, digest, address)).await,
+            recalled => recalled,
         }
+    }
+
+    async fn hash_and_remember(
+        &self,
+        user: &str,
+        password: &str,
+        digest: Vec<u8>,
+        address: SocketAddr,
+    ) -> Option<Arc<Credential>> {
         let mut failures = self.lanes[self.spread.hash_one(address.ip()) as usize % LANES]
             .lock()
             .await;

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::{FromRequestParts, MatchedPath, RawPathParams, Request, State};
+use axum::extract::{FromRequestParts, MatchedPath, RawPathParams, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::Response;
 use client::CallContext;
 use client::clock::monotonic;
@@ -25,8 +24,8 @@ use security::{Operation, Resource};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
+use super::endpoint::Next;
 use super::forwarding::names_consumer;
-use super::parameters::Caller;
 use super::quotas;
 use super::stream::error_event;
 use crate::authentication::forwarded::CALLER;
@@ -34,7 +33,7 @@ use crate::authentication::{Proof, outdated};
 use crate::bodies::Refused;
 use crate::consumers::FORWARDED_TO;
 use crate::gateway::{Gateway, Shared};
-use crate::guard;
+use crate::guard::{self, ConnectionEnds};
 use crate::openapi::query_parameters;
 use crate::problem::Problem;
 use crate::receipt::Receipt;
@@ -78,28 +77,32 @@ pub enum Rule {
 }
 
 pub(super) async fn admit(
-    State((gateway, rule)): State<(Gateway, Rule)>,
-    Caller(caller): Caller,
+    gateway: &Gateway,
+    rule: Rule,
     mut request: Request,
-    next: Next,
+    next: Next<'_>,
 ) -> Result<Response, Problem> {
-    let proof = request.extensions().get::<Proof>().cloned();
-    let mut pass = None;
-    if proof.is_some() || !gateway.client.authorizer().allows_all(&caller) {
-        let (checked, guarded) = Pass::issue(&gateway, caller.clone(), proof, rule, request).await?;
-        (pass, request) = (Some(checked), guarded);
-    }
-    let route = request.extensions().get::<MatchedPath>();
-    let is_read = request.method() == Method::GET || route.is_some_and(|it| guard::is_poll(it.as_str()));
-    if let Some(pass) = pass.as_ref().filter(|_| is_read && request.method() == Method::POST) {
-        // A poll takes records while it waits, so withholding its response would come too late.
-        request.extensions_mut().insert(pass.clone());
+    let (caller, proof) = (
+        &ConnectionEnds::of(request.extensions()).caller,
+        request.extensions().get::<Proof>(),
+    );
+    let (mut pass, mut is_read) = (None, request.method() == Method::GET);
+    if proof.is_some() || !gateway.client.authorizer().allows_all(caller) {
+        let checked;
+        (checked, request) = Pass::issue(gateway, caller.clone(), proof.cloned(), rule, request).await?;
+        let route = request.extensions().get::<MatchedPath>();
+        is_read |= route.is_some_and(|it| guard::is_poll(it.as_str()));
+        if is_read && request.method() == Method::POST {
+            // A poll takes records while it waits, so withholding its response would come too late.
+            request.extensions_mut().insert(checked.clone());
+        }
+        pass = Some(checked);
     }
     guard::require_content_type(&request)?;
-    refuse_on_worker(&gateway, rule)?;
+    refuse_on_worker(gateway, rule)?;
     let quotas = gateway.client.quotas();
     let response = match quotas.filter(|_| !matches!(rule, Rule::Open | Rule::Own) && !gateway.is_forwarded(&request)) {
-        Some(quotas) => Box::pin(quotas::run_within(quotas, &caller, request, next)).await,
+        Some(quotas) => Box::pin(quotas::run_within(quotas, request, next)).await,
         None => next.run(request).await,
     };
     match pass {
@@ -164,7 +167,7 @@ impl Pass {
 
     fn guard_response(
         self: Arc<Self>,
-        gateway: Gateway,
+        gateway: &Gateway,
         response: Response,
         is_read: bool,
     ) -> Result<Response, Problem> {
@@ -173,15 +176,15 @@ impl Pass {
             .get(CONTENT_TYPE)
             .is_some_and(|it| it == "text/event-stream")
         {
-            return Ok(response.map(|events| self.guard_events(gateway, events)));
+            return Ok(response.map(|events| self.guard_events(gateway.clone(), events)));
         }
         if is_read && response.body().size_hint().exact().is_none() {
-            return Ok(response.map(|export| self.guard_pieces(gateway, export)));
+            return Ok(response.map(|export| self.guard_pieces(gateway.clone(), export)));
         }
         // A read may have waited for records that were written after the caller's right or login had ended.
         if is_read && self.issued_at.elapsed() > RECHECK_INTERVAL {
             let receipt = response.extensions().get::<Receipt>();
-            self.check(&gateway)
+            self.check(gateway)
                 .inspect_err(|_| receipt.into_iter().for_each(Receipt::mark_broken))?;
         }
         Ok(response)

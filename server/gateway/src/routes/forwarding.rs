@@ -1,21 +1,21 @@
-//! Middleware that takes a request to the node that runs its consumer, so that clients can use a load balancer.
+//! Takes a request to the node that runs its consumer, so that clients can use a load balancer.
 //!
 //! The entry node has checked `Host` and `Origin`. The receiver checks the caller's rights again, and does not forward the request.
 
 use std::hash::{BuildHasher, RandomState};
 
 use axum::body::Body;
-use axum::extract::{FromRequestParts, Path, Request, State};
+use axum::extract::{FromRequestParts, Path, Request};
 use axum::http::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use axum::http::request::Parts;
 use axum::http::{self, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
-use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use client::CallContext;
 use client::http::percent_encoded;
 use model::BrokerId;
 
+use super::endpoint::Handler;
 use super::parameters::caller_of;
 use crate::bodies::SmallBody;
 use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
@@ -47,22 +47,18 @@ pub(super) fn names_consumer(path: &str) -> bool {
     path.contains("/consumers/{name}") || path.contains("/instances/{instance}")
 }
 
-pub(super) async fn to_owner(
-    State(gateway): State<Gateway>,
-    id: ConsumerId,
-    request: Request,
-    next: Next,
-) -> Result<Response, Problem> {
-    let label = request.headers().get(FORWARDED_TO).cloned();
-    if runs_here(&gateway, &id, label).await? {
-        return Ok(next.run(request).await);
-    }
+pub(super) async fn to_owner(gateway: &Gateway, request: Request, handler: Handler) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
-    let body = SmallBody::read(Request::from_parts(head.clone(), body), &gateway).await?;
+    let id = ConsumerId::from_request_parts(&mut head, gateway).await?;
+    let serve_here = |head, body| handler(Request::from_parts(head, body), gateway.clone());
+    if runs_here(gateway, &id, head.headers.get(FORWARDED_TO).cloned()).await? {
+        return Ok(serve_here(head, body).await);
+    }
+    let body = SmallBody::read(Request::from_parts(head.clone(), body), gateway).await?;
     head.headers.remove(http::header::CONTENT_ENCODING);
-    match ask_owner(&gateway, &id, &head, body.bytes.clone()).await? {
+    match ask_owner(gateway, &id, &head, body.bytes.clone()).await? {
         Some(response) => Ok(response),
-        None => Ok(next.run(Request::from_parts(head, body.bytes.into())).await),
+        None => Ok(serve_here(head, body.bytes.into()).await),
     }
 }
 

@@ -172,8 +172,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 }
 
 pub(super) fn caller_of(head: &Parts) -> &CallContext {
-    let ends = head.extensions.get::<ConnectionEnds>();
-    &ends.expect("the server adds it to each request").caller
+    &ConnectionEnds::of(&head.extensions).caller
 }
 
 /// The value of the parameter `limit`.

@@ -1,7 +1,7 @@
 //! `GET /api/v1/processors/{name}/state`: reads the state of one task. The broker that runs the task answers.
 
 use axum::Json;
-use axum::extract::{OriginalUri, State};
+use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Request};
 use axum::response::{IntoResponse, Response};
@@ -142,7 +142,7 @@ pub(crate) async fn read(
     Caller(caller): Caller,
     NamedProcessor(name): NamedProcessor,
     Parameters(wanted): Parameters<StateParameters>,
-    OriginalUri(uri): OriginalUri,
+    uri: axum::http::Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     gateway

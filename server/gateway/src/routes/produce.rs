@@ -117,36 +117,39 @@ pub(crate) async fn produce(
         value_format: wanted.value_format,
     };
     let to = Destination {
-        gateway: gateway.clone(),
+        gateway,
         context,
         topic,
         formats,
     };
-    let (target, mut headers) = (request.uri().clone(), Vec::new());
+    let (key, mut headers) = (key.map(|key| (key, request.uri().clone())), Vec::new());
     let (drafts, body) = match kind {
         BodyKind::List => {
-            let body = RecordsBody::from_request(request, &gateway).await?;
+            let body = RecordsBody::from_request(request, &to.gateway).await?;
             (read_list(&to, &body).await?, body)
         }
         BodyKind::Raw => {
             headers = record_headers(request.headers());
-            let body = RecordsBody::raw(request, &gateway).await?;
-            (wanted.read_raw(&to, body.bytes.clone(), headers.clone()).await?, body)
+            let body = RecordsBody::raw(request, &to.gateway).await?;
+            (
+                Box::pin(wanted.read_raw(&to, body.bytes.clone(), headers.clone())).await?,
+                body,
+            )
         }
         BodyKind::Lines if key.is_some() => {
             return Err(Problem::invalid("`Idempotency-Key` cannot be used with NDJSON"));
         }
         BodyKind::Lines => {
-            let (caller, topic) = (to.context.clone(), to.topic.clone());
+            let (gateway, caller, topic) = (to.gateway.clone(), to.context.clone(), to.topic.clone());
             let lines = Lines::new(to, wanted.reports.unwrap_or(Reports::All));
             let reports = Box::pin(streaming_produce::respond(&gateway, &caller, topic, request, lines)).await?;
             return Ok(([(CONTENT_TYPE, NDJSON)], [("x-accel-buffering", "no")], reports).into_response());
         }
     };
-    let Some(key) = key else {
+    let Some((key, target)) = key else {
         return Ok(write(to, drafts, body).await?.into_response());
     };
-    let (context, topic) = (to.context.clone(), to.topic.clone());
+    let (gateway, context, topic) = (to.gateway.clone(), to.context.clone(), to.topic.clone());
     let (kind, bytes) = ([kind as u8], body.bytes.clone());
     let mut content = vec![&kind, target.query().unwrap_or_default().as_bytes(), &bytes];
     content.extend(

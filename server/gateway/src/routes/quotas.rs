@@ -6,7 +6,6 @@ use axum::body::{Body, HttpBody};
 use axum::extract::{MatchedPath, Request};
 use axum::http::header::RETRY_AFTER;
 use axum::http::{Method, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use client::{CallContext, HTTP_CLIENT_ID};
 use futures_util::TryStreamExt;
@@ -14,11 +13,13 @@ use network::quotas::{Budget, Quotas, timed};
 use security::quotas::QuotaKind;
 use tokio::time::sleep;
 
-use crate::guard::{has_records, is_poll};
+use super::endpoint::Next;
+use crate::guard::{ConnectionEnds, has_records, is_poll};
 use crate::problem::Problem;
 use crate::rest_proxy_errors::Version;
 
-pub(super) async fn run_within(quotas: &Quotas, caller: &CallContext, mut request: Request, next: Next) -> Response {
+pub(super) async fn run_within(quotas: &Quotas, mut request: Request, next: Next<'_>) -> Response {
+    let caller = &ConnectionEnds::of(request.extensions()).caller.clone();
     let budget = |kind| quotas.budget(kind, &caller.principal.name, HTTP_CLIENT_ID);
     let (kind, time) = (kind_of(&request), budget(QuotaKind::RequestTime));
     let bytes = kind.and_then(budget);

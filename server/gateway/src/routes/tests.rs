@@ -198,6 +198,17 @@ fn every_path_of_the_router_is_documented_and_the_reverse() {
 }
 
 #[tokio::test]
+async fn head_gets_the_status_and_length_of_get_without_the_body() {
+    let server = TestServer::open(Limits::default()).await;
+    for (path, expected) in [("/docs", 200), ("/nowhere", 404)] {
+        let length = server.call("GET", path, "", "").await.2.len();
+        let (status, head, body) = server.call("HEAD", path, "", "").await;
+        assert_eq!((status, body.len()), (expected, 0), "{path}");
+        assert!(head.contains(&format!("content-length: {length}")), "{head}");
+    }
+}
+
+#[tokio::test]
 async fn every_method_of_a_path_is_documented_and_the_reverse() {
     let server = TestServer::open(Limits::default()).await;
     for (path, methods) in documented() {
