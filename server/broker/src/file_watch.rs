@@ -43,8 +43,7 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
 }
 
 fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
-    let mut corrupt = broker.partitions().all();
-    corrupt.retain(|partition| !partition.damage().is_empty());
+    let corrupt = broker.partitions().matching(|partition| !partition.damage().is_empty());
     let (id, mut ranges, mut count) = (broker.id(), Vec::new(), 0);
     for partition in &corrupt {
         let damage = partition.damage();
@@ -77,8 +76,8 @@ fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
 
 /// The topic of the tasks' reports allows unclean elections, because brokers write their reports again.
 fn remove_truncated_reports(broker: &Broker) {
-    for partition in broker.partitions().all() {
-        if partition.topic().as_str() == TASKS_TOPIC && partition.reader().may_have_saved_tails() {
+    for partition in broker.partitions().matching(|it| it.topic().as_str() == TASKS_TOPIC) {
+        if partition.reader().may_have_saved_tails() {
             let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
             // A file that stays is reported.
             saved.iter().for_each(|path| drop(std::fs::remove_file(path)));
@@ -88,10 +87,7 @@ fn remove_truncated_reports(broker: &Broker) {
 
 fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
     let (mut partitions, mut files) = (Vec::new(), Vec::new());
-    for partition in broker.partitions().all() {
-        if !partition.reader().may_have_saved_tails() {
-            continue;
-        }
+    for partition in broker.partitions().matching(|it| it.reader().may_have_saved_tails()) {
         // A directory that cannot be listed is a fault of its own.
         let saved = partition.with_replica(|replica| replica.log().saved_tails().unwrap_or_default());
         partitions.extend((!saved.is_empty()).then(|| partition.topic_partition()));

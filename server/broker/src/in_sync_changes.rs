@@ -34,8 +34,7 @@ pub(crate) async fn watch_followers(workers: Arc<Workers>) {
             .queues()
             .shared_reads()
             .expire(broker.clock().monotonic());
-        let mut leaders = broker.partitions().all();
-        leaders.retain(|it| it.is_leader() && (it.is_replicated() || it.assignment().is_recovering));
+        let leaders = broker.partitions().matching(Partition::watches_followers);
         let before = std::mem::replace(&mut reachability, judge(&workers, &leaders, &mut silence));
         if reachability == Reachability::Unreachable {
             if before != reachability {

@@ -212,11 +212,18 @@ impl Partitions {
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
+        self.matching(|_| true)
+    }
+
+    /// For periodic checks, which usually find nothing. `is_wanted` must take no lock.
+    pub(crate) fn matching(&self, is_wanted: impl Fn(&Partition) -> bool) -> Vec<Arc<Partition>> {
         let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
         topics
             .by_name
             .values()
-            .flat_map(|topic| topic.partitions.values().cloned())
+            .flat_map(|topic| topic.partitions.values())
+            .filter(|it| is_wanted(it))
+            .cloned()
             .collect()
     }
 }

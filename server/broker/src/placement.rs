@@ -45,6 +45,10 @@ impl Layout for Snapshot {
         nodes.collect()
     }
 
+    fn has_several_nodes(&self) -> bool {
+        self.image.cluster.brokers.len() > 1
+    }
+
     fn topic(&self, name: &str) -> Option<TopicLayout> {
         self.image.topics.by_name(name).map(|it| TopicLayout {
             id: it.id,

@@ -80,10 +80,8 @@ impl Repairer {
         let mut checks: BTreeMap<PartitionKey, u64> = BTreeMap::new();
         while !self.thread.pause(CHECK_INTERVAL) {
             let earlier = std::mem::take(&mut checks);
-            for partition in self.broker.partitions().all() {
-                if partition.damage().is_empty() || !partition.is_replicated() || !partition.is_writable() {
-                    continue;
-                }
+            let is_repairable = |it: &Partition| it.is_replicated() && !it.damage().is_empty() && it.is_writable();
+            for partition in self.broker.partitions().matching(is_repairable) {
                 let count = earlier.get(&partition.key()).map_or(1, |count| count + 1);
                 checks.insert(partition.key(), count);
                 let is_due = count.is_power_of_two() || count.is_multiple_of(CHECKS_SKIPPED_MAX);

@@ -28,6 +28,7 @@ use protocol::messages::produce_response::{
 };
 use replication::{BatchSequence, Produced, ProducerHistory, VerificationGuard};
 use storage::{IncomingBatch, Origin, ValidatedBatch};
+use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::{Instant, timeout_at};
 
 use crate::errors::Refusal;
@@ -338,12 +339,17 @@ impl Started {
 
     /// Waits for the high watermark and fills in the result of each pending batch.
     async fn await_durable(mut self, broker: Arc<Broker>) -> Answer {
-        for wait in std::mem::take(&mut self.waits) {
-            let error = match timeout_at(self.deadline, wait.reached).await {
-                Ok(Ok(Ok(()))) => continue,
-                Ok(Ok(Err(code))) => code,
+        for mut wait in std::mem::take(&mut self.waits) {
+            // One sync commits many batches, and only the first of them needs a timer.
+            let reached = match wait.reached.try_recv() {
+                Err(TryRecvError::Empty) => timeout_at(self.deadline, wait.reached).await.map(Result::ok),
+                settled => Ok(settled.ok()),
+            };
+            let error = match reached {
+                Ok(Some(Ok(()))) => continue,
+                Ok(Some(Err(code))) => code,
                 // The partition was dropped together with its waiters.
-                Ok(Err(_)) => ErrorCode::NotLeaderOrFollower,
+                Ok(None) => ErrorCode::NotLeaderOrFollower,
                 Err(_) => ErrorCode::RequestTimedOut,
             };
             self.refuse(wait.position, &error.into());

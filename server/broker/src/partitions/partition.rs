@@ -110,6 +110,8 @@ pub(crate) struct Partition {
     broker: BrokerId,
     /// A copy of the replica's leader and replicas, for checks without the lock.
     assignment: ArcSwap<PartitionState>,
+    /// It follows from `assignment`, and is read for all partitions several times a second.
+    watches_followers: AtomicBool,
     throttles: ArcSwap<Throttles>,
     schema_validation: Mutex<[Option<SchemaValidation>; 2]>,
     /// Spares other topics the lock.
@@ -146,6 +148,7 @@ impl Partition {
             unstable_from: AtomicI64::new(unstable_from(&replica).get()),
             broker: replica.broker(),
             assignment: ArcSwap::from_pointee(replica.state().clone()),
+            watches_followers: AtomicBool::new(watches_followers(&replica)),
             throttles: ArcSwap::default(),
             schema_validation: Mutex::default(),
             validates_schemas: AtomicBool::new(false),
@@ -191,6 +194,11 @@ impl Partition {
 
     pub(crate) fn is_leader(&self) -> bool {
         self.assignment.load().leader == Some(self.broker)
+    }
+
+    /// Whether this replica leads, and may have to propose a change of the in-sync replicas.
+    pub(crate) fn watches_followers(&self) -> bool {
+        self.watches_followers.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_in_sync(&self) -> bool {
@@ -337,6 +345,8 @@ impl Partition {
     pub(crate) fn assign(self: &Arc<Self>, assignment: PartitionState, now: Monotonic) -> Arc<PartitionState> {
         let before = self.drive(|replica, effects| {
             replica.on_state(assignment, now, effects);
+            self.watches_followers
+                .store(watches_followers(replica), Ordering::Release);
             self.assignment.swap(Arc::new(replica.state().clone()))
         });
         self.lock().readers.wake(self.key());
@@ -507,6 +517,11 @@ impl Partition {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn watches_followers(replica: &Replica<LogDisk>) -> bool {
+    let state = replica.state();
+    state.leader == Some(replica.broker()) && (state.replicas.len() > 1 || state.is_recovering)
 }
 
 /// Returns the last stable offset if a transaction holds it back, and otherwise the maximum offset. Without transactions,

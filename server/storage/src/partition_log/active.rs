@@ -13,7 +13,7 @@ use crate::options::LogOptions;
 use crate::segment::{Indexes, Segment};
 use crate::{offset_index, time_index};
 
-/// The maximum number of index entries buffered in memory until the next sync.
+/// The most index entries that the files may lack. Recovery rebuilds them from the batches.
 const ENTRIES_UNWRITTEN_MAX: usize = 64;
 /// A growing segment preallocates its size divided by this value. Preallocation makes a write and its sync 20% cheaper,
 /// and keeps a log's blocks together.
@@ -197,13 +197,21 @@ impl<F: File> Active<F> {
         });
     }
 
-    /// Whether enough entries are buffered to write them before the next sync.
     pub(crate) fn indexes_are_due(&self) -> bool {
-        let offsets = self.segment.with_indexes(|indexes| match indexes {
-            Indexes::Memory { offsets, .. } => offsets.len(),
+        self.unwritten_entries() >= ENTRIES_UNWRITTEN_MAX
+    }
+
+    /// Tools read the files of a running node, so a sync keeps them nearly complete: within one entry in [`ENTRIES_UNWRITTEN_MAX`].
+    /// Writing them at every sync would triple its writes.
+    pub(crate) fn indexes_are_due_at_sync(&self) -> bool {
+        self.unwritten_entries() >= self.offsets_written / ENTRIES_UNWRITTEN_MAX
+    }
+
+    fn unwritten_entries(&self) -> usize {
+        self.segment.with_indexes(|indexes| match indexes {
+            Indexes::Memory { offsets, .. } => offsets.len().saturating_sub(self.offsets_written),
             Indexes::Files { .. } => 0,
-        });
-        offsets >= self.offsets_written + ENTRIES_UNWRITTEN_MAX
+        })
     }
 
     /// Writes the entries that are in memory only.

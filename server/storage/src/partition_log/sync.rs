@@ -173,8 +173,9 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn take_sync(&mut self) -> SyncHandle<D> {
-        // The indexes are written but not synced, for tools that read a running node's files.
-        self.write_indexes();
+        if self.active.indexes_are_due_at_sync() {
+            self.write_indexes();
+        }
         let mut files = std::mem::take(&mut self.sync.files);
         files.push(self.active.segment.log.clone());
         let has_changed = std::mem::take(&mut self.sync.directory_changed);
