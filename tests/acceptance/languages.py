@@ -53,6 +53,42 @@ tests:
       - send: [{key: a, value: inspect}, {key: a, value: alarm 1}, {key: a, value: copy x}]
         rejected: [the log level must be one of, the clock must be one of, the output must be a number]
 """
+# Edits of route-by-text, for the SDKs that get packed batches. Each row is written when the next arrives, even in a later call.
+DELAYED_ECHO = {
+    "javascript": [
+        ("export default", "let last = null;\nexport default"),
+        (
+            "if (row.text().includes(config.text))",
+            """row.text();
+            if (row.key) row.value.fill(42);
+            if (last) output.emit(last.text(), "-".repeat(20000) + last.offset, { timestamp: last.timestamp });
+            last = row;
+            if (false)""",
+        ),
+    ],
+    "python": [
+        ("    parameters =", "    last = None\n    parameters ="),
+        (
+            'if config["text"] in row.text():',
+            """row.text()
+        if last := self.last:
+            output.emit("**" if last.key else last.text(), "-" * 20000 + str(last.offset), timestamp=last.timestamp)
+        self.last = row
+        if False:""",
+        ),
+    ],
+}
+UNUSUAL_TEXTS = f"""
+deployment: {{config: {{text: unused}}}}
+tests:
+  - name: keeps each text with its row
+    steps:
+      - send: [{{value_hex: "610062"}}, {{value_hex: "ff"}}, {{value: ""}}, {{value: null}}, {{value: "é🙂"}}, {{value: last, time: 9s}}]
+        expect: [{{key_hex: "610062"}}, {{key: ""}}, {{key: "é🙂"}}]
+        rejected: [not UTF-8, the value is null]
+      - send: [{{value: plain}}, {{key: masked, value: ab}}, {{value: end}}]
+        expect: [{{key: last, value: "{"-" * 20000}5", time: 9s}}, {{key: plain}}, {{key: "**"}}]
+"""
 
 
 def excerpts(language):
@@ -162,6 +198,7 @@ def main():
             for title, name, edits, test in (
                 ("an infinite start value", "sum-field", INFINITE_BEGIN, REJECTED_FIRST_ROW),
                 ("wrong arguments", "sdk-tour", WRONG_ARGUMENTS, REJECTED_ARGUMENTS),
+                ("unusual texts and kept rows", "route-by-text", DELAYED_ECHO, UNUSUAL_TEXTS),
             ):
                 if language in edits:
                     case(f"{language}: {title}", edited, language, directory / OTHER_KINDS[0], name, edits[language], test)

@@ -12,7 +12,7 @@ import clients
 import http_node
 import measure
 from clients import ClientError
-from report import Group, Verdict, number, table
+from report import Group, Verdict, number, ratio_text, table
 from sides import Side, harness
 
 import plugin_projects
@@ -24,7 +24,9 @@ VALUE_BYTES = 100
 KEPT_TEXT, KEEP_ONE_IN = "ERROR", 10
 TYPED_RUST = "rust, typed"
 RUST_CPU_SECONDS_PER_MILLION_MAX = 1.0
+INTERPRETED, INTERPRETED_RATIO_MAX = ("javascript", "python"), 5
 POLL_SECONDS = 0.05
+IDLE_SECONDS, IDLE_CORES_MAX = 0.5, 0.1
 METRICS = {
     "records_per_second": "records/s", "cpu_seconds_per_million": "CPU s/M", "resident_mib": "peak MiB", "traps": "traps",
 }  # fmt: skip
@@ -80,13 +82,19 @@ def measure_filter(node, name, digest, records):
     def clocks():
         return time.monotonic(), measure.cpu_seconds(node.process_id()), measure.machine_busy_seconds()
 
+    def is_idle():
+        before = measure.cpu_seconds(node.process_id())
+        time.sleep(IDLE_SECONDS)
+        return measure.cpu_seconds(node.process_id()) - before < IDLE_CORES_MAX * IDLE_SECONDS
+
     # A new process has its own peak of memory.
     node.stop()
     node.start()
     # A processor at the end of the topic keeps the module loaded, so that loading it is not measured.
     specification = {"module": digest, "input": TOPIC, "output": name, "config": {"text": KEPT_TEXT}}
     node.api("PUT", f"processors/{name}-idle", {**specification, "from": "latest"})
-    harness.wait_for(lambda: node.get(f"processors/{name}-idle/status")["state"] == "running", "the module is loaded")
+    harness.wait_for(lambda: node.get(f"processors/{name}-idle/status")["state"] == "running", "the processor runs")
+    harness.wait_for(is_idle, "the module is loaded")
     os.sync()
     begun = clocks()
     node.api("PUT", f"processors/{name}", {**specification, "from": "earliest"})
@@ -127,3 +135,8 @@ def verdicts(results):
         value = results.median(cell, CURRENT, "cpu_seconds_per_million")
         shown = "failed" if value is None else number(value)
         yield Verdict(f"filter in Rust: {shown} CPU s/M (at most {limit})", value is not None and value <= limit)
+        for language in INTERPRETED:
+            cost = results.median(Filter(language), CURRENT, "cpu_seconds_per_million")
+            ratio = cost and value and cost / value
+            text = f"filter in {language}: {ratio_text(ratio)} the CPU of Rust (at most {INTERPRETED_RATIO_MAX}×)"
+            yield Verdict(text, ratio is not None and ratio <= INTERPRETED_RATIO_MAX)

@@ -19,7 +19,7 @@ if (!WORLDS[plugin?.world]) {
   process.exit(1);
 }
 const [ownImports, ownExports] = WORLDS[plugin.world];
-const imports = ["context", "log", "metrics", ...ownImports];
+const imports = ["context", "conversions", "log", "metrics", ...ownImports];
 const entry = [
   ...imports.map((name) => `import * as ${name} from "millstream:plugin/${name}@0.1.0";`),
   'import { adapt } from "millstream/exports.js";',

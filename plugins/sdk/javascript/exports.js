@@ -2,11 +2,11 @@
 
 import { config, imports, log } from "./host.js";
 import { Output } from "./output.js";
-import { Arena, NULL, Row } from "./rows.js";
-import { toBytes, toText } from "./text.js";
+import { Arena, Batch, NULL, Row } from "./rows.js";
+import { convertWith, toBytes, toText } from "./text.js";
 
 /** @import { Aggregator, Descriptor, Joiner, Plugin, Transform, Validator } from "./plugin.js" */
-/** @import { Batch } from "./rows.js" */
+/** @typedef {ConstructorParameters<typeof Batch>[0]} Packed */
 /** @typedef {{ row: number, reason: string }} Rejection */
 
 /**
@@ -41,6 +41,8 @@ function lifecycle(plugin, host) {
     describe: () => ({ name: plugin.name, version, doc, parameters, inputs: [], outputs: [], stores }),
     init() {
       Object.assign(imports, host);
+      host.conversions.packBatches();
+      convertWith(host.conversions);
       for (const { name, fallback, required } of parameters) {
         const value = host.context.config(name) ?? fallback;
         if (value !== null) config[name] = value;
@@ -59,9 +61,21 @@ function lifecycle(plugin, host) {
 /** @param {Transform} plugin */
 function processing(plugin) {
   return {
-    /** @param {Batch} rows */
-    process: (rows) =>
-      writing(rows.offsetDeltas.length, (index, output) => plugin.transform(new Row(rows, index), output)),
+    /** @param {Packed} packed */
+    process(packed) {
+      // A call costs the interpreter as much as a simple plugin's work, so this loop uses no callback.
+      const [rows, output, rejections] = [new Batch(packed), new Output(), /** @type {Rejection[]} */ ([])];
+      for (let row = 0, length = rows.length; row < length; row++) {
+        try {
+          output.origin = row;
+          plugin.transform(new Row(rows, row), output);
+        } catch (error) {
+          rejections.push({ row, reason: reason(error) });
+        }
+      }
+      output.flush();
+      return rejections;
+    },
     /** @param {any[]} fired */
     onTimers(fired) {
       const output = new Output();
@@ -79,12 +93,13 @@ function aggregation(plugin) {
   const decode = (bytes) => (plugin.decode ? plugin.decode(bytes) : JSON.parse(toText(bytes)));
   return {
     /**
-     * @param {Batch} rows
+     * @param {Packed} packed
      * @param {{ acc: Uint8Array | null, rows: number[], each: boolean }[]} panes
      */
-    accumulate(rows, panes) {
+    accumulate(packed, panes) {
+      const rows = new Batch(packed);
       // Rows outside every pane are not read. A row in several panes is read once.
-      const wanted = new Uint8Array(rows.offsetDeltas.length);
+      const wanted = new Uint8Array(rows.length);
       for (const pane of panes) for (const row of pane.rows) wanted[row] = 1;
       const inputs = Array.from({ length: wanted.length });
       const rejections = rejecting(wanted.length, (row) => {
@@ -123,8 +138,9 @@ function aggregation(plugin) {
 /** @param {Required<Aggregator<unknown, unknown>>} plugin */
 function keying(plugin) {
   return {
-    /** @param {Batch} rows */
-    assign(rows) {
+    /** @param {Packed} packed */
+    assign(packed) {
+      const rows = new Batch(packed);
       const timestamps = Array.from(rows.timestamps);
       /** @type {(Uint8Array | null)[]} */
       const keys = timestamps.map(() => null);
@@ -148,20 +164,27 @@ function joining(plugin) {
   /** @type {(rows: Batch, index: number) => Row | null} */
   const side = (rows, index) => (index === NULL ? null : new Row(rows, index));
   return {
-    /** @type {(left: Batch, right: Batch, matches: number[]) => Rejection[]} */
-    join: (left, right, matches) =>
-      writing(matches.length / 2, (index, output) =>
-        plugin.join(side(left, matches[2 * index]), side(right, matches[2 * index + 1]), output),
-      ),
+    /** @type {(left: Packed, right: Packed, matches: number[]) => Rejection[]} */
+    join(packedLeft, packedRight, matches) {
+      const [left, right, output] = [new Batch(packedLeft), new Batch(packedRight), new Output()];
+      const rejections = rejecting(matches.length / 2, (index) => {
+        output.origin = index;
+        plugin.join(side(left, matches[2 * index]), side(right, matches[2 * index + 1]), output);
+      });
+      output.flush();
+      return rejections;
+    },
   };
 }
 
 /** @param {Validator} plugin */
 function validation(plugin) {
   return {
-    /** @type {(topic: string, rows: Batch) => Rejection[]} */
-    validate: (topic, rows) =>
-      rejecting(rows.offsetDeltas.length, (index) => plugin.validate(topic, new Row(rows, index))),
+    /** @type {(topic: string, packed: Packed) => Rejection[]} */
+    validate(topic, packed) {
+      const rows = new Batch(packed);
+      return rejecting(rows.length, (index) => plugin.validate(topic, new Row(rows, index)));
+    },
   };
 }
 
@@ -179,21 +202,6 @@ function rejecting(length, handle) {
       rejections.push({ row, reason: reason(error) });
     }
   }
-  return rejections;
-}
-
-/**
- * Like `rejecting`, with an output whose rows derive from the index.
- * @param {number} length
- * @param {(index: number, output: Output) => void} handle
- */
-function writing(length, handle) {
-  const output = new Output();
-  const rejections = rejecting(length, (index) => {
-    output.origin = index;
-    handle(index, output);
-  });
-  output.flush();
   return rejections;
 }
 

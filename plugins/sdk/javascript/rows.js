@@ -1,27 +1,51 @@
 // Row access to a columnar batch. A row reads a column only when it is asked for it.
 
+import { imported } from "./host.js";
 import { toBytes, toText } from "./text.js";
 
 /** @import { Bytes } from "./text.js" */
-
-/**
- * @typedef {object} Batch The WIT record `batch`.
- * @property {number} input
- * @property {number} partition
- * @property {bigint} baseOffset
- * @property {ArrayLike<number>} offsetDeltas
- * @property {ArrayLike<bigint>} timestamps
- * @property {ArrayLike<number>} spans
- * @property {ArrayLike<number>} headerIndex
- * @property {ArrayLike<number>} headerSpans
- * @property {Uint8Array} arena
- */
 
 /**
  * The span length that represents null, and the row index that represents no row. It is 0xffffffff in the WIT, but
  * componentize-qjs converts every u32 as a signed number.
  */
 export const NULL = -1;
+
+/** The values of a larger batch are decoded one by one, because their text can take four times the memory. */
+const DECODED_TOGETHER_BYTES_MAX = 3 << 20;
+/** @type {string[]} */
+const NO_TEXTS = [];
+
+/** Views of the columns in a packed WIT `batch`. A list of numbers would cost more to receive than most plugins' work. */
+export class Batch {
+  /** @param {{ input: number, partition: number, baseOffset: bigint, spans: number[], arena: Uint8Array }} packed */
+  constructor({ input, partition, baseOffset, spans: bounds, arena }) {
+    /** @type {(at: number, itemBytes: number) => [ArrayBufferLike, number, number]} */
+    const column = (at, itemBytes) => [arena.buffer, bounds[at], (bounds[at + 1] - bounds[at]) / itemBytes];
+    this.input = input;
+    this.partition = partition;
+    this.baseOffset = Number(baseOffset);
+    this.arena = arena;
+    this.timestamps = new BigInt64Array(...column(0, 8));
+    this.offsetDeltas = new Uint32Array(...column(1, 4));
+    this.spans = new Int32Array(...column(2, 4));
+    this.headerIndex = new Int32Array(...column(3, 4));
+    this.headerSpans = new Int32Array(...column(4, 4));
+    this.length = this.timestamps.length;
+    /** @type {string[] | null} */
+    this.texts = arena.length > DECODED_TOGETHER_BYTES_MAX ? NO_TEXTS : null;
+  }
+
+  /**
+   * Decodes all values in one call to the host. A value that is null, is not UTF-8 or contains U+0000 stays empty.
+   * @returns {string[]}
+   */
+  decodeValues() {
+    const { byteOffset, byteLength } = this.spans;
+    const joined = imported("conversions").valuesAsText(this.arena, byteOffset, byteOffset + byteLength);
+    return (this.texts = joined.split("\0"));
+  }
+}
 
 export class Row {
   #batch;
@@ -40,12 +64,16 @@ export class Row {
   }
 
   get value() {
+    // The plugin may change these bytes, and `text` must then show the change.
+    this.#batch.texts = NO_TEXTS;
     return slice(this.#batch.arena, this.#batch.spans, 4 * this.index + 2);
   }
 
   /** The value as text. Throws if it is null or not UTF-8. */
   text() {
-    const value = this.value;
+    const text = (this.#batch.texts ?? this.#batch.decodeValues())[this.index];
+    if (text) return text;
+    const value = slice(this.#batch.arena, this.#batch.spans, 4 * this.index + 2);
     if (value === null) throw new Error("the value is null");
     return toText(value);
   }
@@ -66,7 +94,7 @@ export class Row {
   }
 
   get offset() {
-    return Number(this.#batch.baseOffset) + this.#batch.offsetDeltas[this.index];
+    return this.#batch.baseOffset + this.#batch.offsetDeltas[this.index];
   }
 
   get partition() {

@@ -1,40 +1,36 @@
 // Converts between text and UTF-8.
 //
-// QuickJS has no TextEncoder or TextDecoder, and a loop over bytes is 15 times as slow as a detour through its built-in
-// base64 functions. Node 20 lacks those functions, and it loads the plugin during a build.
+// QuickJS has no TextEncoder or TextDecoder, so the host does it. While the module loads, there is no host yet.
 
 /** @typedef {Uint8Array | string} Bytes Text is stored as UTF-8. */
 
-const NOT_ASCII = /[\u0080-\uffff]/;
-/** @type {any} */
-const runtime = globalThis;
-
-/**
- * Conversions between bytes and a string with one character per byte.
- * @type {{ decode(bytes: any): string, encode(text: string): Uint8Array }}
- */
-const latin1 = runtime.Uint8Array.fromBase64
-  ? {
-      decode: (bytes) => runtime.atob(bytes.toBase64()),
-      encode: (text) => runtime.Uint8Array.fromBase64(runtime.btoa(text)),
+/** @type {{ decode(bytes: Uint8Array): string | null, encode(text: string): Uint8Array }} */
+let utf8 = {
+  decode(bytes) {
+    try {
+      return decodeURIComponent(escape(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")));
+    } catch {
+      return null;
     }
-  : {
-      decode: (bytes) => runtime.Buffer.from(bytes).toString("latin1"),
-      encode: (text) => runtime.Buffer.from(text, "latin1"),
-    };
+  },
+  encode: (text) => Uint8Array.from(unescape(encodeURIComponent(text)), (character) => character.charCodeAt(0)),
+};
+
+/** @param {typeof utf8} conversions */
+export function convertWith(conversions) {
+  utf8 = conversions;
+}
 
 /**
  * Decodes UTF-8. Throws if the bytes are not valid.
  * @param {Uint8Array} bytes
  */
 export function toText(bytes) {
-  const text = latin1.decode(bytes);
-  if (!NOT_ASCII.test(text)) return text;
-  try {
-    return decodeURIComponent(escape(text));
-  } catch (cause) {
-    throw new Error("the text is not UTF-8", { cause });
-  }
+  // A value that does not fit its WIT type would trap without a message.
+  if (!(bytes instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, got ${bytes === null ? null : typeof bytes}`);
+  const text = utf8.decode(bytes);
+  if (text === null) throw new Error("the text is not UTF-8");
+  return text;
 }
 
 /**
@@ -42,9 +38,10 @@ export function toText(bytes) {
  * @param {Bytes} data
  */
 export function toBytes(data) {
-  if (data instanceof Uint8Array) return data;
-  if (typeof data !== "string") {
-    throw new TypeError(`expected a string or a Uint8Array, got ${typeof data}; use JSON.stringify`);
+  if (typeof data === "string") {
+    if (!data.isWellFormed()) throw new TypeError("the text has half of a surrogate pair, which UTF-8 cannot store");
+    return utf8.encode(data);
   }
-  return latin1.encode(NOT_ASCII.test(data) ? unescape(encodeURIComponent(data)) : data);
+  if (data instanceof Uint8Array) return data;
+  throw new TypeError(`expected a string or a Uint8Array, got ${typeof data}; use JSON.stringify`);
 }

@@ -7,7 +7,7 @@ pub(crate) mod cache;
 mod describe;
 mod worlds;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use plugin::host::{Digest, MODULE_BYTES_MAX, ModuleError, ModuleInfo, World};
 use sha2::{Digest as _, Sha256};
@@ -22,10 +22,11 @@ use crate::host::HostState;
 const MAGIC: &[u8] = b"\0asm";
 const CORE_VERSION: &[u8] = &[1, 0, 0, 0];
 
-#[derive(Clone)]
 pub(crate) struct CompiledPlugin {
+    /// Each instance holds the module, so that the next one finds it loaded and shares its code.
+    pub(crate) itself: Weak<CompiledPlugin>,
     pub(crate) shared: Arc<Shared>,
-    pub(crate) info: Arc<ModuleInfo>,
+    pub(crate) info: ModuleInfo,
     pub(crate) ready: InstancePre<HostState>,
     pub(crate) lifecycle: exports::lifecycle::GuestIndices,
     pub(crate) indices: Indices,
@@ -66,7 +67,7 @@ impl CompiledPlugin {
 
     /// # Errors
     /// If the component does not compile, fits no kind of plugin, or cannot describe itself.
-    pub(crate) fn load(shared: &Arc<Shared>, digest: Digest, module: &[u8]) -> Result<Self, ModuleError> {
+    pub(crate) fn load(shared: &Arc<Shared>, digest: Digest, module: &[u8]) -> Result<Arc<Self>, ModuleError> {
         let component = compile(shared, digest, module)?;
         let world = worlds::recognize(&component, &shared.wasmtime)?;
         let unfit = |error: wasmtime::Error| ModuleError::Interface(format!("{error:#}"));
@@ -80,13 +81,14 @@ impl CompiledPlugin {
             world,
             descriptor,
         };
-        Ok(CompiledPlugin {
+        Ok(Arc::new_cyclic(|itself| CompiledPlugin {
+            itself: itself.clone(),
             shared: Arc::clone(shared),
-            info: Arc::new(info),
+            info,
             ready,
             lifecycle,
             indices,
-        })
+        }))
     }
 
     pub(crate) fn unlike(&self, wanted: &'static str) -> ModuleError {

@@ -86,7 +86,7 @@ impl Host for Engine {
         if let Some(plugin) = self.shared.known(digest) {
             return Ok(plugin);
         }
-        let plugin = Arc::new(CompiledPlugin::load(&self.shared, digest, module)?);
+        let plugin = CompiledPlugin::load(&self.shared, digest, module)?;
         let mut loaded = self.shared.lock_loaded();
         loaded.retain(|_, plugin| plugin.strong_count() > 0);
         loaded.insert(digest, Arc::downgrade(&plugin));

@@ -1,6 +1,7 @@
 //! Host functions for guests, with one file per interface.
 
 mod context;
+mod conversions;
 mod log;
 mod metrics;
 mod output;
@@ -32,6 +33,8 @@ pub(crate) struct HostState {
     pub(crate) settings: InstanceSettings,
     pub(crate) limiter: Limiter,
     pub(crate) call: Call,
+    /// Whether the guest has called `pack-batches`.
+    pub(crate) packs_batches: bool,
 }
 
 /// The state of the current call.
@@ -67,6 +70,7 @@ impl HostState {
         HostState {
             limiter: Limiter::new(settings.limits.memory_bytes),
             call: Call::new(start_time),
+            packs_batches: false,
             settings,
         }
     }
@@ -117,6 +121,7 @@ impl HostState {
 pub(crate) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostState>> {
     let mut linker = Linker::new(engine);
     imports::context::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
+    imports::conversions::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::log::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::metrics::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::schemas::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;

@@ -3,6 +3,7 @@
 //! Any trap can leave guest memory inconsistent. The instance is dropped immediately and recreated on the next call.
 //! The caller keeps all durable state.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use plugin::host::{InstanceSettings, ModuleError};
@@ -23,7 +24,7 @@ pub(crate) const START_TIME: Duration = Duration::from_secs(1);
 
 /// `G` is the instance's exports that calls need.
 pub(crate) struct Instance<G> {
-    plugin: CompiledPlugin,
+    plugin: Arc<CompiledPlugin>,
     settings: InstanceSettings,
     load: Box<Load<G>>,
     running: Option<Running<G>>,
@@ -63,7 +64,7 @@ impl<G> Instance<G> {
         load: impl Fn(&mut Store<HostState>, &WasmtimeInstance) -> wasmtime::Result<G> + Send + 'static,
     ) -> Result<Self, ModuleError> {
         let mut instance = Instance {
-            plugin: plugin.clone(),
+            plugin: plugin.itself.upgrade().expect("the caller holds the module"),
             settings,
             load: Box::new(load),
             running: None,
@@ -182,22 +183,6 @@ pub(crate) fn begin_call(store: &mut Store<HostState>) -> wasmtime::Result<()> {
     store.set_epoch_deadline(ticks);
     store.set_hostcall_fuel(HOST_CALL_BYTES_MAX);
     Ok(())
-}
-
-/// Borrows a batch for the guest. The only copy is into guest memory.
-pub(crate) fn batch(rows: &Batch) -> types::Batch<'_> {
-    let columns = rows.columns();
-    types::Batch {
-        input: columns.input,
-        partition: columns.partition,
-        base_offset: columns.base_offset,
-        offset_deltas: &columns.offset_deltas,
-        timestamps: &columns.timestamps,
-        spans: &columns.spans,
-        header_index: &columns.header_index,
-        header_spans: &columns.header_spans,
-        arena: &columns.arena,
-    }
 }
 
 /// Truncates reasons to fit in a record header.

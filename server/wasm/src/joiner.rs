@@ -3,6 +3,7 @@
 use plugin::{Batch, CallError, Joiner, Keying, Output, Rejection};
 
 use crate::bindings::exports::millstream::plugin::joining;
+use crate::guest_batch::GuestBatch;
 use crate::instance::{self, CallSettings, failure};
 use crate::keying::Keyed;
 
@@ -23,12 +24,10 @@ impl Joiner for GuestJoiner {
         let answer = self
             .instance
             .call_with_output(CallSettings::default(), output, |store, guest| {
-                guest.main.call_join(
-                    store,
-                    instance::batch(left),
-                    instance::batch(right),
-                    matches.as_flattened(),
-                )
+                let [left, right] = [left, right].map(|it| GuestBatch::new(it, store));
+                guest
+                    .main
+                    .call_join(store, left.argument(), right.argument(), matches.as_flattened())
             })?;
         Ok(instance::rejections(answer.map_err(failure)?))
     }

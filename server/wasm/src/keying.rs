@@ -7,6 +7,7 @@ use wasmtime::component::Instance as WasmtimeInstance;
 
 use crate::bindings::exports::millstream::plugin::keying;
 use crate::compiled_plugin::CompiledPlugin;
+use crate::guest_batch::GuestBatch;
 use crate::host::HostState;
 use crate::instance::{self, CallSettings, Instance};
 
@@ -54,7 +55,10 @@ impl<G: Send> Keying for Keyed<G> {
         let (keys, _) = self
             .instance
             .call(CallSettings::of_rows(rows), |store, guest| match &guest.keying {
-                Some(keying) => keying.call_assign(store, instance::batch(rows)).map(Some),
+                Some(keying) => {
+                    let rows = GuestBatch::new(rows, store);
+                    keying.call_assign(store, rows.argument()).map(Some)
+                }
                 None => Ok(None),
             })?;
         let keys = keys.ok_or_else(|| Trap::new(TrapKind::Fault, "the component does not export keying"))?;

@@ -8,6 +8,7 @@ mod bindings;
 mod compiled_plugin;
 mod deadline;
 mod engine;
+mod guest_batch;
 mod guests;
 mod host;
 mod instance;

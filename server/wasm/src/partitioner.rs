@@ -5,7 +5,8 @@ use plugin::partitioner::{Topic, check_partitions};
 use plugin::{Batch, Partitioner, Trap};
 
 use crate::bindings::exports::millstream::plugin::partitioning;
-use crate::instance::{self, CallSettings, Instance};
+use crate::guest_batch::GuestBatch;
+use crate::instance::{CallSettings, Instance};
 
 impl Partitioner for Instance<partitioning::Guest> {
     fn partition(&mut self, topic: &Topic, rows: &Batch) -> Result<Vec<Option<PartitionIndex>>, Trap> {
@@ -21,7 +22,8 @@ impl Partitioner for Instance<partitioning::Guest> {
                 partitions: topic.partitions,
                 offline: &offline,
             };
-            guest.call_partition(store, topic, instance::batch(rows))
+            let rows = GuestBatch::new(rows, store);
+            guest.call_partition(store, topic, rows.argument())
         })?;
         Ok(check_partitions(&answer, topic, rows.len())?)
     }

@@ -5,6 +5,7 @@ use plugin::{Batch, CallError, ColumnsError, Output, Rejection, Transform, Trap,
 
 use crate::bindings::exports::millstream::plugin::{processing, transforming};
 use crate::bindings::millstream::plugin::{timers, types};
+use crate::guest_batch::GuestBatch;
 use crate::host::output_row;
 use crate::instance::{self, CallSettings, Instance, failure};
 
@@ -20,7 +21,8 @@ impl Transform for Instance<processing::Guest> {
             ..CallSettings::of_rows(rows)
         };
         let answer = self.call_with_output(purpose, output, |store, guest| {
-            guest.call_process(store, instance::batch(rows))
+            let rows = GuestBatch::new(rows, store);
+            guest.call_process(store, rows.argument())
         })?;
         Ok(instance::rejections(answer.map_err(failure)?))
     }

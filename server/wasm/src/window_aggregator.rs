@@ -6,6 +6,7 @@ use plugin::{
 };
 
 use crate::bindings::exports::millstream::plugin::aggregation;
+use crate::guest_batch::GuestBatch;
 use crate::instance::{self, CallSettings, failure};
 use crate::keying::Keyed;
 
@@ -20,7 +21,8 @@ impl WindowAggregator for GuestAggregator {
         let purpose = CallSettings::of_rows(rows);
         let guest_panes: Vec<_> = panes.iter().map(pane).collect();
         let (answer, _) = self.instance.call(purpose, |store, guest| {
-            guest.main.call_accumulate(store, instance::batch(rows), &guest_panes)
+            let rows = GuestBatch::new(rows, store);
+            guest.main.call_accumulate(store, rows.argument(), &guest_panes)
         })?;
         let answer = answer.map_err(failure)?;
         let accumulated = Accumulated {

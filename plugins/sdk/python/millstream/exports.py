@@ -26,6 +26,7 @@ def _generated(package: str) -> dict[str, Any]:
 
 _IMPORTS = _generated("wit_world.imports")
 _EXPORTS = _generated("wit_world.exports")
+_CONVERSIONS = _IMPORTS["conversions"]
 _Err = importlib.import_module("componentize_py_types").Err
 _Rejection = _IMPORTS["types"].Rejection
 _PLUGIN = plugins.find(importlib.import_module("plugin"))
@@ -66,6 +67,7 @@ class Lifecycle:
     def init(self, _task: Any) -> None:
         global _instance
         host.imports.update(_IMPORTS)
+        _CONVERSIONS.pack_batches()
         for parameter in _PLUGIN.parameters:
             given = _IMPORTS["context"].config(parameter.name)
             value = parameter.default if given is None else given
@@ -81,9 +83,10 @@ class Lifecycle:
 
 class Processing:
     @_reporting
-    def process(self, rows: Batch) -> list[Any]:
+    def process(self, packed: Any) -> list[Any]:
+        rows = Batch(packed, _CONVERSIONS)
         transform, output, rejections = _instance.transform, Output(), []
-        for index in range(len(rows.offset_deltas)):
+        for index in range(len(rows)):
             output.origin = index
             try:
                 transform(Row(rows, index), output)
@@ -102,7 +105,8 @@ class Processing:
 
 class Aggregation:
     @_reporting
-    def accumulate(self, rows: Batch, panes: list[Any]) -> Any:
+    def accumulate(self, packed: Any, panes: list[Any]) -> Any:
+        rows = Batch(packed, _CONVERSIONS)
         inputs, rejections, accumulators = {}, [], []
         # Rows outside every pane are not read. A row in several panes is read once.
         for index in sorted({index for pane in panes for index in pane.rows}):
@@ -140,7 +144,8 @@ class Aggregation:
 
 class Keying:
     @_reporting
-    def assign(self, rows: Batch) -> Any:
+    def assign(self, packed: Any) -> Any:
+        rows = Batch(packed, _CONVERSIONS)
         spans: list[int] = []
         timestamps, arena, rejections = list(rows.timestamps), bytearray(), []
         for index in range(len(timestamps)):
@@ -157,7 +162,8 @@ class Keying:
 
 class Joining:
     @_reporting
-    def join(self, left: Batch, right: Batch, matches: list[int]) -> list[Any]:
+    def join(self, packed_left: Any, packed_right: Any, matches: list[int]) -> list[Any]:
+        left, right = Batch(packed_left, _CONVERSIONS), Batch(packed_right, _CONVERSIONS)
         output, rejections = Output(), []
         for index in range(len(matches) // 2):
             output.origin = index
@@ -171,9 +177,10 @@ class Joining:
 
 class Validation:
     @_reporting
-    def validate(self, topic: str, rows: Batch) -> list[Any]:
+    def validate(self, topic: str, packed: Any) -> list[Any]:
+        rows = Batch(packed, _CONVERSIONS)
         rejections = []
-        for index in range(len(rows.offset_deltas)):
+        for index in range(len(rows)):
             try:
                 _instance.validate(topic, Row(rows, index))
             except Exception as error:

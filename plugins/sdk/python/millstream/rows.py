@@ -1,24 +1,40 @@
 """Row access to a columnar batch. A row reads a column only when it is asked for it."""
 
 import json
-from typing import Any, Protocol
+from itertools import pairwise
+from typing import Any
 
 # The span length that represents null, and the row index that represents no row.
 NULL = 0xFFFFFFFF
+# The values of a larger batch are decoded one by one, because their text can take eight times the memory.
+DECODED_TOGETHER_BYTES_MAX = 3 << 19
 
 
-class Batch(Protocol):
-    """The WIT record `batch`."""
+class Batch:
+    """Views of the columns in a packed WIT `batch`. A list of numbers would cost more to receive than most plugins' work."""
 
-    input: int
-    partition: int
-    base_offset: int
-    offset_deltas: list[int]
-    timestamps: list[int]
-    spans: list[int]
-    header_index: list[int]
-    header_spans: list[int]
-    arena: bytes
+    def __init__(self, packed: Any, conversions: Any) -> None:
+        self.input: int = packed.input
+        self.partition: int = packed.partition
+        self.base_offset: int = packed.base_offset
+        self.arena: bytes = packed.arena
+        timestamps, *others = (memoryview(self.arena)[start:end] for start, end in pairwise(packed.spans))
+        self.timestamps = timestamps.cast("q")
+        self.offset_deltas, self.spans, self.header_index, self.header_spans = (it.cast("I") for it in others)
+        self.texts: list[str] = []
+        self._span_bounds: list[int] = packed.spans[2:4]
+        self._conversions = conversions
+
+    def __len__(self) -> int:
+        return len(self.timestamps)
+
+    def decode_values(self) -> list[str]:
+        """Decodes all values in one call to the host. A value that is null, is not UTF-8 or contains U+0000 stays empty."""
+        if len(self.arena) > DECODED_TOGETHER_BYTES_MAX:
+            self.texts = [""] * len(self)
+        else:
+            self.texts = self._conversions.values_as_text(self.arena, *self._span_bounds).split("\0")
+        return self.texts
 
 
 class Row:
@@ -38,6 +54,8 @@ class Row:
 
     def text(self) -> str:
         """The value as text. Raises ValueError if it is null or not UTF-8."""
+        if text := (self._batch.texts or self._batch.decode_values())[self.index]:
+            return text
         value = self.value
         if value is None:
             raise ValueError("the value is null")
@@ -97,7 +115,7 @@ def append(arena: bytearray, data: bytes | str | None) -> tuple[int, int]:
     return position, len(arena) - position
 
 
-def _part(arena: bytes, spans: list[int], at: int) -> bytes | None:
+def _part(arena: bytes, spans: memoryview, at: int) -> bytes | None:
     position, length = spans[at], spans[at + 1]
     return None if length == NULL else arena[position : position + length]
 

@@ -8,7 +8,7 @@ const PACKAGE: &str = "millstream:plugin/";
 const VERSION: &str = "0.1.";
 
 /// Imports allowed for all kinds.
-const IMPORTS: &[&str] = &["types", "context", "log", "metrics", "schemas"];
+const IMPORTS: &[&str] = &["types", "context", "conversions", "log", "metrics", "schemas"];
 
 /// The export that makes a component one kind of plugin.
 const KINDS: &[(&str, World)] = &[

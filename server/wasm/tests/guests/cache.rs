@@ -8,7 +8,7 @@ use plugin::host::Host;
 use plugin::{Digest, ModuleInfo};
 use wasm::Engine;
 
-use crate::fixtures::component;
+use crate::fixtures::{component, settings};
 
 fn load(folder: &Path) -> ModuleInfo {
     let engine = Engine::new(Some(folder.to_owned())).expect("the folder can be used");
@@ -100,4 +100,17 @@ fn an_engine_knows_a_module_that_is_still_held() {
     let first = engine.load(&component("key-partitioner")).unwrap();
     let second = engine.load(&component("key-partitioner")).unwrap();
     assert!(std::ptr::eq(first.info(), second.info()));
+}
+
+#[test]
+fn a_module_stays_loaded_for_as_long_as_an_instance_runs() {
+    let module = Engine::new(None).unwrap().load(&component("key-partitioner")).unwrap();
+    let (instance, loaded) = (
+        module.partitioner(settings(&[])).unwrap(),
+        std::sync::Arc::downgrade(&module),
+    );
+    drop(module);
+    assert!(loaded.upgrade().is_some());
+    drop(instance);
+    assert!(loaded.upgrade().is_none());
 }
