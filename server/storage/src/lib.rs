@@ -10,6 +10,7 @@ pub mod compaction;
 pub mod disk;
 mod epoch_files;
 mod file_names;
+mod index_search;
 pub mod inspect;
 mod leader_epochs;
 pub mod log_directory;

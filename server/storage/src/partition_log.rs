@@ -98,6 +98,8 @@ pub struct PartitionLog<D: Disk> {
     has_transactions: bool,
     /// The offset of the producer snapshot from which the log was opened.
     opened_from: Offset,
+    /// The log end offset when the log was opened, or that of a truncation below it.
+    opened_at: Offset,
 }
 
 /// The state that recovery passes to a newly opened log.
@@ -133,6 +135,7 @@ impl<D: Disk> PartitionLog<D> {
             has_durable_list: false,
             has_transactions: parts.has_transactions,
             opened_from: parts.opened_from,
+            opened_at: parts.shared.log_end_offset(),
             disk: parts.disk,
             directory: parts.directory,
             options: parts.options,

@@ -4,6 +4,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
 
 use model::Offset;
 
@@ -64,6 +65,10 @@ impl<D: Disk> LogReader<D> {
             // Check again without throttling, because the log may have been truncated meanwhile.
             shared.examine(segment)?;
         }
+        let lacks_transactions = !has_transactions && examined.holes.is_empty() && !is_short;
+        segment
+            .lacked_transactions
+            .fetch_or(lacks_transactions, Ordering::Relaxed);
         if has_transactions {
             // Kafka would trust a damaged index. Only the active segment can have entries that no checksum covers yet.
             if segment.limit().is_some() {

@@ -10,7 +10,7 @@
 //! index files directly.
 
 use std::io;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -19,6 +19,7 @@ use model::{Offset, Timestamp};
 
 use crate::batch_bases::{Bases, BatchBases, Cursor};
 use crate::disk::{File, read_exact_at};
+use crate::index_search::floor_in_file;
 use crate::scan::{Check, Window};
 use crate::survey::Hole;
 use crate::transactions::IndexSlot;
@@ -52,6 +53,8 @@ pub(crate) struct Segment<F> {
     /// The batch base offsets from the `.bases` file, if there is one.
     bases: ArcSwapOption<BatchBases<F>>,
     pub(crate) transactions: IndexSlot<F>,
+    /// The scrubber has once read the whole segment, and no batch was transactional.
+    pub(crate) lacked_transactions: AtomicBool,
 }
 
 /// The indexes of a segment, in memory or in files.
@@ -87,6 +90,7 @@ impl<F: File> Segment<F> {
             holes: ArcSwap::default(),
             bases: ArcSwapOption::empty(),
             transactions: IndexSlot::new(),
+            lacked_transactions: AtomicBool::new(false),
         }
     }
 
@@ -286,11 +290,7 @@ impl<F: File> Segment<F> {
                 offset_index::after_large_batch(offsets, relative),
                 offset_index::floor(offsets, relative),
             ],
-            Indexes::Files { offsets, .. } => {
-                let is_below = |entry: &offset_index::Entry| entry.relative_offset <= relative;
-                let floor = floor_in_file(offsets, wait, offset_entry, is_below)?;
-                [None, floor.map(|(_, entry)| entry)]
-            }
+            Indexes::Files { offsets, .. } => [None, offset_floor(offsets, wait, relative)?.map(|(_, entry)| entry)],
         };
         for entry in entries.into_iter().flatten() {
             let position = u64::from(entry.position);
@@ -312,7 +312,7 @@ impl<F: File> Segment<F> {
     pub(crate) fn lacks(&self, end: Offset, wait: Wait) -> io::Result<bool> {
         let size = self.size();
         let last = match &*self.indexes.read().unwrap_or_else(PoisonError::into_inner) {
-            Indexes::Files { offsets, .. } => floor_in_file(offsets, wait, offset_entry, |_| true)?,
+            Indexes::Files { offsets, .. } => offset_floor(offsets, wait, u32::MAX)?,
             Indexes::Memory { .. } => None,
         };
         let Some((slot, last)) = last.filter(|(_, last)| u64::from(last.position) >= size) else {
@@ -343,15 +343,14 @@ impl<F: File> Segment<F> {
                 Ok(after.checked_sub(1).map(|at| (times[at], before)))
             }
             Indexes::Files { times, .. } => {
-                let floor = floor_in_file(times, wait, time_entry, |entry: &time_index::Entry| {
-                    entry.timestamp <= timestamp
-                })?;
+                let parse = time_index::Entry::from_bytes;
+                let floor = floor_in_file(times, wait, |it| parse(it).timestamp, timestamp)?;
                 let Some((slot, entry)) = floor else { return Ok(None) };
                 let before = match slot.checked_sub(1) {
-                    Some(slot) => Some(time_entry(&read_slot(times, wait, slot)?)),
+                    Some(slot) => Some(parse(read_slot(times, wait, slot)?)),
                     None => None,
                 };
-                Ok(Some((entry, before)))
+                Ok(Some((parse(entry), before)))
             }
         }
     }
@@ -419,37 +418,16 @@ pub(crate) fn set_limits<F: File>(segments: &[Arc<Segment<F>>]) {
     }
 }
 
-fn offset_entry(bytes: &[u8; offset_index::ENTRY_BYTES]) -> offset_index::Entry {
-    offset_index::Entry::from_bytes(*bytes)
-}
-
-fn time_entry(bytes: &[u8; time_index::ENTRY_BYTES]) -> time_index::Entry {
-    time_index::Entry::from_bytes(*bytes)
-}
-
-/// Finds the last index entry that satisfies `is_below`, and its slot. All-zero slots after the first are not entries.
-fn floor_in_file<F: File, E, const N: usize>(
-    file: &F,
-    wait: Wait,
-    parse: impl Fn(&[u8; N]) -> E,
-    is_below: impl Fn(&E) -> bool,
-) -> io::Result<Option<(u64, E)>> {
-    let slots = file.size_bytes()? / N as u64;
-    let (mut low, mut high) = (0, slots);
-    let mut best = None;
-    while low < high {
-        let middle = low + (high - low) / 2;
-        let slot = read_slot(file, wait, middle)?;
-        let entry = parse(&slot);
-        let empty = middle > 0 && slot == [0; N];
-        if !empty && is_below(&entry) {
-            best = Some((middle, entry));
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    Ok(best)
+/// The last entry at or below `relative_offset`, and its slot.
+fn offset_floor<F: File>(file: &F, wait: Wait, relative_offset: u32) -> io::Result<Option<(u64, offset_index::Entry)>> {
+    let parse = offset_index::Entry::from_bytes;
+    let floor = floor_in_file(
+        file,
+        wait,
+        |it| parse(it).relative_offset.into(),
+        relative_offset.into(),
+    )?;
+    Ok(floor.map(|(slot, entry)| (slot, parse(entry))))
 }
 
 fn read_slot<F: File, const N: usize>(file: &F, wait: Wait, slot: u64) -> io::Result<[u8; N]> {

@@ -7,7 +7,7 @@
 //! - Each connection has one blocking thread. Requests that arrive together share one write and one send. With `fsync`
 //!   and acks=all, they also share one sync before the responses.
 //! - Batches are written directly from the receive buffer, which fits in a core's cache. Fetches use read and send,
-//!   because sendfile costs more on loopback: 50% more for 100 B records, and more for larger ones.
+//!   like a broker that verifies what it sends. sendfile can cost less (docs/decisions/0007).
 //! - It trusts its clients and exits on unexpected input. Use it only for measurement.
 
 use std::collections::HashMap;

@@ -149,7 +149,7 @@ fn request(from: Offset, max_bytes: usize) -> ReadRequest {
 
 /// Looks up random offsets and reads one batch for each.
 fn look_up_offsets(fixtures: &LogFixtures, clock: &mut Clock, shape: Shape, count: u64) -> Outcome<Work> {
-    let log = fixtures.open_clean(&fixtures.filled(shape)?)?;
+    let log = fixtures.open_clean(&fixtures.sealed(shape)?)?;
     let (reader, end) = (log.reader(), log.log_end_offset().get() as u64);
     let mut numbers = Numbers::new();
     clock.measure(|| {
@@ -167,7 +167,7 @@ fn look_up_offsets(fixtures: &LogFixtures, clock: &mut Clock, shape: Shape, coun
 
 /// Looks up the first record at or after each timestamp, as ListOffsets does.
 fn look_up_times(fixtures: &LogFixtures, clock: &mut Clock, shape: Shape, count: u64) -> Outcome<Work> {
-    let log = fixtures.open_clean(&fixtures.filled(shape)?)?;
+    let log = fixtures.open_clean(&fixtures.sealed(shape)?)?;
     let (reader, end) = (log.reader(), log.log_end_offset().get() as u64);
     let mut numbers = Numbers::new();
     clock.measure(|| {

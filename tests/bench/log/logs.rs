@@ -180,6 +180,16 @@ impl LogFixtures {
         })
     }
 
+    /// Like [`LogFixtures::filled`], with all batches in sealed segments, whose indexes are not in memory.
+    pub(crate) fn sealed(&self, shape: Shape) -> Outcome<PreparedLog> {
+        self.made(&format!("sealed-{}-0", shape.name), |path| {
+            let mut log = self.open(path, LogOptions::default(), Start::default())?;
+            fill(&mut log, shape, self.log_bytes, || None)?;
+            log.roll(Self::now())?;
+            Ok(log.close()?)
+        })
+    }
+
     /// A log of `log_bytes` that has most of its keys many times, all of it in segments that may be compacted.
     fn keyed(&self) -> Outcome<PreparedLog> {
         self.made("keyed-0", |path| {

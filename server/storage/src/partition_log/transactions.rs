@@ -65,9 +65,18 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Whether the log is known to have transactional batches. One that another program wrote may have old ones anyway.
-    #[must_use]
-    pub fn has_transactions(&self) -> bool {
+    pub(crate) fn has_transactions(&self) -> bool {
         self.has_transactions
+    }
+
+    /// The offset from which the log certainly has no transactions. Committed ones leave no trace outside the batches of a log that
+    /// Kafka wrote, so the batches from before the log was opened count only once the scrubber has read them.
+    #[must_use]
+    pub fn without_transactions_from(&self) -> Option<Offset> {
+        let segments = self.segments();
+        let older = segments.iter().rev().skip_while(|it| it.base_offset >= self.opened_at);
+        let checked = older.take_while(|it| it.lacked_transactions.load(Ordering::Relaxed));
+        (!self.has_transactions).then(|| checked.last().map_or(self.opened_at, |it| it.base_offset))
     }
 
     /// Makes the active segment ready for transactional batches from `first` on. Verifying its index would read the whole

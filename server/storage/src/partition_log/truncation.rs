@@ -166,6 +166,7 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.log_start.fetch_min(end.get(), Ordering::AcqRel);
         self.shared.truncations.fetch_add(1, Ordering::AcqRel);
         self.sync.note_truncation(end);
+        self.opened_at = self.opened_at.min(end);
         self.shared.synced.fetch_min(end.get(), Ordering::AcqRel);
         self.remove_snapshots(|offset| offset > end)?;
         for gone in segments[kept + 1..].iter().rev() {
@@ -224,6 +225,7 @@ impl<D: Disk> PartitionLog<D> {
         self.shared.log_end.store(start.get(), Ordering::Release);
         self.shared.synced.store(start.get(), Ordering::Release);
         self.sync.note_truncation(start);
+        self.opened_at = self.opened_at.min(start);
         self.shared.forget_lost(Offset::ZERO, Offset::MAX);
         self.producers = ProducerStates::default();
         self.begin_transactions();

@@ -333,6 +333,30 @@ fn an_index_is_rebuilt_in_memory_if_it_cannot_be_written() {
 }
 
 #[test]
+fn an_imported_log_may_have_transactions_until_the_scrubber_has_read_it() {
+    for (script, lost, end, scrubbed) in [
+        ("i2 | 1 c1 | i2", "none", 7, 5),
+        ("i2 | 1 c1 | i2", "02.log", 7, 5),
+        ("i2 | i2", "none", 4, 0),
+    ] {
+        let mut bench = Bench::new(script);
+        // Kafka has no index of committed transactions, and forgets their producers.
+        bench
+            .log
+            .remove_expired_producers(Timestamp::from_millis(NOW.millis() + 9 * DAY_MS));
+        bench.restart(|bench| bench.remove(&[".txnsum", lost]));
+        assert_eq!(bench.log.without_transactions_from(), Some(Offset::new(end)));
+        let mut from = Offset::ZERO;
+        while let Some(step) = bench.log.reader().scrub(from, |_| ControlFlow::Continue(())).unwrap() {
+            from = step.next;
+        }
+        assert_eq!(bench.log.without_transactions_from(), Some(Offset::new(scrubbed)));
+        bench.run("3");
+        assert_eq!(bench.log.without_transactions_from(), None);
+    }
+}
+
+#[test]
 fn the_scrubber_rebuilds_the_indexes_that_no_reader_has_needed() {
     let mut bench = Bench::new(KAFKAS);
     bench.restart(|bench| bench.remove(&[".txnindex", ".txnsum"]));

@@ -78,9 +78,9 @@ impl Exchange<'_> {
             let log_start = partition.ends().log_start_offset.get();
             let counts = queue.map_or(Some(InFlight::default()), |it| it.change(|it| it.in_flight(log_start)));
             if let Some(mut counts) = counts.filter(|_| !self.has_session) {
-                let has_gaps =
-                    partition.reader().may_have_gaps() || partition.with_replica(|it| it.log().has_transactions());
-                counts.dense_from = (!has_gaps).then_some(log_start);
+                let plain_from = partition.with_replica(|it| it.log().without_transactions_from());
+                let dense_from = plain_from.filter(|_| !partition.reader().may_have_gaps());
+                counts.dense_from = dense_from.map(|from| log_start.max(from.get()));
                 counts.add_to(&mut self.row(id).unknown_tagged_fields);
             }
             return Ok(None);
