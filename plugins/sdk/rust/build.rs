@@ -12,7 +12,8 @@ const WORLDS: &[&str] = &[
     "processor",
     "joiner",
     "window-aggregator",
-    "keyed-aggregator",
+    "column-aggregator",
+    "keyed-column-aggregator",
 ];
 
 fn main() {

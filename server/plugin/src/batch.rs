@@ -175,6 +175,10 @@ impl Batch {
             .next()
             .map_or(Offset::new(self.columns.base_offset), |first| self.row(first).offset());
         let mut builder = BatchBuilder::new(self.columns.input, self.partition(), base);
+        builder.reserve(
+            range.len(),
+            columns::span_bytes(&self.columns.spans[4 * range.start..4 * range.end]),
+        );
         for index in range {
             let row = self.row(index);
             builder

@@ -68,7 +68,9 @@ pub enum ColumnsError {
     },
 }
 
-pub(crate) fn check_length(column: &'static str, got: usize, expected: usize) -> Result<(), ColumnsError> {
+/// # Errors
+/// If the column does not have the expected length.
+pub fn check_length(column: &'static str, got: usize, expected: usize) -> Result<(), ColumnsError> {
     if got == expected {
         Ok(())
     } else {
@@ -161,6 +163,12 @@ pub(crate) fn check_headers(rows: usize, index: &[u32], spans: &[u32], arena: &[
         Some(header) => Err(ColumnsError::HeaderName(header)),
         None => Ok(()),
     }
+}
+
+/// The sum of the spans' lengths.
+pub(crate) fn span_bytes(spans: &[u32]) -> usize {
+    let lengths = spans.iter().skip(1).step_by(2).filter(|length| **length != NULL);
+    lengths.fold(0, |sum, length| sum.saturating_add(*length as usize))
 }
 
 /// The bytes of span `index`, or `None` if it is null or out of bounds.

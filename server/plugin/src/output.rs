@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use model::{PartitionIndex, Timestamp};
 
 use crate::batch::Batch;
-use crate::columns::{self, ColumnsError, NULL, ROWS_MAX};
+use crate::columns::{self, ColumnsError, NULL, ROWS_MAX, span_bytes};
 
 /// Maximum bytes emitted per call.
 pub const OUTPUT_BYTES_MAX: usize = 64 << 20;
@@ -281,11 +281,6 @@ impl Output {
 
 fn copy_at(spans: &[u32], index: usize, arena: &[u8]) -> Option<Bytes> {
     columns::bytes_at(spans, index, arena).map(Bytes::copy_from_slice)
-}
-
-fn span_bytes(spans: &[u32]) -> usize {
-    let lengths = spans.iter().skip(1).step_by(2).filter(|length| **length != NULL);
-    lengths.fold(0, |sum, length| sum.saturating_add(*length as usize))
 }
 
 fn below(column: &'static str, row: usize, value: u32, limit: u32) -> Result<(), ColumnsError> {

@@ -17,6 +17,7 @@ use wasmtime::component::{Component, Instance, InstancePre};
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
 use crate::host::HostState;
+use crate::window_aggregator::AggregationIndices;
 
 /// The WebAssembly magic number. The version and file kind follow it.
 const MAGIC: &[u8] = b"\0asm";
@@ -39,7 +40,7 @@ pub(crate) enum Indices {
     Serde(exports::coding::GuestIndices),
     Validator(exports::validation::GuestIndices),
     Aggregator {
-        aggregation: exports::aggregation::GuestIndices,
+        aggregation: AggregationIndices,
         keying: Option<exports::keying::GuestIndices>,
     },
     Transform(exports::transforming::GuestIndices),
@@ -125,11 +126,11 @@ impl Indices {
                     .transpose()?,
             },
             World::WindowAggregator => Indices::Aggregator {
-                aggregation: exports::aggregation::GuestIndices::new(ready)?,
+                aggregation: AggregationIndices::new(ready)?,
                 keying: None,
             },
             World::KeyedAggregator | World::MigratingAggregator => Indices::Aggregator {
-                aggregation: exports::aggregation::GuestIndices::new(ready)?,
+                aggregation: AggregationIndices::new(ready)?,
                 keying: Some(exports::keying::GuestIndices::new(ready)?),
             },
         })

@@ -15,6 +15,7 @@ mod instance;
 mod joiner;
 mod keying;
 mod limits;
+mod pane_columns;
 mod partitioner;
 mod serde;
 mod transform;

@@ -1,16 +1,52 @@
-//! The `aggregation` export, and `keying` where the component has it.
+//! The `aggregation` export, and `keying` and `column-aggregation` where the component has them.
 
 use bytes::Bytes;
 use plugin::{
     Accumulated, Batch, CallError, Firing, FiringReason, Keying, Output, Pane, Trap, Window, WindowAggregator,
 };
+use wasmtime::Store;
+use wasmtime::component::{Instance, InstancePre};
 
-use crate::bindings::exports::millstream::plugin::aggregation;
+use crate::bindings::exports::millstream::plugin::{aggregation, column_aggregation};
 use crate::guest_batch::GuestBatch;
+use crate::host::HostState;
 use crate::instance::{self, CallSettings, failure};
 use crate::keying::Keyed;
+use crate::pane_columns::{accumulators, with_firings, with_panes};
 
-pub(crate) type GuestAggregator = Keyed<aggregation::Guest>;
+pub(crate) type GuestAggregator = Keyed<Aggregation>;
+
+pub(crate) struct Aggregation {
+    records: aggregation::Guest,
+    columns: Option<column_aggregation::Guest>,
+}
+
+#[derive(Clone)]
+pub(crate) struct AggregationIndices {
+    records: aggregation::GuestIndices,
+    columns: Option<column_aggregation::GuestIndices>,
+}
+
+impl AggregationIndices {
+    pub(crate) fn new(ready: &InstancePre<HostState>) -> wasmtime::Result<Self> {
+        let export = ready
+            .component()
+            .get_export_index(None, "millstream:plugin/column-aggregation@0.1.0");
+        Ok(AggregationIndices {
+            records: aggregation::GuestIndices::new(ready)?,
+            columns: export
+                .map(|_| column_aggregation::GuestIndices::new(ready))
+                .transpose()?,
+        })
+    }
+
+    pub(crate) fn load(&self, store: &mut Store<HostState>, instance: &Instance) -> wasmtime::Result<Aggregation> {
+        Ok(Aggregation {
+            records: self.records.load(&mut *store, instance)?,
+            columns: self.columns.as_ref().map(|it| it.load(store, instance)).transpose()?,
+        })
+    }
+}
 
 impl WindowAggregator for GuestAggregator {
     fn keying(&mut self) -> Option<&mut dyn Keying> {
@@ -19,15 +55,21 @@ impl WindowAggregator for GuestAggregator {
 
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
         let purpose = CallSettings::of_rows(rows);
-        let guest_panes: Vec<_> = panes.iter().map(pane).collect();
         let (answer, _) = self.instance.call(purpose, |store, guest| {
             let rows = GuestBatch::new(rows, store);
-            guest.main.call_accumulate(store, rows.argument(), &guest_panes)
+            let Some(columns) = &guest.main.columns else {
+                let panes: Vec<_> = panes.iter().map(pane).collect();
+                let answer = guest.main.records.call_accumulate(store, rows.argument(), &panes)?;
+                return Ok(answer.map(|it| (Ok(it.accs.into_iter().map(Bytes::from).collect()), it.rejections)));
+            };
+            let answer = with_panes(panes, |panes| columns.call_accumulate(store, rows.argument(), panes))?;
+            let expected = panes.iter().map(Pane::accumulators).sum();
+            Ok(answer.map(|it| (accumulators(&it.lengths, &it.arena, expected), it.rejections)))
         })?;
-        let answer = answer.map_err(failure)?;
+        let (accumulators, rejections) = answer.map_err(failure)?;
         let accumulated = Accumulated {
-            accumulators: answer.accs.into_iter().map(Bytes::from).collect(),
-            rejections: instance::rejections(answer.rejections),
+            accumulators: accumulators?,
+            rejections: instance::rejections(rejections),
         };
         accumulated.check(panes, rows.len())?;
         Ok(accumulated)
@@ -36,7 +78,7 @@ impl WindowAggregator for GuestAggregator {
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {
         let guest_pairs: Vec<(&[u8], &[u8])> = pairs.iter().map(|(left, right)| (&left[..], &right[..])).collect();
         let (merged, _) = self.instance.call(CallSettings::default(), |store, guest| {
-            guest.main.call_merge(store, &guest_pairs)
+            guest.main.records.call_merge(store, &guest_pairs)
         })?;
         plugin::serde::check_items(merged.len(), pairs.len())?;
         Ok(merged.into_iter().map(Bytes::from).collect())
@@ -47,9 +89,12 @@ impl WindowAggregator for GuestAggregator {
             first_offset: firings.first().map_or(0, |firing| firing.window.start.millis()),
             ..CallSettings::default()
         };
-        let guest_firings: Vec<_> = firings.iter().map(firing).collect();
         let answer = self.instance.call_with_output(purpose, output, |store, guest| {
-            guest.main.call_fire(store, &guest_firings)
+            let Aggregation { records, columns } = &guest.main;
+            match columns {
+                Some(columns) => with_firings(firings, |firings| columns.call_fire(store, firings)),
+                None => records.call_fire(store, &Vec::from_iter(firings.iter().map(firing))),
+            }
         })?;
         answer.map_err(failure)
     }

@@ -157,7 +157,7 @@ impl WindowAggregator for WindowAggregates {
     }
 
     fn encode(&self, accumulator: &Value) -> Vec<u8> {
-        accumulator.to_string().into_bytes()
+        serde_json::to_vec(accumulator).expect("a value is JSON")
     }
 
     fn decode(&self, bytes: &[u8]) -> Value {
@@ -165,7 +165,7 @@ impl WindowAggregator for WindowAggregates {
     }
 
     fn fire(&self, firing: &Firing<'_>, accumulator: &Value, output: &mut Output) {
-        output.row(Some(firing.key), Some(accumulator.to_string().as_bytes()));
+        output.row(Some(firing.key), Some(&self.encode(accumulator)));
     }
 }
 

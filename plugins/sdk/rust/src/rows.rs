@@ -100,7 +100,7 @@ impl<'a> Row<'a> {
     }
 }
 
-fn bytes<'a>(spans: &[u32], index: usize, arena: &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn bytes<'a>(spans: &[u32], index: usize, arena: &'a [u8]) -> Option<&'a [u8]> {
     let (position, length) = (spans[2 * index], spans[2 * index + 1]);
     (length != NULL).then(|| &arena[position as usize..position as usize + length as usize])
 }

@@ -1,7 +1,7 @@
 //! The schema registry. A plugin that only reads or writes JSON does not need it, because the host can convert the records.
 
-pub use crate::bindings::millstream::plugin::schemas::Schema;
 use crate::bindings::millstream::plugin::schemas as host;
+pub use crate::bindings::millstream::plugin::schemas::Schema;
 
 /// `None` if the id is unknown, or the plugin has no right to it.
 #[must_use]

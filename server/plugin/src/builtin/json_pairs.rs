@@ -39,9 +39,11 @@ impl Joiner for JsonPairs {
 }
 
 fn value(rows: &[Option<Row<'_>>; 2]) -> Result<String, String> {
-    let mut pair = String::from("[");
-    for (row, (side, end)) in rows.iter().zip([("left", ','), ("right", ']')]) {
-        let text = std::str::from_utf8(row.and_then(|row| row.value()).unwrap_or(b"null"))
+    let values = rows.map(|row| row.and_then(|row| row.value()).unwrap_or(b"null"));
+    let mut pair = String::with_capacity("[,]".len() + values[0].len() + values[1].len());
+    pair.push('[');
+    for (value, (side, end)) in values.into_iter().zip([("left", ','), ("right", ']')]) {
+        let text = std::str::from_utf8(value)
             .map_err(|_| format!("the {side} value is not UTF-8; join binary values with a joiner module"))?;
         match serde_json::from_str::<IgnoredAny>(text) {
             Ok(_) => pair.push_str(text),

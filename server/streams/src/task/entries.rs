@@ -288,7 +288,7 @@ impl Entries {
 
     /// Keeps the writes so far, and starts a call whose writes can be taken back.
     pub(super) fn begin_call(&mut self) {
-        self.undo = Leaf::default();
+        self.undo.clear();
         self.written_bytes = (0, 0);
         self.first_timers_before_call = self.first_timers.clone();
     }

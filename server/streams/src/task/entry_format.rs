@@ -45,8 +45,17 @@ pub(super) enum Table {
     Busy = 10,
 }
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub(super) struct Key(Vec<u8>);
+
+/// A copy keeps the spare room, because further parts follow.
+impl Clone for Key {
+    fn clone(&self) -> Self {
+        let mut bytes = Vec::with_capacity(self.0.capacity());
+        bytes.extend_from_slice(self);
+        Key(bytes)
+    }
+}
 
 impl Key {
     pub(super) fn new(table: Table) -> Self {

@@ -2,6 +2,7 @@
 
 use model::{Offset, PartitionIndex, TopicName};
 use plugin::builtin::{DelayStatistics, FieldKey, KeyPartitioner};
+use plugin::host::Host;
 use plugin::partitioner::{Partitioner, Topic};
 use plugin::{Batch, OutputBounds, WindowAggregator};
 use proptest::prelude::*;
@@ -9,7 +10,7 @@ use streams::changelog::Progress;
 use streams::window_cases::{Case, CaseError, Example, Tally};
 use streams::{Definition, Effect, Emit, Hopping, MemoryStore, Plugin, Task, TaskOptions, TaskState, Windows};
 
-use crate::fixtures::{Event, aggregator, batch, module, settings};
+use crate::fixtures::{Event, aggregator, batch, component, engine, module, settings};
 
 fn guest(definition: &Definition, example: &Example) -> Result<Plugin, CaseError> {
     let config: Vec<_> = example
@@ -32,6 +33,28 @@ fn every_window_case_passes_with_guests() {
     }
     assert_eq!(tally.passed, 40);
     assert!(tally.guest_calls > 0);
+}
+
+/// Earlier releases ignore `column-aggregation`, as this one does under another name.
+#[test]
+fn an_aggregator_gives_the_same_results_without_its_column_export() {
+    let (mut bytes, name) = (component("window-aggregates"), b"column-aggregation");
+    let places = Vec::from_iter((0..bytes.len()).filter(|at| bytes[*at..].starts_with(name)));
+    assert!(!places.is_empty());
+    places.into_iter().for_each(|at| bytes[at] = b'x');
+    let without = engine().load(&bytes).unwrap();
+    let events = batch((0..90).map(|index| Event {
+        key: Some(&b"ab"[index % 3..]),
+        value: Some(&b"x1234"[index % 5..]),
+        time: 3 * index as i64,
+    }));
+    for emit in [Emit::Final, Emit::Update] {
+        let config = [("aggregate", "stats")];
+        assert_eq!(
+            effects(without.window_aggregator(settings(&config)).unwrap(), &events, 7, emit),
+            effects(aggregator("window-aggregates", &config), &events, 7, emit)
+        );
+    }
 }
 
 /// The effects that a task produces with `rows` rows per call.

@@ -43,7 +43,15 @@ impl WindowPanes {
         assert!(!self.is_closing(), "a closed window takes no rows");
         let WindowPanes { chunks, table, .. } = self;
         let index = u32::try_from(table.len()).expect("the cache is bounded");
-        table.insert_unique(hash, index, |&index| hasher.hash(pane_at(chunks, index).key()));
+        let hash_of = |&index: &u32| hasher.hash(pane_at(chunks, index).key());
+        if table.len() == table.capacity() {
+            // The table would grow in its own order, with a cache miss for each pane.
+            *table = HashTable::with_capacity(table.len() + 1);
+            for earlier in 0..index {
+                table.insert_unique(hash_of(&earlier), earlier, hash_of);
+            }
+        }
+        table.insert_unique(hash, index, hash_of);
         match chunks.last_mut() {
             Some(chunk) if chunk.len() < CHUNK_PANES => chunk.push(pane),
             last => {

@@ -239,6 +239,15 @@ impl Leaf {
         self.bytes.extend_from_slice(change.value.unwrap_or_default());
     }
 
+    /// Keeps a small allocation. When the two sides of a join alternate, each row is a call with an undo log of its own.
+    pub(super) fn clear(&mut self) {
+        if self.bytes.capacity() > LEAF_BYTES {
+            *self = Leaf::default();
+        }
+        self.bytes.clear();
+        self.slots.clear();
+    }
+
     fn len(&self) -> usize {
         self.slots.len()
     }

@@ -141,8 +141,10 @@ impl Call<'_> {
         let Pending {
             rows, firings, matches, ..
         } = std::mem::take(&mut self.pending);
-        let mut computed = self.fire_windows(&rows, &firings)?;
-        computed.extend(self.join_matches(&rows, &matches)?);
+        let mut computed = match self.plugin {
+            Plugin::Aggregator(_) => self.fire_windows(&rows, &firings)?,
+            _ => self.join_matches(&rows, &matches)?,
+        };
         let mut is_placeholder = vec![false; rows.len()];
         for at in firings
             .iter()
@@ -266,6 +268,10 @@ fn side_batch(
     indexes: &mut [[u32; 2]],
 ) -> Result<Batch, Setback> {
     let mut builder = BatchBuilder::new(input, partition, Offset::ZERO);
+    let size = |(_, pair): &(usize, Match)| {
+        Some(pair.sides[input as usize].as_ref()?.value.len() + pair.key.as_ref().map_or(0, Bytes::len))
+    };
+    builder.reserve(matches.len(), matches.iter().filter_map(size).sum());
     for ((_, pair), indexes) in matches.iter().zip(indexes) {
         let Some(side) = &pair.sides[input as usize] else {
             continue;
