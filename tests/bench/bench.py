@@ -2,10 +2,10 @@
 """Benchmarks Millstream and Apache Kafka 4.4.0 on this machine, in one run: `cargo xtask bench`.
 
     bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
-             [--json FILE] [--check]
+             [--json FILE] [--chart FILE] [--check]
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
     bench.py --only rest,search,transforms,windows [--baseline BINARY]
-    bench.py --only transactions,exactly-once,pipelines [--quick]
+    bench.py --only transactions,exactly-once,pipelines,tls,spread [--quick]
 
 The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
 clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
@@ -44,10 +44,13 @@ import cluster_report  # noqa: E402
 import clusters  # noqa: E402
 import exactly_once  # noqa: E402
 import measure  # noqa: E402
+import overview  # noqa: E402
 import pipelines  # noqa: E402
 import report  # noqa: E402
 import rest  # noqa: E402
 import search  # noqa: E402
+import spread  # noqa: E402
+import tls  # noqa: E402
 import transactions  # noqa: E402
 import transforms  # noqa: E402
 import windows  # noqa: E402
@@ -55,7 +58,7 @@ import windows  # noqa: E402
 # These sections start their own servers and make their own tables.
 SEPARATE_SECTIONS = {
     "rest": rest, "search": search, "transforms": transforms, "windows": windows, "transactions": transactions,
-    "exactly-once": exactly_once, "pipelines": pipelines,
+    "exactly-once": exactly_once, "pipelines": pipelines, "tls": tls, "spread": spread,
 }  # fmt: skip
 SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
 RESIDENT_AFTER_SECONDS = 10
@@ -400,9 +403,10 @@ def arguments():
     parser.add_argument("--kafka-warm-up", type=int, default=seconds, metavar="SECONDS", help=warm_up)
     slow = "each sync takes so much longer, on all sides: produce, consume, latency, start"
     parser.add_argument("--slow-sync", type=float, default=0, metavar="MS", help=slow)
-    parser.add_argument("--baseline", metavar="BINARY", help="an earlier build to compare with in the rest section")
+    parser.add_argument("--baseline", metavar="BINARY", help="a build of commit 9e7f7139, for the targets of rest and transforms")
     parser.add_argument("--quick", action="store_true", help="a tenth of the data, one round: to try the program")
     parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="every sample, as JSON")
+    parser.add_argument("--chart", type=pathlib.Path, metavar="FILE", help="the main results, as SVG")
     parser.add_argument("--check", action="store_true", help="fail if a bound is not met")
     parser.add_argument("--directory", help="where the brokers' data goes (default: the system's temporary folder)")
     options = parser.parse_args()
@@ -470,17 +474,19 @@ def main():
                 measure_cluster(kind, side, options, results)
     seconds = time.monotonic() - begin
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
-    verdicts += [*rest.verdicts(results), *transforms.verdicts(results), *windows.verdicts(results)]
-    verdicts += [*transactions.verdicts(results), *exactly_once.verdicts(results), *pipelines.verdicts(results)]
+    verdicts += report.default_verdicts(results, options.only)
+    verdicts += [it for section in separate_sections if hasattr(section, "verdicts") for it in section.verdicts(results)]
     lines = [*conditions(machine, named, options), *noise(results), *report.tables(results, options.only)]
     lines += [line for section in separate_sections for line in section.tables(results)]
-    lines += [*cluster_report.tables(results, options.only), ""]
+    lines += [*cluster_report.tables(results, options.only), "", *overview.markdown(results), ""]
     lines += [line for verdict in verdicts for line in verdict.lines()]
     lines.append(f"{len(results.failures)} failed to run; {seconds / 60:.1f} minutes")
     print("\n".join(lines))
     if options.json:
         written = as_json(machine, named, options, results, verdicts, seconds)
         options.json.write_text(json.dumps(written, indent=1) + "\n")
+    if options.chart:
+        options.chart.write_text(overview.chart(results))
     unmet = options.check and not all(verdict.met for verdict in verdicts)
     return 1 if results.failures or unmet else 0
 

@@ -4,12 +4,14 @@ Standard library only: no broker, no client.
 """
 
 import unittest
+from xml.etree import ElementTree
 
 import cells
 import clients
 import cluster_cells
 import cluster_report
 import exactly_once
+import overview
 import report
 import rest
 import sides
@@ -148,19 +150,27 @@ class Verdicts(unittest.TestCase):
             self.assertEqual(met_by, report.met_by(results, cell, REPLICATED), (ours, kafkas, floors))
             self.assertEqual(met_by != "NOT", self.verdicts(results, "produce")[1].met, (ours, kafkas, floors))
 
-    def test_large_batches_of_large_records_may_cost_more_of_kafkas(self):
-        bounds = {(row.record_bytes, row.batch_kib): report.kafka_bound(row) for row in cells.PRODUCE}
-        self.assertEqual({(100, 128): 0.2, (100, 16): 0.2, (cells.KIB, 128): 0.35, (cells.KIB, 16): 0.2}, bounds)
+    def test_our_defaults_are_compared_with_a_kafka_that_does_not_sync(self):
+        results, cell = produced(1.0, 2.0), cells.Produce(cells.JAVA, 100, "all", 128)
+        results.samples[cell, KAFKA.key] = [throughput(1.9) | {"mib_per_second": 1000}]
+        missed = [it.text for it in report.default_verdicts(results, ["produce"]) if not it.met]
+        self.assertEqual(["0.53× (at most 0.5×)", "0.98× (at least 1×)"], [it.split(": ")[1] for it in missed])
 
-    def test_consuming_may_cost_four_fifths_of_kafkas_or_what_its_floor_allows(self):
-        by_kafka, by_floor = consumed(0.8, 1.0, 0.1), consumed(0.9, 1.0, 0.7)
+    def test_the_windowed_count_is_compared_with_kafka_streams_without_its_broker(self):
+        results, cell = report.Results(), windows.Count(windows.MANY_KEYS, "interval")
+        results.add(cell, windows.STREAMS, {"cpu_seconds_per_million": 200, windows.APPLICATION_CPU: 100})
+        results.add(cell, windows.CURRENT, {"cpu_seconds_per_million": 9})
+        self.assertEqual([False], [verdict.met for verdict in windows.verdicts(results)])
+
+    def test_consuming_may_cost_half_of_kafkas_or_what_its_floor_allows(self):
+        by_kafka, by_floor = consumed(0.5, 1.0, 0.1), consumed(0.9, 1.0, 0.7)
         self.assertTrue(all(verdict.met for verdict in self.verdicts(by_kafka, "consume")))
         # The Java consumer has no floor, so Kafka's is its only measure.
         self.assertEqual(
             [
-                "fetch CPU, fsync: worst cell 0.90× Kafka's (bound 0.8×): Java, 100 B; 2 of 4 cells: NOT met",
-                "  not met: Java, 100 B: 0.90× Kafka's (bound 0.8×)",
-                "  not met: Java, 1 KiB: 0.90× Kafka's (bound 0.8×)",
+                "fetch CPU, fsync: worst cell 0.90× Kafka's (bound 0.5×): Java, 100 B; 2 of 4 cells: NOT met",
+                "  not met: Java, 100 B: 0.90× Kafka's (bound 0.5×)",
+                "  not met: Java, 1 KiB: 0.90× Kafka's (bound 0.5×)",
             ],
             self.verdicts(by_floor, "consume")[0].lines(),
         )
@@ -237,6 +247,16 @@ class Tables(unittest.TestCase):
         line = report.slow_sync_table(results)[-1]
         self.assertEqual(["10.00×", "0.05×", "0.10×"], line.split()[-3:])
 
+    def test_the_overview_shows_only_what_was_measured(self):
+        results, cell = report.Results(), overview.ROWS[0].cell
+        self.assertEqual([], overview.markdown(results))
+        for side, cpu in ((FSYNC, 1.234), (KAFKA_FSYNC, 8), (KAFKA, 4)):
+            results.add(cell, side, {"mib_per_second": 1_234_567, "cpu_seconds_per_gib": cpu})
+        (row,) = overview.markdown(results)[2:]
+        self.assertEqual(["1,230,000 (1.23)", "1,230,000 (8)", "–", "1,230,000 (4) |"], row.split(" | ")[2:])
+        drawn = [it.text or it.get("width") for it in ElementTree.fromstring(overview.chart(results))]
+        self.assertEqual(["68", "0.31×", "440", "2.00×", "220", "1.00×"], drawn[-6:])
+
     def test_columns_stand_below_each_other(self):
         lines = report.throughput_table(produced(1.0, 4.0), cells.PRODUCE)
         bars = [[index for index, letter in enumerate(line) if letter == "|"] for line in lines]
@@ -259,7 +279,7 @@ class ThreeNodes(unittest.TestCase):
 
     def test_replication_needs_more_throughput_and_less_cpu(self):
         results = report.Results()
-        for cell, rate, cpu in zip(cluster_cells.REPLICATION, (150, 149), (36, 35)):
+        for cell, rate, cpu in zip(cluster_cells.REPLICATION, (150, 149), (26, 35)):
             results.add(cell, REPLICATED, {"mib_per_second": rate, "cpu_seconds_per_gib": cpu})
             results.add(cell, KAFKA, {"mib_per_second": 100, "cpu_seconds_per_gib": 100})
         self.assertEqual([True, False, False, True], self.met(results, "replication"))
@@ -273,14 +293,14 @@ class ThreeNodes(unittest.TestCase):
 
 
 class RestBaseline(unittest.TestCase):
-    def test_the_native_api_must_keep_the_baselines_rate(self):
+    def test_the_native_api_must_keep_the_baselines_rate_with_less_cpu(self):
         results = report.Results()
         for cell, rate in zip(rest.BASELINE_CELLS, (96, 94)):
-            results.add(cell, rest.CURRENT, {"records_per_second": rate})
+            results.add(cell, rest.CURRENT, {"records_per_second": rate, "cpu_seconds_per_million": 61})
         self.assertEqual([], list(rest.verdicts(results)))
         for cell in rest.BASELINE_CELLS:
-            results.add(cell, rest.BASELINE, {"records_per_second": 100})
-        self.assertEqual([True, False], [verdict.met for verdict in rest.verdicts(results)])
+            results.add(cell, rest.BASELINE, {"records_per_second": 100, "cpu_seconds_per_million": 100})
+        self.assertEqual([True, False, False], [verdict.met for verdict in rest.verdicts(results)])
 
 
 class Transactions(unittest.TestCase):

@@ -3,7 +3,9 @@
 A parser fails unless the output accounts for every record, so an incomplete run has no result.
 """
 
+import collections
 import dataclasses
+import json
 import pathlib
 import re
 import resource
@@ -62,6 +64,24 @@ def run(command, broker_process_id):
         raise ClientError(f"{command[0]} ended with {ended.returncode}: {ended.stdout[-600:].strip()}")
     other = max(0.0, busy - broker_used - client_used) / (wall + SETTLE_SECONDS)
     return Load(ended.stdout, broker_used, client_used, wall, other)
+
+
+GoSample = collections.namedtuple("GoSample", "seconds cpu_seconds records")
+
+
+def go_load(server, load, *arguments):
+    """Runs a load of tests/clients/go, and returns its samples by name. CPU time excludes Kafka's JIT compiler."""
+    found, before, broker = collections.defaultdict(list), None, server.process_id()
+    with subprocess.Popen([TESTS / ".cache" / "go-client", load, server.bootstrap, *map(str, arguments)], stdout=subprocess.PIPE) as client:
+        for event in map(json.loads, client.stdout):
+            now = event["time"], measure.cpu_seconds(broker), measure.compiler_seconds(broker)
+            if event["kind"] != "begin":
+                seconds, cpu, compiler = (end - start for start, end in zip(before, now))
+                found[event["kind"]].append(GoSample(seconds, cpu - max(0, compiler), event.get("records")))
+            before = now
+    if client.returncode:
+        raise ClientError(f"the load {load} failed on {server.name}:\n{server.log_tail()}")
+    return found
 
 
 def accepted_codes(command):

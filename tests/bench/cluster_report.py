@@ -11,7 +11,8 @@ STALL_MEDIAN_SECONDS_MAX = 3
 STALL_WORST_RATIO_MAX = 0.35
 CREATED_SECONDS_MAX = 3
 THROUGHPUT_RATIO_MIN = 1.5
-CPU_RATIO_MAX = 0.35
+# By the size of a batch in KiB.
+CPU_RATIO_MAX = {128: 0.25, 16: 0.35}
 COMPILER_SHARE_WARM_MAX = 0.15
 RELATIONS = {"under": operator.lt, "at most": operator.le, "at least": operator.ge}
 VICTIMS = {"any leader": (True, False), "the active controller": (True,), "another node": (False,)}
@@ -119,5 +120,5 @@ def verdicts(results, sections):
         found.append(
             verdict(f"replicated throughput to Kafka's, {name(row)}", rate, "at least", THROUGHPUT_RATIO_MIN, "×")
         )
-        found.append(verdict(f"replicated CPU to Kafka's, {name(row)}", cpu, "at most", CPU_RATIO_MAX, "×"))
+        found.append(verdict(f"replicated CPU to Kafka's, {name(row)}", cpu, "at most", CPU_RATIO_MAX[row.batch_kib], "×"))
     return found

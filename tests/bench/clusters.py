@@ -104,6 +104,10 @@ class MillstreamNodes(Nodes):
     def restart(self, node_id):
         self._cluster[node_id].start()
 
+    def stop(self):
+        for node_id in NODE_IDS:
+            self._cluster[node_id].stop()
+
 
 class KafkaNodes(Nodes):
     def __init__(self, stack, settings):

@@ -4,7 +4,7 @@
     tests/bench/cost.py OLD NEW                   CPU seconds and system calls (needs perf)
     tests/bench/cost.py OLD NEW --instructions    instructions (needs valgrind)
 
-Run `tests/setup python` and `cargo xtask plugins` first. The builds take turns, and each figure is a median.
+Run `tests/setup python` first. The builds take turns, and each figure is a median.
 """
 
 import argparse
@@ -32,7 +32,7 @@ from http_node import HttpNode
 from sides import harness
 
 PYTHON = TESTS / ".cache" / "venv" / "bin" / "python"
-MODULE = harness.ROOT / "target" / "plugins" / "window-aggregates.wasm"
+MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
 KEYS, VALUE, MINUTES = 10_000, b"x" * 90, 10
 # A long linger fills every batch, so that the number of requests does not depend on the node's speed.
 PRODUCER = {"batch.size": 16_384, "linger.ms": 1000, "queue.buffering.max.messages": 0, "acks": "all"}
@@ -57,14 +57,14 @@ def produce(node: HttpNode, topic: str, records: int, is_idempotent: bool) -> No
         raise ClientError("the producer did not finish")
 
 
-def consume(node: HttpNode, topic: str, records: int) -> None:
+def consume(client: dict[str, str], topic: str, records: int) -> None:
     from confluent_kafka import Consumer, TopicPartition
 
-    settings = {"bootstrap.servers": node.bootstrap, "group.id": "unused", "enable.auto.commit": False}
+    settings = {**client, "group.id": "unused", "enable.auto.commit": False}
     with contextlib.closing(Consumer({**settings, "fetch.queue.backoff.ms": 10})) as consumer:
         consumer.assign([TopicPartition(topic, 0, 0)])
         while records:
-            if not (read := consumer.consume(min(records, 10_000), CLIENT_SECONDS_MAX)):
+            if not (read := consumer.consume(min(records, 10_000), CLIENT_SECONDS_MAX)) or read[-1].error():
                 raise ClientError(f"{records} records are missing")
             records -= len(read)
 
@@ -151,7 +151,7 @@ def one_round(binary: str, records: int, counts_instructions: bool) -> Iterator[
                 node.api("POST", "topics", {"name": topic, "partitions": 1})
             yield "produce", meter(node, lambda: produce(node, "plain", records, False))
             yield "idempotent produce", meter(node, lambda: produce(node, "idempotent", records, True))
-            yield "consume", meter(node, lambda: consume(node, "plain", records))
+            yield "consume", meter(node, lambda: consume({"bootstrap.servers": node.bootstrap}, "plain", records))
             yield "REST produce", meter(node, lambda: produce_by_rest(node, "rest", records // 10))
             yield "REST consume", meter(node, lambda: consume_by_rest(node, "rest", records // 10))
             yield "module upload", meter(node, lambda: uploaded.append(node.api("POST", "modules", MODULE.read_bytes())))

@@ -7,16 +7,14 @@ The binary is $MILLSTREAM, or this checkout's release build. The clients are in 
 `--quick` does a small part of the work, which only shows that the script runs. A full run fails if it misses a target.
 """
 
-import collections
 import dataclasses
-import json
 import signal
 import statistics
 import subprocess
 import sys
 
-import measure
 import sides
+from clients import go_load
 from report import ratio_verdict
 from sides import harness
 from transactions import running
@@ -31,24 +29,10 @@ HEARTBEAT_MS = 500
 SETTINGS = tuple((f"group.{kind}.{bound}heartbeat.interval.ms", HEARTBEAT_MS) for kind in ("consumer", "share") for bound in ("", "min."))
 PAGE_CACHE, FSYNC = (sides.REPLICATED, sides.KAFKA), (sides.FSYNC, sides.KAFKA_FSYNC)
 
-Sample = collections.namedtuple("Sample", "seconds cpu_seconds")
 
-
-def samples(side, load, *arguments):
-    """Runs a load on a new broker, and returns its samples by name. CPU time excludes Kafka's JIT compiler."""
-    found, before = collections.defaultdict(list), None
+def samples(side, *load):
     with running(dataclasses.replace(side, settings=side.settings + SETTINGS), 0) as server:
-        command, broker = [harness.TESTS / ".cache" / "go-client", load, server.bootstrap, *map(str, arguments)], server.process_id()
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as client:
-            for event in map(json.loads, client.stdout):
-                now = event["time"], measure.cpu_seconds(broker), measure.compiler_seconds(broker)
-                if event["kind"] != "begin":
-                    seconds, cpu, compiler = (end - start for start, end in zip(before, now))
-                    found[event["kind"]].append(Sample(seconds, cpu - max(0, compiler)))
-                before = now
-        if client.returncode:
-            sys.exit(f"the client failed on {side.title}:\n{server.log_tail()}")
-    return found
+        return go_load(server, *load)
 
 
 def join():

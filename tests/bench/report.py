@@ -146,6 +146,16 @@ def throughput_table(results, rows):
     return table(len(rows[0].labels()), groups, lines)
 
 
+def comparison_table(results, rows, columns):
+    """A rate and a CPU time on all four sides, and their ratios at equal durability. `columns` names these two metrics."""
+    groups = [*side_groups([*columns.values()]), ratio_group("rate to Kafka's"), ratio_group("CPU to Kafka's")]
+    lines = []
+    for row in rows:
+        figures = [results.text(row, side, metric) for side in sides.SIDES for metric in columns]
+        lines.append([*row.labels(), *figures, *(ratio_text(results.ratio(row, side, metric)) for metric in columns for side in OURS)])
+    return table(len(rows[0].labels()), groups, lines)
+
+
 def validation_table(results):
     metrics = ("cpu_seconds_per_gib", "cpu_seconds_per_million")
     compared = cells.Validation.measured_on
@@ -277,10 +287,11 @@ READY_MS_MAX = 150
 RESIDENT_MIB_MAX = 50
 # To a floor run beside it.
 FLOOR_RATIO_MAX = 1.3
-CONSUME_RATIO_MAX = 0.8
+CONSUME_RATIO_MAX = 0.5
 PRODUCE_RATIO_MAX = 0.2
-# In large batches of large records there is little for Kafka to do, too.
-PRODUCE_RATIO_MAX_OF_LARGE = 0.35
+# With both brokers' defaults, where only Millstream waits for the disk.
+DEFAULTS_RATIO_MAX = 0.5
+LARGE_BATCH_KIB = 128
 
 
 @dataclasses.dataclass(frozen=True)
@@ -305,17 +316,9 @@ class Measure:
         return f"{self.ratio:.2f}× {whose} (bound {self.bound}×)"
 
 
-def kafka_bound(cell):
-    if isinstance(cell, cells.Consume):
-        return CONSUME_RATIO_MAX
-    if cell.record_bytes == cells.KIB and cell.batch_kib == 128:
-        return PRODUCE_RATIO_MAX_OF_LARGE
-    return PRODUCE_RATIO_MAX
-
-
 def measures(results, cell, side):
     """A cell meets its bound by Kafka's CPU or by the floor's, where there is a floor. None if a figure is missing."""
-    others = [("Kafka", counterpart(cell, side), kafka_bound(cell))]
+    others = [("Kafka", counterpart(cell, side), CONSUME_RATIO_MAX if isinstance(cell, cells.Consume) else PRODUCE_RATIO_MAX)]
     floor = floor_of(cell, side)
     if floor in cell.measured_on:
         others.append(("floor", floor, FLOOR_RATIO_MAX))
@@ -343,7 +346,19 @@ def verdicts(results, sections):
         if "start" in sections:
             found.append(below(results, "ready after", "ready_http_ms", "ms", side, READY_MS_MAX))
             found.append(below(results, "resident memory", "resident_mib", "MiB", side, RESIDENT_MIB_MAX))
+        for cell in cells.LATENCY if "latency" in sections else ():
+            if cell.rate == max(cells.LATENCY_RATES):
+                found.append(ratio_verdict(f"p99 to Kafka's, {side.key}, {name(cell)}", results.ratio(cell, side, "p99_ms"), most=1))
     return found
+
+
+def default_verdicts(results, sections):
+    """Producing with Millstream's defaults, against Kafka's."""
+    for cell in cells.PRODUCE if "produce" in sections else ():
+        cpu, rate = (results.ratio(cell, sides.FSYNC, it, sides.KAFKA) for it in ("cpu_seconds_per_million", "mib_per_second"))
+        yield ratio_verdict(f"CPU to Kafka's defaults, {name(cell)}", cpu, most=DEFAULTS_RATIO_MAX)
+        if cell.batch_kib == LARGE_BATCH_KIB:
+            yield ratio_verdict(f"throughput to Kafka's defaults, {name(cell)}", rate, least=1)
 
 
 def worst_cell(results, what, rows, side):

@@ -6,7 +6,7 @@ import subprocess
 
 import clients
 import http_node
-from report import Group, Verdict, ratio_text, table
+from report import Group, Verdict, ratio_text, ratio_verdict, table
 from sides import Side
 
 CURRENT, BASELINE = Side("current", "Millstream"), Side("baseline", "baseline")
@@ -16,6 +16,8 @@ SECONDS, QUICK_SECONDS, WARM_UP_SECONDS = 3, 0.3, 0.2
 CONNECTIONS, STREAMS = 64, 4
 # Leaves room for the spread between rounds.
 BASELINE_RATIO_MIN = 0.95
+# For one record in a request, against a build of commit 9e7f7139.
+BASELINE_CPU_RATIO_MAX = 0.6
 # 100 bytes as compact JSON.
 VALUE = {"id": 12345, "text": "x" * 78}
 METRICS = {"records_per_second": "records/s", "cpu_seconds_per_million": "node s/M", "client_cores": "client cores"}
@@ -56,8 +58,12 @@ def line(value):
     return json.dumps(value, separators=(",", ":")) + "\n"
 
 
-def samples(options):
+def build_load():
     subprocess.run(["go", "build", "-o", LOAD_PROGRAM, clients.TESTS / "bench" / "http_load.go"], check=True)
+
+
+def samples(options):
+    build_load()
     for turn in range(options.rounds):
         for cell in CELLS:
             sides = [CURRENT, BASELINE] if options.baseline and cell in BASELINE_CELLS else [CURRENT]
@@ -107,3 +113,6 @@ def verdicts(results):
         ratio = results.ratio(cell, CURRENT, "records_per_second", BASELINE)
         text = f"{', '.join(cell.labels())}: {ratio_text(ratio)} the baseline's rate, at least {BASELINE_RATIO_MIN}×"
         yield Verdict(text, ratio is not None and ratio >= BASELINE_RATIO_MIN)
+        if cell.records == 1:
+            cpu = results.ratio(cell, CURRENT, "cpu_seconds_per_million", BASELINE)
+            yield ratio_verdict(f"{', '.join(cell.labels())}: CPU to the baseline's", cpu, most=BASELINE_CPU_RATIO_MAX)

@@ -4,8 +4,7 @@
     tests/bench/scaling.py BINARY [KIND...] [--records N]
 
 Each run has a new node, and works off a backlog that spans ten minutes of event time. With more records, the keys stay
-the same and each gets busier. With more keys, each keeps its number of records. Run `tests/setup python` and
-`cargo xtask plugins` first.
+the same and each gets busier. With more keys, each keeps its number of records. Run `tests/setup python` first.
 """
 
 import argparse

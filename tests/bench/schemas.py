@@ -39,6 +39,7 @@ LOOKUPS, SCHEMAS, REQUESTS, BATCHES = (it // SHARE for it in (10_000, 100_000, 2
 VERSIONS_PER_SUBJECT, RECORDS_PER_BATCH = 10, 1000
 POLL_SECONDS = 0.05
 FILTER = "value.amount > 1000"
+VALIDATED = {"by-ids": {"confluent.value.schema.validation": "true"}, "decode": {"millstream.value.schema.validation": "payload"}}
 FIELDS = {
     "id": "long", "amount": "int", "status": "string", "region": "string",
     "items": {"type": "array", "items": "int"}, "gift": "boolean", "note": "string",
@@ -182,12 +183,11 @@ def validation(directory):
             print(f"{count:,.0f} {what}: {count / without[records] - 1:+.1%}{bound}")
 
     batches = {records: batch(functools.partial(as_avro, 1), records) for records in (1, 150)}
-    validated = {"by-ids": {"confluent.value.schema.validation": "true"}, "decode": {"millstream.value.schema.validation": "payload"}}
     with counted_node(directory, {}) as node:
         without = counts("orders")
         # All names have the same length, and each topic starts empty.
         create(node, "beside")
-        for topic, configs in validated.items():
+        for topic, configs in VALIDATED.items():
             create(node, topic, configs)
             register(node, topic)
             with contextlib.suppress(wire.Refused):

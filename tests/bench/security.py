@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures what TLS, ACLs and logins cost, and what a crowd without a login does to a client with one.
+"""Measures what ACLs and logins cost, and what a crowd without a login does to a client with one.
 
-    tests/bench/security.py [--no-scan] [tls] [acls] [rest] [crowd]
+    tests/bench/security.py [--no-scan] [acls] [rest] [crowd]
 
 The binary is $MILLSTREAM, or this checkout's release build. `acls` and `rest` count instructions, and need valgrind.
 `--no-scan` counts them without the background scan for corruption, which begins 30 seconds after a start.
@@ -24,18 +24,19 @@ from sides import harness
 
 harness.use_venv()
 import wire  # noqa: E402
-from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
+from confluent_kafka import Producer  # noqa: E402
 from messages import Codec  # noqa: E402
 
 import cost  # noqa: E402
 import crowd  # noqa: E402
 import measure  # noqa: E402
 from clients import CLIENT_SECONDS_MAX  # noqa: E402
+from tls import with_tls  # noqa: E402
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 PAGE_CACHE = {"millstream.acks.durability": "replicated"}
 SCAN = {"millstream.log.scrub.bytes.per.second": 0} if "--no-scan" in sys.argv else {}
-ROUNDS, RECORDS_PER_GIB = 3, 1 << 20
+ROUNDS = 3
 ACLS, REQUESTS = 10_000, 5_000
 LATENCY_SECONDS, LATENCY_SAMPLES, CONNECTION_SAMPLES = 20, 4000, 1000
 JSON = {"content-type": "application/json"}
@@ -46,21 +47,6 @@ def command(bootstrap, *words, text=None):
     return subprocess.run(words, input=text, check=True, capture_output=True, text=True).stdout.strip()
 
 
-def with_tls(server, directory, protocol):
-    """Adds a listener with TLS, and returns a client's settings for it."""
-    subprocess.run([harness.binary(), "security", "init", directory, "--node=127.0.0.1"], check=True, capture_output=True)
-    address = f"127.0.0.1:{harness.claim_port()}"
-    listeners = f"PLAINTEXT://{server.bootstrap},{protocol}://{address}"
-    server.settings |= {
-        "listeners": f"{listeners},CONTROLLER://127.0.0.1:{server.port + 1}",
-        "advertised.listeners": listeners,
-        "listener.security.protocol.map": f"PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,{protocol}:{protocol}",
-        "ssl.keystore.type": "PEM",
-        "ssl.keystore.location": directory / "127.0.0.1/node.pem",
-    }
-    return {"bootstrap.servers": address, "security.protocol": protocol, "ssl.ca.location": str(directory / "ca.pem")}
-
-
 @contextlib.contextmanager
 def running(server):
     try:
@@ -69,43 +55,6 @@ def running(server):
         yield server
     finally:
         server.kill()
-
-
-def write_gib(client, topic):
-    producer, value = Producer(client | {"batch.size": 128 << 10, "acks": "all", "queue.buffering.max.messages": 0}), bytes(1024)
-    for _ in range(16):
-        for _ in range(RECORDS_PER_GIB // 16):
-            producer.produce(topic, value)
-        assert producer.flush(CLIENT_SECONDS_MAX) == 0
-
-
-def read_gib(client, topic):
-    with contextlib.closing(Consumer(client | {"group.id": "unused", "fetch.queue.backoff.ms": 10, "enable.auto.commit": False})) as consumer:
-        consumer.assign([TopicPartition(topic, 0, 0)])
-        left = RECORDS_PER_GIB
-        while left:
-            read = consumer.consume(min(left, 10_000), CLIENT_SECONDS_MAX)
-            assert read and not read[-1].error(), f"{left} records are missing"
-            left -= len(read)
-
-
-def tls(directory):
-    samples = {}
-    for server in (harness.Millstream(directory / "ours", PAGE_CACHE), harness.Kafka(directory / "kafka")):
-        client = with_tls(server, directory / "secure", "SSL")
-        with running(server):
-            # The first round warms Kafka up.
-            for topic in map(str, range(1 + ROUNDS)):
-                command(server.bootstrap, "topic", "create", topic, "--partitions=1")
-                for name, work in [("produce", write_gib), ("consume", read_gib)]:
-                    before = measure.cpu_seconds(server.process_id()) - measure.compiler_seconds(server.process_id())
-                    work(client, topic)
-                    after = measure.cpu_seconds(server.process_id()) - measure.compiler_seconds(server.process_id())
-                    samples.setdefault((name, server.name), []).append(after - before)
-                command(server.bootstrap, "topic", "delete", topic, "--yes")
-    for name in ("produce", "consume"):
-        ours, kafka = (statistics.median(samples[name, side][1:]) for side in ("millstream", "kafka"))
-        print(f"{name} over TLS: {ours:.2f} CPU s per GiB, Kafka {kafka:.2f}: {ours / kafka:.2f}× (at most 0.5×)")
 
 
 @contextlib.contextmanager
@@ -251,7 +200,7 @@ def crowded(directory):
 
 
 def main():
-    sections = {"tls": tls, "acls": acls, "rest": rest, "crowd": crowded}
+    sections = {"acls": acls, "rest": rest, "crowd": crowded}
     names = [it for it in sys.argv[1:] if it != "--no-scan"]
     if not set(names) <= set(sections):
         sys.exit(__doc__)

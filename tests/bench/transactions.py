@@ -13,7 +13,7 @@ import measure
 import sides
 from cells import JAVA, LIBRDKAFKA
 from clients import ClientError
-from report import OURS, ratio_group, ratio_text, ratio_verdict, side_groups, table
+from report import OURS, comparison_table, ratio_verdict
 from sides import harness
 
 from messages import Request
@@ -131,17 +131,8 @@ def stable_offsets(server, topic, partitions):
 
 
 def tables(results):
-    groups = [*side_groups(["per s", "CPU µs"]), ratio_group("rate to Kafka's"), ratio_group("CPU to Kafka's")]
-    rows = [
-        [
-            *cell.labels(),
-            *(results.text(cell, side, metric) for side in sides.SIDES for metric in (RATE, CPU)),
-            *(ratio_text(results.ratio(cell, side, metric)) for metric in (RATE, CPU) for side in OURS),
-        ]
-        for cell in CELLS
-    ]
     title = f"Transactions of {RECORDS_PER_TRANSACTION} records of {RECORD_BYTES} bytes (the broker's CPU time for each)"
-    return ["", title, *table(2, groups, rows)]
+    return ["", title, *comparison_table(results, CELLS, {RATE: "per s", CPU: "CPU µs"})]
 
 
 def verdicts(results):

@@ -1,5 +1,6 @@
 """The `transforms` section: a filter that keeps a tenth of the records, in each plugin language."""
 
+import contextlib
 import dataclasses
 import json
 import os
@@ -12,12 +13,12 @@ import clients
 import http_node
 import measure
 from clients import ClientError
-from report import Group, Verdict, number, ratio_text, table
-from sides import Side, harness
+from report import Group, Verdict, number, ratio_verdict, table
+from rest import BASELINE, CURRENT
+from sides import harness
 
 import plugin_projects
 
-CURRENT = Side("current", "Millstream")
 TOPIC = "events"
 RECORDS, QUICK_RECORDS = 5_000_000, 100_000
 VALUE_BYTES = 100
@@ -42,17 +43,22 @@ class Filter:
 
 
 CELLS = [Filter(language) for language in (*plugin_projects.LANGUAGES, TYPED_RUST)]
+RUST = Filter("rust")
 
 
 def samples(options):
     records = QUICK_RECORDS if options.quick else RECORDS
     components = {cell: component(cell.language) for cell in CELLS}
-    with http_node.running(TOPIC, 1) as node:
-        produce(node, records)
-        digests = {cell: json.loads(node.api("POST", "modules", wasm))["sha256"] for cell, wasm in components.items()}
+    measured = [(CURRENT, None, CELLS), *([(BASELINE, options.baseline, [RUST])] if options.baseline else [])]
+    with contextlib.ExitStack() as stack:
+        runs = []
+        for side, binary, cells in measured:
+            node = stack.enter_context(http_node.running(TOPIC, 1, binary))
+            produce(node, records)
+            runs += [(cell, side, node, json.loads(node.api("POST", "modules", components[cell]))["sha256"]) for cell in cells]
         for turn in range(options.rounds):
-            for index, cell in enumerate(CELLS):
-                yield cell, CURRENT, measure_filter(node, f"filter-{turn}-{index}", digests[cell], records)
+            for index, (cell, side, node, digest) in enumerate(runs):
+                yield cell, side, measure_filter(node, f"filter-{turn}-{index}", digest, records)
 
 
 def component(language):
@@ -130,13 +136,14 @@ def tables(results):
 
 
 def verdicts(results):
-    cell, limit = Filter("rust"), RUST_CPU_SECONDS_PER_MILLION_MAX
+    cell, limit = RUST, RUST_CPU_SECONDS_PER_MILLION_MAX
     if (cell, CURRENT.key) in results.samples:
         value = results.median(cell, CURRENT, "cpu_seconds_per_million")
         shown = "failed" if value is None else number(value)
         yield Verdict(f"filter in Rust: {shown} CPU s/M (at most {limit})", value is not None and value <= limit)
+        side = BASELINE if (RUST, BASELINE.key) in results.samples else CURRENT
+        rust = results.median(RUST, side, "cpu_seconds_per_million")
         for language in INTERPRETED:
             cost = results.median(Filter(language), CURRENT, "cpu_seconds_per_million")
-            ratio = cost and value and cost / value
-            text = f"filter in {language}: {ratio_text(ratio)} the CPU of Rust (at most {INTERPRETED_RATIO_MAX}×)"
-            yield Verdict(text, ratio is not None and ratio <= INTERPRETED_RATIO_MAX)
+            text = f"filter in {language}: CPU to Rust on the {side.key} build"
+            yield ratio_verdict(text, cost and rust and cost / rust, most=INTERPRETED_RATIO_MAX)

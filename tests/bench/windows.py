@@ -15,7 +15,7 @@ import http_node
 import measure
 import sides
 from clients import TESTS, ClientError
-from report import Group, Verdict, number, table
+from report import Group, Verdict, number, ratio_verdict, table
 from sides import Side, harness
 
 CURRENT, STREAMS = Side("current", "Millstream"), Side("streams", "Kafka Streams", kind="kafka")
@@ -46,10 +46,11 @@ class Count:
 CELLS = [Count(keys, emit) for keys in (FEW_KEYS, MANY_KEYS) for emit in ("final", "interval", "update")]
 # Kafka Streams' cache, like `interval`, emits some of the updates.
 STREAMS_EMIT = "interval"
+# With many keys, against the Kafka Streams application without its broker.
+APPLICATION_CPU, APPLICATION_RATIO_MAX = "application_cpu_seconds_per_million", 0.08
 LIMITS = [
     (Count(FEW_KEYS, "final"), "cpu_seconds_per_million", 0.8),
     (Count(FEW_KEYS, "interval"), "cpu_seconds_per_million", 1.5),
-    (Count(MANY_KEYS, "final"), "cpu_seconds_per_million", 2.5),
     (Count(MANY_KEYS, "final"), "resident_mib", 400),
 ]
 
@@ -65,7 +66,7 @@ def samples_of(cells, records, rounds):
         for keys in sorted({cell.keys for cell in cells}):
             chosen = [cell for cell in cells if cell.keys == keys]
             reference = [cell for cell in chosen if cell.emit == STREAMS_EMIT][-1]
-            # Kafka Streams takes minutes, so it runs once. Its results are the reference.
+            # Kafka Streams takes minutes, so it runs in each round only where a target is close. Its results are the reference.
             sample, expected = measure_streams(count, reference, records)
             yield reference, STREAMS, sample
             with http_node.running("unused", 1) as node:
@@ -74,6 +75,8 @@ def samples_of(cells, records, rounds):
                     # The first transaction creates the internal topics, which every later start then loads.
                     measure_processor(node, count, reference, "warm-up", records, expected)
                 for turn in range(rounds):
+                    if turn and reference == Count(MANY_KEYS, STREAMS_EMIT):
+                        yield reference, STREAMS, measure_streams(count, reference, records)[0]
                     for cell in chosen:
                         yield cell, CURRENT, measure_processor(node, count, cell, turn, records, expected)
 
@@ -102,6 +105,7 @@ def measure_streams(count, cell, records):
         sample = {
             "records_per_second": int(found[1]),
             "cpu_seconds_per_million": (load.broker_cpu_seconds + load.client_cpu_seconds) / records * 1e6,
+            APPLICATION_CPU: load.client_cpu_seconds / records * 1e6,
             "resident_mib": int(found[2]) / 1024 + measure.resident_mebibytes(broker.process_id(), "VmHWM"),
             "other_cores": load.other_cores,
         }
@@ -168,3 +172,9 @@ def verdicts(results):
             shown = "failed" if value is None else number(value)
             text = f"{', '.join(cell.labels())}: {shown} {METRICS[metric]} (at most {limit})"
             yield Verdict(text, value is not None and value <= limit)
+    application = results.median(Count(MANY_KEYS, STREAMS_EMIT), STREAMS, APPLICATION_CPU)
+    for cell in (Count(MANY_KEYS, "final"), Count(MANY_KEYS, STREAMS_EMIT)):
+        if (cell, CURRENT.key) in results.samples:
+            ours = results.median(cell, CURRENT, "cpu_seconds_per_million")
+            text = f"{', '.join(cell.labels())}: CPU to that of Kafka Streams without its broker"
+            yield ratio_verdict(text, ours and application and ours / application, most=APPLICATION_RATIO_MAX)

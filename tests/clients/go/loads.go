@@ -15,7 +15,7 @@ import (
 )
 
 var loads = map[string]func(arguments []string){
-	"chaos": chaosLoad, "join": joinLoad, "idle": idleLoad, "queue": queueLoad,
+	"chaos": chaosLoad, "join": joinLoad, "idle": idleLoad, "queue": queueLoad, "spread": spreadLoad,
 }
 
 var (
