@@ -24,9 +24,10 @@ cluster: $(BUILD)
 release:
 	$(CARGO) build --locked --release --package millstream
 
-# Write the tar.gz, the .deb and the container file to dist/.
-package: $(BUILD)
-	packaging/build.py
+# Write the tar.gz, the .deb and the container file to dist/. Their binary takes two further builds.
+package:
+	$(if $(MILLSTREAM),,packaging/optimise.py)
+	MILLSTREAM="$(or $(MILLSTREAM),$(CARGO_TARGET_DIR)/packaged/millstream)" packaging/build.py
 
 plugins:
 	$(CARGO) xtask plugins
