@@ -51,6 +51,7 @@ APPLICATION_CPU, APPLICATION_RATIO_MAX = "application_cpu_seconds_per_million", 
 LIMITS = [
     (Count(FEW_KEYS, "final"), "cpu_seconds_per_million", 0.8),
     (Count(FEW_KEYS, "interval"), "cpu_seconds_per_million", 1.5),
+    (Count(MANY_KEYS, "final"), "cpu_seconds_per_million", 2.5),
     (Count(MANY_KEYS, "final"), "resident_mib", 400),
 ]
 
