@@ -10,6 +10,7 @@
 //! stays readable for readers that still hold it.
 
 mod buffers;
+mod large_batches;
 mod timestamps;
 
 use std::io;
@@ -434,8 +435,12 @@ impl<D: Disk> LogReader<D> {
         // A batch beyond the bound is not returned. It is read only to verify its checksum.
         let wanted = if is_beyond { needed } else { request.max_bytes };
         let size = wanted.min(READ_BYTES_MAX).max(needed).min(available);
-        let bytes = buffers::filled(size, |buffer| fill(&segment.log, buffer, first.position, request.wait))
-            .map_err(ReadError::from)?;
+        let bytes = buffers::filled(size, |buffer| {
+            large_batches::read(buffer, needed, |part, at| {
+                fill(&segment.log, part, first.position + at as u64, request.wait)
+            })
+        })
+        .map_err(ReadError::from)?;
         if is_beyond {
             let is_sound = Batch::split_first(&bytes).is_ok_and(|(batch, _)| batch.check_crc().is_ok());
             return match is_sound {
@@ -443,7 +448,7 @@ impl<D: Disk> LogReader<D> {
                 false => Err(LookupFailure::Suspect(segment.clone())),
             };
         }
-        let (is_whole, end_max) = (size == available, segment.end_max());
+        let (is_whole, end_max) = (bytes.len() == available, segment.end_max());
         let mut span = self.span(first.header.last_offset());
         let mut rest = &bytes[..];
         let bases = segment.bases();

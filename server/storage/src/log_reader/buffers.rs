@@ -1,8 +1,8 @@
 //! A pool of read buffers, which avoids freeing, zeroing and faulting in memory for every read.
 //!
 //! A consumer that is catching up fetches 1 MiB at a time, the client default. A buffer is handed out as [`Bytes`] and
-//! returns to the pool when its last slice is dropped, on any thread. Old contents are never exposed, because a short
-//! read is an error.
+//! returns to the pool when its last slice is dropped, on any thread. Old contents are never exposed, because only the
+//! bytes that a read has written are handed out.
 
 use std::io;
 use std::sync::{Mutex, PoisonError};
@@ -48,23 +48,24 @@ impl Drop for PooledBuffer {
     }
 }
 
-/// `size` bytes that `fill` has written.
+/// Up to `size` bytes. `fill` writes them and returns their number.
 ///
 /// # Errors
 /// As `fill`.
-pub(super) fn filled(size: usize, fill: impl FnOnce(&mut [u8]) -> io::Result<()>) -> io::Result<Bytes> {
+pub(super) fn filled(size: usize, fill: impl FnOnce(&mut [u8]) -> io::Result<usize>) -> io::Result<Bytes> {
     let Some(pool) = POOLS
         .iter()
         .find(|it| (KEPT_READ_BYTES_MIN..=it.buffer_bytes).contains(&size))
     else {
         let mut buffer = vec![0; size];
-        fill(&mut buffer)?;
+        let written = fill(&mut buffer)?;
+        buffer.truncate(written);
         return Ok(buffer.into());
     };
     let kept = pool.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
     let mut buffer = PooledBuffer(kept.unwrap_or_else(|| vec![0; pool.buffer_bytes]), pool);
-    fill(&mut buffer.0[..size])?;
-    Ok(Bytes::from_owner(buffer).slice(..size))
+    let written = fill(&mut buffer.0[..size])?;
+    Ok(Bytes::from_owner(buffer).slice(..written))
 }
 
 #[cfg(test)]
@@ -74,7 +75,7 @@ mod tests {
     fn read(size: usize, byte: u8) -> Bytes {
         filled(size, |buffer| {
             buffer.fill(byte);
-            Ok(())
+            Ok(size)
         })
         .unwrap()
     }

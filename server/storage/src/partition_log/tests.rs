@@ -124,6 +124,27 @@ on_both_disks! {
     records_without_timestamps_expire_by_modification_time => untimed_retention_suite;
 }
 
+#[test]
+fn large_batches_are_served_up_to_damage_that_appears_after_a_first_read() {
+    let value = "v".repeat(300_000);
+    let large = batch(&[&value]);
+    let ends = |log: &PartitionLog<SimDisk>, from| read(log, from).unwrap().next_offset.get();
+    // The third batch's length in two of its bytes, its magic number and its value.
+    for byte in [8, 11, 16, 1000] {
+        let disk = SimDisk::new(1);
+        let (mut log, _) = open(&disk, Path::new("/t-0"), LogOptions::default(), Start::default());
+        for _ in 0..5 {
+            log.append(&large, CLIENT, NOW).unwrap();
+        }
+        assert_eq!((ends(&log, 0), ends(&log, 3)), (3, 5));
+        assert!(values(&log, 0).iter().all(|(_, it)| *it == value));
+        assert!(disk.flip_bit(Path::new("/t-0/00000000000000000000.log"), 2 * large.len() + byte, 0));
+        assert_eq!(ends(&log, 0), 2, "byte {byte}");
+        assert!(matches!(read(&log, 2), Err(ReadError::Corrupt(_))), "byte {byte}");
+        assert_eq!(ends(&log, 3), 5, "byte {byte}");
+    }
+}
+
 fn untimed_retention_suite<D: Disk>(disk: &D, path: &Path) {
     let options = LogOptions {
         retention_ms: Some(1000),
