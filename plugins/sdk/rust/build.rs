@@ -12,6 +12,7 @@ const WORLDS: &[&str] = &[
     "processor",
     "joiner",
     "window-aggregator",
+    "keyed-aggregator",
     "column-aggregator",
     "keyed-column-aggregator",
 ];

@@ -6,6 +6,21 @@ use plugin::{ColumnsError, Firing, FiringReason, NULL, Pane};
 
 use crate::bindings::exports::millstream::plugin::column_aggregation::{Firings, Panes};
 
+/// The most bytes of keys and accumulators that the host copies into columns. A larger call uses `aggregation`, whose arguments go
+/// straight into the guest's limited memory.
+const ARENA_BYTES_MAX: usize = 16 << 20;
+
+/// A key and its accumulator.
+type Pair<'a> = (&'a [u8], Option<&'a [u8]>);
+
+pub(crate) fn panes_fit(panes: &[Pane<'_>]) -> bool {
+    arena_bytes(panes.iter().map(|it| (it.key, it.accumulator))) <= ARENA_BYTES_MAX
+}
+
+pub(crate) fn firings_fit(firings: &[Firing<'_>]) -> bool {
+    arena_bytes(firings.iter().map(|it| (it.key, Some(it.accumulator)))) <= ARENA_BYTES_MAX
+}
+
 /// Calls `call` with the panes as columns.
 pub(crate) fn with_panes<T>(panes: &[Pane<'_>], call: impl FnOnce(Panes<'_>) -> T) -> T {
     let (spans, arena) = pack(panes.iter().map(|it| (it.key, it.accumulator)));
@@ -53,12 +68,15 @@ pub(crate) fn accumulators(lengths: &[u32], mut arena: &[u8], expected: usize) -
     Ok(lengths.map(next).collect())
 }
 
+fn arena_bytes<'a>(pairs: impl Iterator<Item = Pair<'a>>) -> usize {
+    pairs
+        .map(|(key, accumulator)| key.len() + accumulator.map_or(0, <[u8]>::len))
+        .sum()
+}
+
 /// The spans and the arena of keys and their accumulators.
-fn pack<'a>(pairs: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone) -> (Vec<[u32; 4]>, Vec<u8>) {
-    let sizes = pairs
-        .clone()
-        .map(|(key, accumulator)| key.len() + accumulator.map_or(0, <[u8]>::len));
-    let mut arena = Vec::with_capacity(sizes.sum());
+fn pack<'a>(pairs: impl Iterator<Item = Pair<'a>> + Clone) -> (Vec<[u32; 4]>, Vec<u8>) {
+    let mut arena = Vec::with_capacity(arena_bytes(pairs.clone()));
     let mut append = |part: &[u8]| {
         arena.extend_from_slice(part);
         (narrow(arena.len() - part.len()), narrow(part.len()))
@@ -123,6 +141,27 @@ mod tests {
             assert_eq!((it.times, it.reasons), (&[10, 15, 12].repeat(3)[..], &[0, 1, 2][..]));
             assert_eq!((&it.spans[4..8], it.arena), (&[3, 1, 4, 2][..], &b"k42k42k42"[..]));
         });
+    }
+
+    #[test]
+    fn a_key_counts_towards_the_limit_once_for_each_of_its_windows() {
+        let key = &vec![0; ARENA_BYTES_MAX / 2 - 1];
+        let panes = [0, 1, 2].map(|start| Pane {
+            window: window(start),
+            key,
+            accumulator: Some(b"1"),
+            rows: &[0],
+            each: false,
+        });
+        let firings = [0, 1, 2].map(|start| Firing {
+            window: window(start),
+            key,
+            accumulator: b"1",
+            timestamp: Timestamp::from_millis(3),
+            reason: FiringReason::Early,
+        });
+        assert!(panes_fit(&panes[..2]) && !panes_fit(&panes));
+        assert!(firings_fit(&firings[..2]) && !firings_fit(&firings));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::guest_batch::GuestBatch;
 use crate::host::HostState;
 use crate::instance::{self, CallSettings, failure};
 use crate::keying::Keyed;
-use crate::pane_columns::{accumulators, with_firings, with_panes};
+use crate::pane_columns::{accumulators, firings_fit, panes_fit, with_firings, with_panes};
 
 pub(crate) type GuestAggregator = Keyed<Aggregation>;
 
@@ -57,7 +57,7 @@ impl WindowAggregator for GuestAggregator {
         let purpose = CallSettings::of_rows(rows);
         let (answer, _) = self.instance.call(purpose, |store, guest| {
             let rows = GuestBatch::new(rows, store);
-            let Some(columns) = &guest.main.columns else {
+            let Some(columns) = guest.main.columns.as_ref().filter(|_| panes_fit(panes)) else {
                 let panes: Vec<_> = panes.iter().map(pane).collect();
                 let answer = guest.main.records.call_accumulate(store, rows.argument(), &panes)?;
                 return Ok(answer.map(|it| (Ok(it.accs.into_iter().map(Bytes::from).collect()), it.rejections)));
@@ -91,7 +91,7 @@ impl WindowAggregator for GuestAggregator {
         };
         let answer = self.instance.call_with_output(purpose, output, |store, guest| {
             let Aggregation { records, columns } = &guest.main;
-            match columns {
+            match columns.as_ref().filter(|_| firings_fit(firings)) {
                 Some(columns) => with_firings(firings, |firings| columns.call_fire(store, firings)),
                 None => records.call_fire(store, &Vec::from_iter(firings.iter().map(firing))),
             }

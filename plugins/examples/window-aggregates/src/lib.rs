@@ -32,7 +32,7 @@ impl Plugin for WindowAggregates {
         let doc = "Count, sum, minimum, maximum, list or statistics of JSON values in windows.";
         Descriptor::new("window-aggregates", "0.1.0", doc)
             .required("aggregate", "count, sum, min, max, list or stats")
-            .optional("value_field", "Aggregate this field of the value.", None)
+            .optional("value_field", "Aggregate this field of the value, such as cart.total.", None)
             .optional(
                 "rekey_field",
                 "Group by this field instead of the record key. Each input partition is aggregated separately, so a \
@@ -100,6 +100,7 @@ impl WindowAggregator for WindowAggregates {
         }
         let mut value = row.value().map_or(Ok(Value::Null), parse)?;
         if let Some(path) = &self.value_field {
+            row.value().ok_or("the value is null")?;
             let found = field(&value, path).cloned();
             value = found.ok_or_else(|| format!("the value has no field {path:?}"))?;
         }

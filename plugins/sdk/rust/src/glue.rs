@@ -9,6 +9,7 @@ pub const VALIDATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/validator
 pub const PROCESSOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/processor"));
 pub const JOINER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/joiner"));
 pub const WINDOW_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/window-aggregator"));
+pub const KEYED_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/keyed-aggregator"));
 pub const COLUMN_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/column-aggregator"));
 pub const KEYED_COLUMN_AGGREGATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/keyed-column-aggregator"));
 
