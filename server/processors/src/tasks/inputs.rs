@@ -273,6 +273,8 @@ impl Job {
                 let input = &self.inputs[input];
                 return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
             }
+            // The rows before a corrupt batch get their results first. The next fetch reports the error.
+            Err(_) if readers[input].steps.end_early() => return Ok(()),
             Err(error) => return Err(Halt::Again(describe(&error))),
         };
         readers[input].steps.add(records, next, end);

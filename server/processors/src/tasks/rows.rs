@@ -103,6 +103,13 @@ impl Steps {
         self.arrivals.extend(arrivals.as_slice().iter().copied());
     }
 
+    /// Lets the step end without the backlog, which cannot be fetched. Returns whether it has rows. Tombstones keep waiting for their next row.
+    pub(super) fn end_early(&mut self) -> bool {
+        let ends = !self.builder.is_empty() && self.tombstones.is_none_or(|run| run == 0);
+        self.has_backlog &= !ends;
+        ends
+    }
+
     /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`.
     pub(super) fn next(&mut self, rows_max: usize, bytes_max: usize) -> Option<Step> {
         while let Some(record) = self.records.as_slice().first() {

@@ -297,7 +297,10 @@ impl Job {
         if matches!(read, Ok(_) | Err(Halt::Again(_))) {
             self.check_rights()?;
         }
-        let read = read?;
+        let read = match read {
+            Ok(read) => read,
+            Err(halt) => return Err(self.commit_before_retry(task, halt, size).await),
+        };
         // A processor that was deployed meanwhile may have written these rows.
         self.follow_upstream(&mut task);
         self.input_epochs = inputs.epochs();
@@ -313,7 +316,10 @@ impl Job {
         let call = match read {
             Read::Rows(steps) => {
                 let steps = Arc::new(steps);
-                let decoded = self.decode(steps.clone(), task.positions()).await?;
+                let decoded = match self.decode(steps.clone(), task.positions()).await {
+                    Ok(decoded) => decoded,
+                    Err(halt) => return Err(self.commit_before_retry(task, halt, size).await),
+                };
                 task = self.advance(task, Call::Rows(decoded), size).await?;
                 inputs.put_back(Arc::into_inner(steps).expect("the call has ended"), &task);
                 None
@@ -327,6 +333,20 @@ impl Job {
         match call.or(has_ends.then_some(Call::Resume)) {
             Some(call) => self.advance(task, call, size).await,
             None => Ok(task),
+        }
+    }
+
+    /// Commits when the next rows cannot be read. Otherwise each retry would repeat the results since the last commit.
+    async fn commit_before_retry(&mut self, task: Task, halt: Halt, size: &mut StepSize) -> Halt {
+        let reason = match &halt {
+            Halt::Again(reason) if !task.is_committed() => reason.clone(),
+            _ => return halt,
+        };
+        // The same fault can make the commit wait.
+        self.entry.set_phase(TaskPhase::BackingOff { reason });
+        match self.flush(task, size).await {
+            Ok(_) | Err(Halt::Again(_)) => halt,
+            Err(other) => other,
         }
     }
 

@@ -9,6 +9,7 @@ mod upstream;
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -126,6 +127,31 @@ fn counts_continue_after_a_restart() {
         node.topics_of("p");
         row(&node, "p", "1").await;
         node.await_values("p-out", &["1", "2", "3"]).await;
+        node.stop().await;
+    });
+}
+
+#[test]
+fn the_rows_before_a_corrupt_batch_get_their_results_once() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        for value in ["1", "1", "damaged", "1"] {
+            row(&node, "p", value).await;
+        }
+        let path = folder.path().join("log/p-in-0/00000000000000000000.log");
+        let at = std::fs::read(&path).unwrap().windows(7).position(|it| it == b"damaged");
+        let segment = std::fs::File::options().write(true).open(path).unwrap();
+        segment.write_all_at(b"x", at.unwrap() as u64).unwrap();
+        let mut deployment = deployment("p", node.upload("count").await);
+        deployment.state.commit_interval_ms = 3_600_000;
+        deploy(&node, "p", &deployment).await;
+        await_status(&node, "p", |task| {
+            task.processed == 2 && matches!(task.phase, TaskPhase::BackingOff { .. })
+        })
+        .await;
+        node.await_values("p-out", &["1", "2"]).await;
         node.stop().await;
     });
 }
