@@ -67,7 +67,7 @@ fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
         remedy: format!(
             "The broker copies them from another replica if it can, and logs why if it cannot. If another replica is intact, \
              stop broker {id}, move the partition's directory away and start it. Otherwise restore the segment from a backup, \
-             or delete the log up to there with `millstream topic trim`."
+             or delete the log up to there with `millstream topic trim`. Until then, a consumer that seeks by time can skip them."
         ),
         nodes: vec![id],
         partitions: corrupt.iter().map(|partition| partition.topic_partition()).collect(),

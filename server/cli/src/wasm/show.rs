@@ -230,6 +230,13 @@ pub(super) fn notes(status: &Value) -> Vec<String> {
         let counts = names.into_iter().filter(|name| records[name] != 0);
         let counts = Vec::from_iter(counts.map(|name| format!("{} {}", records[name], name.replace('_', " "))));
         lines.push(format!("\nrecords: {}", counts.join(", ")));
+        let missed_windows: u64 = items(&status["tasks"])
+            .iter()
+            .filter_map(|it| it["late"].as_u64())
+            .sum();
+        if records["late"].as_u64().is_some_and(|late| late < missed_windows) {
+            lines.push("The column LATE counts a record once for each closed window that it missed.".into());
+        }
     }
     lines.extend(rejections(status));
     for task in items(&status["tasks"]) {
@@ -307,6 +314,13 @@ mod tests {
             "\nfew (warning): Title. Detail.\n  Remedy.",
         ];
         assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn the_late_column_is_explained_where_it_exceeds_the_late_records() {
+        let lines = |late| notes(&json!({"records": {"read": 9, "late": late}, "tasks": [{"late": 2}, {"late": 4}]}));
+        assert_eq!(lines(6).len(), 1);
+        assert!(lines(3)[1].contains("once for each closed window"));
     }
 
     #[test]

@@ -197,13 +197,13 @@ impl ProcessorStatus {
     }
 
     fn rejected_records(&self) -> Rule {
+        // A record without a key also leaves a reason, but no dead letter.
         let reason = self
             .tasks
             .iter()
+            .filter(|task| task.null_keys == 0)
             .find_map(|task| task.last_rejection.as_deref()?.lines().next());
-        let reason = reason
-            .map(|it| format!(" The latest reason: {it}."))
-            .unwrap_or_default();
+        let reason = reason.map(|it| format!(" One reason: {it}.")).unwrap_or_default();
         Rule {
             allowance: Allowance::Rejected,
             threshold: Threshold::High,

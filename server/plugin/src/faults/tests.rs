@@ -196,6 +196,17 @@ fn waiting_results_are_a_warning_until_they_are_overdue_or_the_clock_has_closed_
 }
 
 #[test]
+fn dead_letters_are_not_explained_by_a_record_without_a_key() {
+    let mut status = join(2, "");
+    read(&mut status, 1, 1000, r#"{"rejected":1}"#);
+    status.tasks[0].null_keys = 1;
+    status.tasks[0].last_rejection = Some("the record has no key".into());
+    status.tasks[1].last_rejection = Some("not JSON".into());
+    let detail = &status.warnings(Timestamp::from_millis(0))[0].detail;
+    assert!(detail.contains("One reason: not JSON."), "{detail}");
+}
+
+#[test]
 fn a_loss_that_is_no_fault_is_a_warning_unless_it_is_allowed() {
     let warnings = |status: &ProcessorStatus, now_ms| status.warnings(Timestamp::from_millis(now_ms));
     for (name, allow, code) in [
