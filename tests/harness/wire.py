@@ -59,10 +59,10 @@ def batch(value, key=None):
     return batch_of([(key, value)])
 
 
-def batch_of(records, producer=(-1, -1, -1)):
+def batch_of(records, producer=(-1, -1, -1), timestamp=None):
     """A batch of records (key, value); the producer's id, epoch and first sequence make it idempotent."""
     body = b"".join(_record(number, key, value) for number, (key, value) in enumerate(records))
-    now = int(time.time() * 1000)
+    now = timestamp or int(time.time() * 1000)
     checked = struct.pack(">hiqqqhii", 0, len(records) - 1, now, now, *producer, len(records)) + body
     after_length = struct.pack(">ibI", -1, 2, crc32c(checked)) + checked
     return struct.pack(">qi", 0, len(after_length)) + after_length

@@ -84,6 +84,7 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("hostile-fields", 600, &["tests/acceptance/hostile-fields.py"])
         .linted()
         .after(&["set-up", "build", "tests"]),
+    Stage::black_box("instructions", 900, &["tests/bench/budgets.py"]),
     Stage::black_box("poison", 600, &["tests/acceptance/poison.py"]),
     Stage::black_box("wasm-refusals", 300, &["tests/acceptance/wasm-refusals.py"]),
     Stage::black_box("kill-9", 300, &["tests/acceptance/kill9.py", "--rounds", "3"]),
