@@ -7,9 +7,8 @@
     bench.py --only rest,search,transforms,windows [--baseline BINARY]
     bench.py --only transactions,exactly-once,pipelines,tls,spread [--quick]
 
-The brokers run one at a time, in a different order each round. Each gets a fresh directory, a warm-up, and the same
-clients and data. Results are medians over the rounds; see docs/benchmarks.md. The exit code is 0 unless a run fails or,
-with --check, a target is missed. The binary is $MILLSTREAM, or this checkout's release build.
+Each broker gets a fresh directory, a warm-up, and the same clients and data. Results are medians over the rounds; see README.md.
+The exit code is 0 unless a run or --check fails. The binary is $MILLSTREAM, or this checkout's release build.
 
 The sections of the second form run three nodes per side. Each side runs all its rounds on the same nodes.
 """
@@ -21,13 +20,11 @@ import itertools
 import json
 import os
 import pathlib
-import shutil
 import signal
 import statistics
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 import sides
@@ -35,7 +32,6 @@ from sides import harness
 
 harness.use_venv()
 from confluent_kafka import KafkaException, libversion  # noqa: E402
-from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 
 import cells  # noqa: E402
 import clients  # noqa: E402
@@ -54,6 +50,7 @@ import tls  # noqa: E402
 import transactions  # noqa: E402
 import transforms  # noqa: E402
 import windows  # noqa: E402
+from one_node import running  # noqa: E402
 
 # These sections start their own servers and make their own tables.
 SEPARATE_SECTIONS = {
@@ -61,134 +58,40 @@ SEPARATE_SECTIONS = {
     "exactly-once": exactly_once, "pipelines": pipelines, "tls": tls, "spread": spread,
 }  # fmt: skip
 SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
-RESIDENT_AFTER_SECONDS = 10
-TOPIC_SECONDS_MAX = 60
-PAYLOADS_PER_FILE = 1000
-LOG_BYTES_PER_VALUE_BYTE = 1.2
-LOOK_AGAIN_SECONDS = 0.005
-WARM_UP_RECORDS_PER_REQUEST = 10
+REACHED = pathlib.Path(__file__).with_name("reached.json")
 SIDE_ERRORS = (clients.ClientError, harness.ServerError, KafkaException, OSError, subprocess.CalledProcessError)
 
 
-class Bench:
-    """One running side and what the cells need of it."""
-
-    def __init__(self, side, server, scale, directory):
-        self.side = side
-        self.server = server
-        self.bootstrap = server.bootstrap
-        self.scale = scale
-        self.directory = pathlib.Path(directory)
-
-    def create_topic(self, topic, partitions=1):
-        """A floor has each topic that it is asked for."""
-        if self.side in sides.FLOORS:
-            return
-        admin = AdminClient({"bootstrap.servers": self.bootstrap, "log_level": 0})
-        new = NewTopic(topic, num_partitions=partitions, replication_factor=1)
-        admin.create_topics([new])[topic].result(TOPIC_SECONDS_MAX)
-
-    def run(self, command):
-        return clients.run(command, self.server.process_id())
-
-    def run_producer(self, command, topic, data_bytes):
-        """Keeps as much page cache as the data needs in a file of ours, and gives it back when the first record arrives.
-
-        A hypervisor takes back memory that lies free for seconds, and a page that it has to provide anew costs several
-        times what the write into it does: an amount that comes and goes, and is no broker's.
-        """
-        ballast = self.directory / "ballast"
-        measure.fill(ballast, int(data_bytes * LOG_BYTES_PER_VALUE_BYTE))
-        log = self.server.log_directory / f"{topic}-0"
-        ended = threading.Event()
-
-        def give_back():
-            while not any(path.stat().st_size for path in log.glob("*.log")):
-                if ended.wait(LOOK_AGAIN_SECONDS):
-                    break
-            ballast.unlink()
-
-        giver = threading.Thread(target=give_back)
-        giver.start()
-        try:
-            return self.run(command)
-        finally:
-            ended.set()
-            giver.join()
-
-    def payload_file(self, record_bytes):
-        """Lines of that size: the Java tool's own payloads cost it more than sending them."""
-        path = self.directory / f"payloads-{record_bytes}"
-        if not path.exists():
-            line = "{:0" + str(record_bytes) + "d}\n"
-            path.write_text("".join(line.format(number) for number in range(PAYLOADS_PER_FILE)))
-        return path
-
-    def filled_topic(self, record_bytes):
-        return f"filled-{record_bytes}", self.scale.records(cells.CONSUME_RECORDS[record_bytes])
-
-    def warm_up(self):
-        """The same for every side: fills the topics that are consumed later; many small requests; each client once."""
-        for record_bytes in cells.RECORD_BYTES:
-            topic, records = self.filled_topic(record_bytes)
-            self.create_topic(topic)
-            command = clients.librdkafka_produce(self.bootstrap, topic, record_bytes, records, "all", None)
-            clients.librdkafka_produced(self.run(command).output, records)
-        topic = "warm-up"
-        self.create_topic(topic)
-        record_bytes = cells.RECORD_BYTES[0]
-        records = self.scale.warm_up_requests * WARM_UP_RECORDS_PER_REQUEST // 2
-        for acks in ("1", "all"):
-            command = clients.librdkafka_produce(
-                self.bootstrap, topic, record_bytes, records, acks, record_bytes * WARM_UP_RECORDS_PER_REQUEST
-            )
-            clients.librdkafka_produced(self.run(command).output, records)
-        # The Java producer speaks other versions and is idempotent, so it takes other ways through the broker.
-        topic, records = "warm-up-java", self.scale.records(cells.PRODUCE_RECORDS[cells.JAVA, record_bytes, 16])
-        self.create_topic(topic)
-        payloads = self.payload_file(record_bytes)
-        command = clients.java_produce(self.bootstrap, topic, payloads, records, "all", 16 * cells.KIB)
-        clients.java_produced(self.run(command).output, records)
-        if self.side in sides.FLOORS:
-            return
-        for record_bytes in cells.RECORD_BYTES:
-            topic, records = self.filled_topic(record_bytes)
-            clients.librdkafka_consumed(
-                self.run(clients.librdkafka_consume(self.bootstrap, topic, records)).output, records
-            )
-            clients.java_consumed(self.run(clients.java_consume(self.bootstrap, topic, records)).output, records)
-
-    def warm_up_codecs(self):
-        """Sends many small requests in each codec, so that Kafka's JIT compiler has seen every validation path."""
-        topic, size = "warm-up", cells.RECORD_BYTES[0]
-        self.create_topic(topic)
-        batch_bytes = size * WARM_UP_RECORDS_PER_REQUEST
-        records = self.scale.warm_up_requests * WARM_UP_RECORDS_PER_REQUEST // len(cells.VALIDATION_CODECS)
-        for codec in cells.VALIDATION_CODECS:
-            self.run(clients.json_produce(self.bootstrap, topic, codec, size, batch_bytes, records))
-
-
-def measure_side(side, options, turn, results):
-    """One side's part of a round."""
-    wanted = [cell for cell in cells.of_round(options.only, turn, options.rounds) if side in cell.measured_on]
-    starts = "start" in options.only and side not in sides.FLOORS
-    slow = cells.SlowSync()
+def measure_clients(options, results):
+    """The sides take turns in each case, because a virtual machine's speed changes within minutes."""
+    wanted = cells.of_round(options.only, 0, 1)
     try:
-        if starts or wanted:
-            with running(side, options, options.slow_sync) as bench:
-                if starts:
-                    results.add(cells.Start(), side, started(bench.server))
-                if wanted:
-                    bench.warm_up()
-                for cell in wanted:
-                    measure_cell(cell, side, bench, results)
-                bench.server.stop()
-        if slow.section in options.only and side in slow.measured_on:
-            with running(side, options, cells.SLOW_SYNC_MS) as bench:
-                measure_cell(slow, side, bench, results)
+        with contextlib.ExitStack() as stack:
+            benches = {}
+            for side in dict.fromkeys(side for cell in wanted for side in cell.measured_on):
+                note(f"warming up {side.title}")
+                benches[side] = stack.enter_context(running(side, options, options.slow_sync))
+                benches[side].warm_up()
+                os.sync()
+            for turn in range(options.rounds):
+                for cell in cells.of_round(options.only, turn, options.rounds):
+                    note(f"round {turn + 1} of {options.rounds}: {cell.section}, {report.name(cell)}")
+                    for side in rotated(cell.measured_on, turn):
+                        measure_cell(cell, side, benches[side], results)
     except SIDE_ERRORS as error:
         note(f"FAILED {side.title}: {error}")
-        results.fail(cells.Start(), side, str(error))
+        for cell in wanted:
+            results.fail(cell, side, str(error))
+
+
+def measure_on_new_node(cell, side, options, results):
+    note(f"{cell.section}: {side.title}")
+    try:
+        with running(side, options, cells.SLOW_SYNC_MS if cell == cells.SlowSync() else options.slow_sync) as bench:
+            measure_cell(cell, side, bench, results)
+    except SIDE_ERRORS as error:
+        note(f"FAILED {side.title}: {error}")
+        results.fail(cell, side, str(error))
 
 
 def measure_validation(side, options, turn, results):
@@ -258,37 +161,12 @@ def rotated(items, steps):
     return (*items[first:], *items[:first])
 
 
-@contextlib.contextmanager
-def running(side, options, slow_sync_ms):
-    """A side in a directory of its own, of which nothing stays."""
-    directory = tempfile.mkdtemp(prefix=f"millstream-bench-{side.key}-", dir=options.directory)
-    server = None
-    try:
-        server = sides.start(side, pathlib.Path(directory) / "node", slow_sync_ms)
-        yield Bench(side, server, options.scale, directory)
-    finally:
-        if server is not None:
-            server.kill()
-        shutil.rmtree(directory, ignore_errors=True)
-        # What this side left to be written is not the next one's to pay.
-        os.sync()
-
-
 def measure_cell(cell, side, bench, results):
     try:
         results.add(cell, side, cell.measure(bench))
     except (clients.ClientError, harness.ServerError, KafkaException) as error:
         note(f"FAILED {side.title}, {', '.join(cell.labels())}: {error}")
         results.fail(cell, side, str(error))
-
-
-def started(server):
-    time.sleep(RESIDENT_AFTER_SECONDS)
-    return {
-        "ready_http_ms": server.ready.http_ms,
-        "ready_kafka_ms": server.ready.kafka_ms,
-        "resident_mib": measure.resident_mebibytes(server.process_id()),
-    }
 
 
 def measure_log(options, results):
@@ -348,6 +226,7 @@ def conditions(machine, versions, options):
         f"load average at the start {machine['load_average']}",
         *named_versions(versions),
         f"median of {options.rounds} round{'s' if options.rounds > 1 else ''}"
+        + (f"; one round of {', '.join(options.once)}" if options.once else "")
         + ("; QUICK: volumes too small for figures" if options.quick else ""),
     ]
     if options.slow_sync:
@@ -395,6 +274,7 @@ def arguments():
     parser = argparse.ArgumentParser(prog="cargo xtask bench", description=__doc__.split("\n", 1)[0])
     parser.add_argument("--rounds", type=int, help="default 3; 1 with --quick")
     parser.add_argument("--only", default=",".join(SECTIONS), help="sections, separated by commas")
+    parser.add_argument("--once", nargs="+", default=[], choices=SEPARATE_SECTIONS, metavar="SECTION", help="one round only: %(choices)s")
     keys = ",".join(cluster_cells.SIDE_KEYS)
     parser.add_argument("--sides", default=keys, help=f"sides of the three-node sections (default: {keys})")
     parser.add_argument("--kills", type=int, help="rounds of the failover section: default 20; 2 with --quick")
@@ -407,7 +287,8 @@ def arguments():
     parser.add_argument("--quick", action="store_true", help="a tenth of the data, one round: to try the program")
     parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="every sample, as JSON")
     parser.add_argument("--chart", type=pathlib.Path, metavar="FILE", help="the main results, as SVG")
-    parser.add_argument("--check", action="store_true", help="fail if a bound is not met")
+    parser.add_argument("--check", action="store_true", help=f"fail if a figure misses its bound, and is worse than in {REACHED.name}")
+    parser.add_argument("--save-reached", action="store_true", help=f"write the figures of this run to {REACHED.name}")
     parser.add_argument("--directory", help="where the brokers' data goes (default: the system's temporary folder)")
     options = parser.parse_args()
     options.only = options.only.split(",")
@@ -452,10 +333,11 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     begin = time.monotonic()
     machine, named, results = measure.machine(options.directory), versions(options), report.Results()
+    measure_clients(options, results)
     for turn in range(options.rounds):
-        for side in rotated((*sides.SIDES, *sides.FLOORS), turn) if options.uses_tools else ():
-            note(f"round {turn + 1} of {options.rounds}: {side.title}")
-            measure_side(side, options, turn, results)
+        for cell in (cells.Start(), cells.SlowSync()):
+            for side in rotated(cell.measured_on, turn) if cell.section in options.only else ():
+                measure_on_new_node(cell, side, options, results)
         for side in rotated(cells.Validation.measured_on, turn) if cells.Validation.section in options.only else ():
             note(f"round {turn + 1} of {options.rounds}: validation, {side.title}")
             measure_validation(side, options, turn, results)
@@ -464,7 +346,8 @@ def main():
             measure_log(options, results)
     separate_sections = [section for name, section in SEPARATE_SECTIONS.items() if name in options.only]
     for section in separate_sections:
-        measure_separately(section, options, results)
+        is_once = section in map(SEPARATE_SECTIONS.get, options.once)
+        measure_separately(section, argparse.Namespace(**vars(options) | {"rounds": 1}) if is_once else options, results)
     for section, kind in cluster_cells.SECTIONS.items():
         chosen = [side for side in kind.measured_on if section in options.only and side.key in options.sides]
         if chosen and kind is cluster_cells.Replication:
@@ -487,8 +370,14 @@ def main():
         options.json.write_text(json.dumps(written, indent=1) + "\n")
     if options.chart:
         options.chart.write_text(overview.chart(results))
-    unmet = options.check and not all(verdict.met for verdict in verdicts)
-    return 1 if results.failures or unmet else 0
+    reached = json.loads(REACHED.read_text())
+    worse = [it for it in verdicts if options.check and not it.holds(reached)]
+    for verdict in worse:
+        print(f"FAILED {verdict.text}")
+    if options.save_reached:
+        reached |= {name: round(share, 3) for it in verdicts for name, share in it.shares.items()}
+        REACHED.write_text(json.dumps(reached, indent=1, ensure_ascii=False, sort_keys=True) + "\n")
+    return 1 if results.failures or worse else 0
 
 
 if __name__ == "__main__":

@@ -32,6 +32,7 @@ WARM_UP_REQUESTS = 60_000
 LATENCY_RATES = (1_000, 10_000)
 LATENCY_LINGERS_MS = (0, 5)
 LATENCY_SECONDS = 3
+RESIDENT_AFTER_SECONDS = 10
 SLOW_SYNC_MS = 10
 SLOW_SYNC_PARTITIONS = 1_000
 SLOW_SYNC_SECONDS = 20
@@ -69,15 +70,18 @@ class Produce:
     batch_kib: int
 
     section = "produce"
-    measured_on = (*sides.SIDES, *sides.FLOORS)
+
+    @property
+    def measured_on(self):
+        """With acks=1, Millstream waits for no sync, so it is not compared with a server that does."""
+        return (*sides.SIDES, *sides.FLOORS) if self.acks == "all" else (sides.FSYNC, sides.REPLICATED, sides.KAFKA, sides.FLOOR)
 
     def labels(self):
         return self.client, bytes_text(self.record_bytes), f"acks={self.acks}", f"{self.batch_kib} KiB"
 
     def measure(self, bench):
         """In a topic of its own, of one partition."""
-        topic = "-".join(("produce", self.client, str(self.record_bytes), self.acks, str(self.batch_kib)))
-        bench.create_topic(topic)
+        topic = bench.new_topic()
         records = bench.scale.records(PRODUCE_RECORDS[self.client, self.record_bytes, self.batch_kib])
         batch_bytes = self.batch_kib * KIB
         if self.client == JAVA:
@@ -90,6 +94,7 @@ class Produce:
             )
             rate_of = clients.librdkafka_produced
         load = bench.run_producer(command, topic, records * self.record_bytes)
+        bench.delete_topic(topic)
         return throughput(load, rate_of(load.output, records), records, self.record_bytes)
 
 
@@ -106,12 +111,11 @@ class Validation:
         return self.codec, bytes_text(self.record_bytes), f"{self.batch_kib} KiB"
 
     def measure(self, bench):
-        topic = f"validation-{self.codec}-{self.record_bytes}"
-        bench.create_topic(topic)
+        topic = bench.new_topic()
         size, records = self.record_bytes, bench.scale.records(VALIDATION_RECORDS[self.record_bytes])
         command = clients.json_produce(bench.bootstrap, topic, self.codec, size, self.batch_kib * KIB, records)
         load = bench.run_producer(command, topic, records * size)
-        stored = sum(path.stat().st_size for path in (bench.server.log_directory / f"{topic}-0").glob("*.log"))
+        stored = sum(path.stat().st_size for path in bench.segments(topic))
         return {**throughput(load, float(load.output), records, size), "compression_ratio": records * size / stored}
 
 
@@ -119,20 +123,23 @@ class Validation:
 class Consume:
     client: str
     record_bytes: int
+    from_disk: bool = False
 
     section = "consume"
 
     @property
     def measured_on(self):
         """The Java tool reads in a group, and a floor knows none."""
-        return sides.SIDES if self.client == JAVA else (*sides.SIDES, *sides.FLOORS)
+        return sides.SIDES if self.client == JAVA else (*sides.SIDES, sides.FLOOR)
 
     def labels(self):
-        return self.client, bytes_text(self.record_bytes)
+        return self.client, bytes_text(self.record_bytes) + (", from disk" if self.from_disk else "")
 
     def measure(self, bench):
-        """The topic that the warm-up filled, whole, out of the page cache."""
+        """The topic that the warm-up filled, whole. Some machines evict unused pages within a minute, so their state is set first."""
         topic, records = bench.filled_topic(self.record_bytes)
+        for segment in bench.segments(topic):
+            (measure.evict if self.from_disk else measure.cache)(segment)
         if self.client == JAVA:
             command, rate_of = clients.java_consume(bench.bootstrap, topic, records), clients.java_consumed
         else:
@@ -154,8 +161,7 @@ class Latency:
         return f"{self.rate:,}/s".replace(",", " "), f"linger {self.linger_ms} ms"
 
     def measure(self, bench):
-        topic = f"latency-{self.rate}-{self.linger_ms}"
-        bench.create_topic(topic)
+        topic = bench.new_topic()
         seconds = bench.scale.seconds(LATENCY_SECONDS)
         load = bench.run(clients.latency(bench.bootstrap, topic, self.rate, seconds, self.linger_ms))
         p50, p99, kept = clients.latencies(load.output, self.rate, seconds)
@@ -218,6 +224,15 @@ class Start:
     """Measured where a side is started, not by a client."""
 
     section = "start"
+    measured_on = sides.SIDES
+
+    def measure(self, bench):
+        time.sleep(RESIDENT_AFTER_SECONDS)
+        return {
+            "ready_http_ms": bench.server.ready.http_ms,
+            "ready_kafka_ms": bench.server.ready.kafka_ms,
+            "resident_mib": measure.resident_mebibytes(bench.server.process_id()),
+        }
 
 
 def of_log(measured):
@@ -258,6 +273,8 @@ PRODUCE = [
 ]
 VALIDATION = [Validation(codec, *sizes) for sizes in ((100, 16), (KIB, 128)) for codec in VALIDATION_CODECS]
 CONSUME = [Consume(client, record_bytes) for client in (LIBRDKAFKA, JAVA) for record_bytes in RECORD_BYTES]
+# This one has no target.
+CONSUME_FROM_DISK = Consume(LIBRDKAFKA, KIB, from_disk=True)
 LATENCY = [Latency(rate, linger) for linger in LATENCY_LINGERS_MS for rate in LATENCY_RATES]
 
 
@@ -265,6 +282,6 @@ def of_round(sections, turn, rounds):
     """What clients measure in a round. Each begins the produce cells elsewhere: the last meet the warmest broker."""
     produce = PRODUCE if "produce" in sections else []
     shift = turn * len(produce) // rounds
-    consume = CONSUME if "consume" in sections else []
+    consume = [*CONSUME, CONSUME_FROM_DISK] if "consume" in sections else []
     latency = LATENCY if "latency" in sections else []
     return [*produce[shift:], *produce[:shift], *consume, *latency]

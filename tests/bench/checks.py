@@ -133,7 +133,7 @@ class Figures(unittest.TestCase):
     def test_every_round_measures_every_cell_once(self):
         first, second = (cells.of_round(cells.SECTIONS, turn, 3) for turn in (0, 1))
         self.assertNotEqual(first, second)
-        self.assertEqual({*cells.PRODUCE, *cells.CONSUME, *cells.LATENCY}, set(first))
+        self.assertEqual({*cells.PRODUCE, *cells.CONSUME, cells.CONSUME_FROM_DISK, *cells.LATENCY}, set(first))
         self.assertEqual(sorted(map(repr, first)), sorted(map(repr, second)))
 
 
@@ -154,7 +154,7 @@ class Verdicts(unittest.TestCase):
         results, cell = produced(1.0, 2.0), cells.Produce(cells.JAVA, 100, "all", 128)
         results.samples[cell, KAFKA.key] = [throughput(1.9) | {"mib_per_second": 1000}]
         missed = [it.text for it in report.default_verdicts(results, ["produce"]) if not it.met]
-        self.assertEqual(["0.53× (at most 0.5×)", "0.98× (at least 1×)"], [it.split(": ")[1] for it in missed])
+        self.assertEqual(["0.526× (at most 0.5×)", "0.977× (at least 1×)"], [it.split(": ")[1] for it in missed])
 
     def test_the_windowed_count_is_compared_with_kafka_streams_without_its_broker(self):
         results, cell = report.Results(), windows.Count(windows.MANY_KEYS, "interval")
@@ -201,6 +201,22 @@ class Verdicts(unittest.TestCase):
             del results.samples[cells.PRODUCE[5], lacking.key]
             self.assertEqual([False, False], [verdict.met for verdict in self.verdicts(results, "produce")])
         self.assertFalse(any(verdict.met for verdict in report.verdicts(report.Results(), cells.SECTIONS)))
+
+    def test_the_check_accepts_a_miss_only_near_what_was_reached(self):
+        def holds(ratio, reached, **bound):
+            return report.ratio_verdict("work", ratio, **bound).holds(reached)
+
+        self.assertEqual([True, False], [holds(ratio, {}, most=5) for ratio in (5, 5.1)])
+        self.assertEqual([True, False, False], [holds(ratio, {"work": 2}, most=5) for ratio in (11.9, 12.1, None)])
+        self.assertEqual([True, False], [holds(ratio, {"work": 2}, least=12) for ratio in (5.1, 4.9)])
+
+    def test_a_known_miss_does_not_hide_a_new_one_in_another_cell(self):
+        results = produced(1.0, 10.0)
+        results.samples[cells.PRODUCE[0], FSYNC.key] = [throughput(4.0)]
+        known = self.verdicts(results, "produce")[0]
+        self.assertEqual((False, True), (known.met, known.holds(known.shares)))
+        results.samples[cells.PRODUCE[1], FSYNC.key] = [throughput(2.1)]
+        self.assertFalse(self.verdicts(results, "produce")[0].holds(known.shares))
 
     def test_start_and_memory_have_to_stay_below_their_bounds(self):
         results = report.Results()

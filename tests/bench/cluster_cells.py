@@ -17,7 +17,7 @@ FAILOVER_ROUNDS = 20
 CONTROLLER_TOPICS, CONTROLLER_PARTITIONS_PER_TOPIC = 10, 1_000
 REPLICATION_LEADERS = NODE_IDS * 2
 # Three JIT compilers share the cores with the load. Millstream only has buffers to allocate.
-KAFKA_WARM_UP_SECONDS, OUR_WARM_UP_SECONDS = 110, 2
+KAFKA_WARM_UP_SECONDS, OUR_WARM_UP_SECONDS = 300, 2
 _topic_numbers = itertools.count()
 
 

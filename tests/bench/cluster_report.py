@@ -1,11 +1,10 @@
 """Formats the results of the three-node benchmarks and checks their targets."""
 
-import operator
 import statistics
 
 import sides
 from cluster_cells import REPLICATION, REPLICATION_LEADERS, ControllerFailover, Failover, Replication
-from report import MISSING, Group, Verdict, name, number, ratio_text, table
+from report import MISSING, Group, name, number, ratio_text, table, verdict
 
 STALL_MEDIAN_SECONDS_MAX = 3
 STALL_WORST_RATIO_MAX = 0.35
@@ -14,7 +13,6 @@ THROUGHPUT_RATIO_MIN = 1.5
 # By the size of a batch in KiB.
 CPU_RATIO_MAX = {128: 0.25, 16: 0.35}
 COMPILER_SHARE_WARM_MAX = 0.15
-RELATIONS = {"under": operator.lt, "at most": operator.le, "at least": operator.ge}
 VICTIMS = {"any leader": (True, False), "the active controller": (True,), "another node": (False,)}
 
 
@@ -94,13 +92,6 @@ def tables(results, sections):
         lines += ["", f"Replication: throughput and CPU of all three nodes per GiB of values; {shape}"]
         lines += [*replication_table(results), *compiler_notes(results)]
     return lines
-
-
-def verdict(what, value, relation, bound, unit):
-    text = "not measured" if value is None else f"{number(value)}{unit}"
-    return Verdict(
-        f"{what}: {text} ({relation} {bound}{unit})", value is not None and RELATIONS[relation](value, bound)
-    )
 
 
 def verdicts(results, sections):

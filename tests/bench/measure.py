@@ -76,6 +76,21 @@ def fill(path, size_bytes):
             file.write(block)
 
 
+def cache(path):
+    """Brings a file into the page cache."""
+    block = bytearray(1 << 20)
+    with open(path, "rb", buffering=0) as file:
+        while file.readinto(block):
+            pass
+
+
+def evict(path):
+    """Removes a file from the page cache."""
+    with open(path, "rb") as file:
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def file_system(directory):
     """The kind of file system that holds the directory."""
     path, found = os.path.realpath(directory), ("", "unknown")

@@ -47,6 +47,7 @@ ROWS = [
         for size, batch_kib in ((KIB, 128), (100, 16))
     ),
     *(Row(f"Consume, {client}, 1 KiB", PER_GIB, cells.Consume(client, KIB), BYTES) for client in (LIBRDKAFKA, JAVA)),
+    Row("Consume from disk, librdkafka, 1 KiB", PER_GIB, cells.CONSUME_FROM_DISK, BYTES),
     *(Row(f"{cell.work.title()} over TLS, 1 KiB", PER_GIB, cell, BYTES) for cell in tls.CELLS),
     Row("Produce to three replicas, 1 KiB", PER_GIB, cluster_cells.REPLICATION[0], BYTES),
     Row("Latency at 10,000 records/s", "ms, median (p99)", cells.Latency(10_000, 5), ("p50_ms", "p99_ms")),

@@ -13,7 +13,7 @@ import http_node
 import measure
 import sides
 from clients import TESTS, ClientError
-from report import Group, Verdict, number, ratio_verdict, table
+from report import Group, ratio_verdict, table, verdict
 from windows import CURRENT, STREAMS, java
 
 SOURCE = TESTS / "bench" / "Orders.java"
@@ -143,9 +143,7 @@ def tables(results):
 def verdicts(results):
     if not any((cell, CURRENT.key) in results.samples or results.failed(cell, CURRENT) for cell in CELLS):
         return
-    cpu = results.median(Pipeline(FILTER, LARGE), CURRENT, CPU)
-    shown = "failed" if cpu is None else number(cpu)
-    yield Verdict(f"filter pipeline: {shown} CPU s/M (at most {FILTER_CPU_MAX})", cpu is not None and cpu <= FILTER_CPU_MAX)
+    yield verdict("filter pipeline", results.median(Pipeline(FILTER, LARGE), CURRENT, CPU), "at most", FILTER_CPU_MAX, " CPU s/M")
     to_streams = results.ratio(Pipeline(REVENUE, LARGE), CURRENT, CPU, STREAMS)
     yield ratio_verdict(f"revenue pipeline: CPU to {STREAMS.title}", to_streams, most=TO_STREAMS_MAX)
     for name in PIPELINES:

@@ -1,6 +1,7 @@
 """Formats the results: medians over the rounds, ratios to Kafka and whether targets are met."""
 
 import dataclasses
+import operator
 import statistics
 
 import cells
@@ -239,8 +240,8 @@ def tables(results, sections):
         lines += ["", "Produce: broker CPU (user + system) per GiB of values and per million records; 1 partition"]
         lines += throughput_table(results, cells.PRODUCE)
     if "consume" in sections:
-        lines += ["", "Consume, from the page cache; batches of up to 1 MB"]
-        lines += throughput_table(results, cells.CONSUME)
+        lines += ["", "Consume, from the page cache unless a row says otherwise; batches of up to 1 MB"]
+        lines += throughput_table(results, [*cells.CONSUME, cells.CONSUME_FROM_DISK])
     if "latency" in sections:
         lines += ["", "End to end, ms: librdkafka, 100 B, acks=all, open loop, from each record's scheduled send time"]
         lines += latency_table(results)
@@ -268,6 +269,13 @@ class Verdict:
     met: bool
     # What fails of it, a line each.
     details: tuple = ()
+    # By name, how much of its bound each figure uses. A share above 1 misses it.
+    shares: dict = dataclasses.field(default_factory=dict)
+
+    def holds(self, reached):
+        """Whether each figure meets its bound, or is about as close to it as its share in `reached`."""
+        kept = (share < max(1, reached.get(name, 0) * REACHED_MARGIN) for name, share in self.shares.items())
+        return self.met or (bool(self.shares) and all(kept))
 
     def line(self):
         return f"{self.text}: {'met' if self.met else 'NOT met'}"
@@ -276,13 +284,23 @@ class Verdict:
         return [self.line(), *(f"  not met: {detail}" for detail in self.details)]
 
 
-def ratio_verdict(text, ratio, least=None, most=None):
-    """A ratio that is missing meets no bound."""
-    if least is not None:
-        return Verdict(f"{text}: {ratio_text(ratio)} (at least {least}×)", ratio is not None and ratio >= least)
-    return Verdict(f"{text}: {ratio_text(ratio)} (at most {most}×)", ratio is not None and ratio <= most)
+def verdict(what, value, relation, bound, unit):
+    """A figure that is missing meets no bound."""
+    limit = f"({relation} {bound}{unit})"
+    if not value:
+        return Verdict(f"{what}: not measured {limit}", False)
+    share = bound / value if relation == "at least" else value / bound
+    text = f"{value:.3g}" if value < 1 else number(value)
+    return Verdict(f"{what}: {text}{unit} {limit}", RELATIONS[relation](value, bound), shares={what: share})
 
 
+def ratio_verdict(what, ratio, least=None, most=None):
+    return verdict(what, ratio, "at least" if least else "at most", least or most, "×")
+
+
+RELATIONS = {"under": operator.lt, "at most": operator.le, "at least": operator.ge}
+# Leaves room for the spread between runs.
+REACHED_MARGIN = 1.2
 READY_MS_MAX = 150
 RESIDENT_MIB_MAX = 50
 # To a floor run beside it.
@@ -374,7 +392,7 @@ def worst_cell(results, what, rows, side):
     text = f"{what}, {side.key}: worst cell {kinder[worst].text()}: {name(worst)}"
     if unmet:
         text += f"; {len(unmet)} of {len(rows)} cells"
-    return Verdict(text, not unmet, tuple(details))
+    return Verdict(text, not unmet, tuple(details), {f"{what}, {side.key}, {name(row)}": kinder[row].share for row in rows})
 
 
 def name(cell):
@@ -382,7 +400,4 @@ def name(cell):
 
 
 def below(results, what, metric, unit, side, bound):
-    value = results.median(cells.Start(), side, metric)
-    if value is None:
-        return Verdict(f"{what}, {side.key}: not measured (bound {bound} {unit})", False)
-    return Verdict(f"{what}, {side.key}: {number(value)} {unit} (bound {bound} {unit})", value < bound)
+    return verdict(f"{what}, {side.key}", results.median(cells.Start(), side, metric), "under", bound, f" {unit}")

@@ -6,7 +6,7 @@ import subprocess
 
 import clients
 import http_node
-from report import Group, Verdict, ratio_text, ratio_verdict, table
+from report import Group, ratio_verdict, table
 from sides import Side
 
 CURRENT, BASELINE = Side("current", "Millstream"), Side("baseline", "baseline")
@@ -111,8 +111,7 @@ def tables(results):
 def verdicts(results):
     for cell in BASELINE_CELLS if BASELINE in measured_sides(results) else ():
         ratio = results.ratio(cell, CURRENT, "records_per_second", BASELINE)
-        text = f"{', '.join(cell.labels())}: {ratio_text(ratio)} the baseline's rate, at least {BASELINE_RATIO_MIN}×"
-        yield Verdict(text, ratio is not None and ratio >= BASELINE_RATIO_MIN)
+        yield ratio_verdict(f"{', '.join(cell.labels())}: rate to the baseline's", ratio, least=BASELINE_RATIO_MIN)
         if cell.records == 1:
             cpu = results.ratio(cell, CURRENT, "cpu_seconds_per_million", BASELINE)
             yield ratio_verdict(f"{', '.join(cell.labels())}: CPU to the baseline's", cpu, most=BASELINE_CPU_RATIO_MAX)

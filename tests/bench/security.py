@@ -20,7 +20,7 @@ import sys
 import tempfile
 import time
 
-from sides import harness
+from sides import command, harness
 
 harness.use_venv()
 import wire  # noqa: E402
@@ -40,11 +40,6 @@ ROUNDS = 3
 ACLS, REQUESTS = 10_000, 5_000
 LATENCY_SECONDS, LATENCY_SAMPLES, CONNECTION_SAMPLES = 20, 4000, 1000
 JSON = {"content-type": "application/json"}
-
-
-def command(bootstrap, *words, text=None):
-    words = [harness.binary(), "--bootstrap", bootstrap, *words]
-    return subprocess.run(words, input=text, check=True, capture_output=True, text=True).stdout.strip()
 
 
 @contextlib.contextmanager

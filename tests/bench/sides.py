@@ -109,6 +109,12 @@ class Floor(harness.Millstream):
         self.kill()
 
 
+def command(bootstrap, *words, text=None):
+    """Runs Millstream's command line against any broker, and returns its output."""
+    words = [harness.binary(), "--bootstrap", bootstrap, *words]
+    return subprocess.run(words, input=text, check=True, capture_output=True, text=True).stdout.strip()
+
+
 def build_floor():
     """By rustc alone, as it has no dependencies; some seconds."""
     source = pathlib.Path(__file__).resolve().parent / "floor" / "floor.rs"

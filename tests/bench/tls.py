@@ -71,9 +71,6 @@ def running(side):
 
 
 def one_round(server, client, topic, records):
-    def command(*words):
-        subprocess.run([harness.binary(), "--bootstrap", server.bootstrap, "topic", *words], check=True, capture_output=True)
-
     def clocks():
         return time.monotonic(), measure.cpu_seconds(server.process_id()) - measure.compiler_seconds(server.process_id())
 
@@ -84,9 +81,9 @@ def one_round(server, client, topic, records):
         mebibytes = records * cells.KIB / 2**20
         return {"records_per_second": records / seconds, "mib_per_second": mebibytes / seconds, CPU: cpu / mebibytes * 1024}
 
-    command("create", topic, "--partitions=1")
+    sides.command(server.bootstrap, "topic", "create", topic, "--partitions=1")
     measured = [(PRODUCE, sample(produce)), (CONSUME, sample(cost.consume))]
-    command("delete", topic, "--yes")
+    sides.command(server.bootstrap, "topic", "delete", topic, "--yes")
     return measured
 
 

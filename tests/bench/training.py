@@ -75,7 +75,7 @@ def secured(directory):
         tls.one_round(node, client, "secret", 2 * RECORDS)
     with security.running(harness.Millstream(directory, security.AUTHORIZER | {"allow.everyone.if.no.acl.found": "true"})) as node:
         for words in ("topic create orders", "acl allow ANONYMOUS --producer --topic=orders"):
-            security.command(node.bootstrap, *words.split())
+            sides.command(node.bootstrap, *words.split())
         security.write_batches(node, 1, REQUESTS)
 
 
@@ -135,7 +135,7 @@ def logs(directory):
         for codec in ("uncompressed", "gzip", "snappy", "lz4", "zstd"):
             schemas.create(node, codec, {"cleanup.policy": "compact", "compression.type": codec})
             cost.produce(node, codec, RECORDS, True)
-            security.command(node.bootstrap, "topic", "consume", codec, "--from-beginning", "--exit", "--json")
+            sides.command(node.bootstrap, "topic", "consume", codec, "--from-beginning", "--exit", "--json")
     subprocess.run([harness.binary(), "log", "verify", node.log_directory], check=True, capture_output=True)
 
 

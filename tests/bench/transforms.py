@@ -13,7 +13,7 @@ import clients
 import http_node
 import measure
 from clients import ClientError
-from report import Group, Verdict, number, ratio_verdict, table
+from report import Group, ratio_verdict, table, verdict
 from rest import BASELINE, CURRENT
 from sides import harness
 
@@ -131,19 +131,18 @@ def measure_filter(node, name, digest, records):
 
 def tables(results):
     rows = [[*cell.labels(), *(results.text(cell, CURRENT, metric) for metric in METRICS)] for cell in CELLS]
+    if (RUST, BASELINE.key) in results.samples:
+        rows.append(["rust, baseline (the targets refer to this)", *(results.text(RUST, BASELINE, metric) for metric in METRICS)])
     title = f"A filter that keeps one in {KEEP_ONE_IN} records of {VALUE_BYTES} bytes (CPU and memory of the node)"
     return ["", title, *table(1, [Group(CURRENT.title, list(METRICS.values()))], rows)]
 
 
 def verdicts(results):
-    cell, limit = RUST, RUST_CPU_SECONDS_PER_MILLION_MAX
-    if (cell, CURRENT.key) in results.samples:
-        value = results.median(cell, CURRENT, "cpu_seconds_per_million")
-        shown = "failed" if value is None else number(value)
-        yield Verdict(f"filter in Rust: {shown} CPU s/M (at most {limit})", value is not None and value <= limit)
+    if (RUST, CURRENT.key) in results.samples:
+        value = results.median(RUST, CURRENT, "cpu_seconds_per_million")
+        yield verdict("filter in Rust", value, "at most", RUST_CPU_SECONDS_PER_MILLION_MAX, " CPU s/M")
         side = BASELINE if (RUST, BASELINE.key) in results.samples else CURRENT
         rust = results.median(RUST, side, "cpu_seconds_per_million")
         for language in INTERPRETED:
             cost = results.median(Filter(language), CURRENT, "cpu_seconds_per_million")
-            text = f"filter in {language}: CPU to Rust on the {side.key} build"
-            yield ratio_verdict(text, cost and rust and cost / rust, most=INTERPRETED_RATIO_MAX)
+            yield ratio_verdict(f"filter in {language}: CPU to Rust's", cost and rust and cost / rust, most=INTERPRETED_RATIO_MAX)

@@ -15,7 +15,7 @@ import http_node
 import measure
 import sides
 from clients import TESTS, ClientError
-from report import Group, Verdict, number, ratio_verdict, table
+from report import Group, ratio_verdict, table, verdict
 from sides import Side, harness
 
 CURRENT, STREAMS = Side("current", "Millstream"), Side("streams", "Kafka Streams", kind="kafka")
@@ -169,10 +169,7 @@ def tables(results):
 def verdicts(results):
     for cell, metric, limit in LIMITS:
         if (cell, CURRENT.key) in results.samples:
-            value = results.median(cell, CURRENT, metric)
-            shown = "failed" if value is None else number(value)
-            text = f"{', '.join(cell.labels())}: {shown} {METRICS[metric]} (at most {limit})"
-            yield Verdict(text, value is not None and value <= limit)
+            yield verdict(f"{', '.join(cell.labels())}, {METRICS[metric]}", results.median(cell, CURRENT, metric), "at most", limit, "")
     application = results.median(Count(MANY_KEYS, STREAMS_EMIT), STREAMS, APPLICATION_CPU)
     for cell in (Count(MANY_KEYS, "final"), Count(MANY_KEYS, STREAMS_EMIT)):
         if (cell, CURRENT.key) in results.samples:
