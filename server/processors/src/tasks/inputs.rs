@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
 use model::causes::describe;
-use model::{LeaderEpoch, Monotonic, Offset, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Monotonic, Offset, TopicPartition};
 use plugin::logs::Level;
 use plugin::operation::TimeSource;
 use security::quotas::QuotaKind;
@@ -73,6 +73,8 @@ pub(super) enum Read {
     Idle,
     /// An input was behind an open transaction when the wait was over.
     HeldBack,
+    /// An input has reached a corrupt batch.
+    Corrupt(String),
     Query(Query),
     /// A command has arrived.
     Interrupted,
@@ -177,7 +179,15 @@ impl Job {
                     waited
                 }
             };
-            self.take(readers, input, fetched)?;
+            match fetched {
+                Err(error) if error.code() == ErrorCode::CorruptMessage => {
+                    // The rows before the batch get their results first.
+                    if !readers[input].steps.end_early() {
+                        return Ok(Read::Corrupt(describe(&error)));
+                    }
+                }
+                fetched => self.take(readers, input, fetched)?,
+            }
         }
     }
 
@@ -273,8 +283,6 @@ impl Job {
                 let input = &self.inputs[input];
                 return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
             }
-            // The rows before a corrupt batch get their results first. The next fetch reports the error.
-            Err(_) if readers[input].steps.end_early() => return Ok(()),
             Err(error) => return Err(Halt::Again(describe(&error))),
         };
         readers[input].steps.add(records, next, end);

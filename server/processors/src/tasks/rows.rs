@@ -103,11 +103,10 @@ impl Steps {
         self.arrivals.extend(arrivals.as_slice().iter().copied());
     }
 
-    /// Lets the step end without the backlog, which cannot be fetched. Returns whether it has rows. Tombstones keep waiting for their next row.
+    /// Lets the step end without the backlog, which cannot be fetched. Returns whether it has rows.
     pub(super) fn end_early(&mut self) -> bool {
-        let ends = !self.builder.is_empty() && self.tombstones.is_none_or(|run| run == 0);
-        self.has_backlog &= !ends;
-        ends
+        self.has_backlog = false;
+        !self.builder.is_empty()
     }
 
     /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`.

@@ -297,10 +297,7 @@ impl Job {
         if matches!(read, Ok(_) | Err(Halt::Again(_))) {
             self.check_rights()?;
         }
-        let read = match read {
-            Ok(read) => read,
-            Err(halt) => return Err(self.commit_before_retry(task, halt, size).await),
-        };
+        let read = read?;
         // A processor that was deployed meanwhile may have written these rows.
         self.follow_upstream(&mut task);
         self.input_epochs = inputs.epochs();
@@ -326,6 +323,7 @@ impl Job {
             }
             Read::Idle => Some(Call::Idle),
             Read::HeldBack => Some(Call::HeldBack),
+            Read::Corrupt(reason) => return Err(self.commit_before_retry(task, Halt::Again(reason), size).await),
             Read::Query(query) => return self.commit_and_answer(task, query, size).await,
             Read::Interrupted => return Ok(task),
         };
@@ -336,7 +334,8 @@ impl Job {
         }
     }
 
-    /// Commits when the next rows cannot be read. Otherwise each retry would repeat the results since the last commit.
+    /// Commits when the next rows are corrupt or cannot be decoded. Otherwise each retry would repeat the results since the last commit.
+    /// A task that cannot reach its input does not, because it may have a successor by now.
     async fn commit_before_retry(&mut self, task: Task, halt: Halt, size: &mut StepSize) -> Halt {
         let reason = match &halt {
             Halt::Again(reason) if !task.is_committed() => reason.clone(),
