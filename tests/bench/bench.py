@@ -59,29 +59,29 @@ SEPARATE_SECTIONS = {
 }  # fmt: skip
 SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
 REACHED = pathlib.Path(__file__).with_name("reached.json")
-SIDE_ERRORS = (clients.ClientError, harness.ServerError, KafkaException, OSError, subprocess.CalledProcessError)
+SIDE_ERRORS = (clients.ClientError, harness.ServerError, KafkaException, OSError, subprocess.SubprocessError)
 
 
 def measure_clients(options, results):
     """The sides take turns in each case, because a virtual machine's speed changes within minutes."""
-    wanted = cells.of_round(options.only, 0, 1)
-    try:
-        with contextlib.ExitStack() as stack:
-            benches = {}
-            for side in dict.fromkeys(side for cell in wanted for side in cell.measured_on):
-                note(f"warming up {side.title}")
+    wanted, benches = cells.of_round(options.only, 0, 1), {}
+    with contextlib.ExitStack() as stack:
+        for side in dict.fromkeys(side for cell in wanted for side in cell.measured_on):
+            note(f"warming up {side.title}")
+            try:
                 benches[side] = stack.enter_context(running(side, options, options.slow_sync))
                 benches[side].warm_up()
-                os.sync()
-            for turn in range(options.rounds):
-                for cell in cells.of_round(options.only, turn, options.rounds):
-                    note(f"round {turn + 1} of {options.rounds}: {cell.section}, {report.name(cell)}")
-                    for side in rotated(cell.measured_on, turn):
+            except SIDE_ERRORS as error:
+                note(f"FAILED {side.title}: {error}")
+                for cell in wanted:
+                    results.fail(cell, side, str(error))
+            os.sync()
+        for turn in range(options.rounds):
+            for cell in cells.of_round(options.only, turn, options.rounds):
+                note(f"round {turn + 1} of {options.rounds}: {cell.section}, {report.name(cell)}")
+                for side in rotated(cell.measured_on, turn):
+                    if not results.failed(cell, side):
                         measure_cell(cell, side, benches[side], results)
-    except SIDE_ERRORS as error:
-        note(f"FAILED {side.title}: {error}")
-        for cell in wanted:
-            results.fail(cell, side, str(error))
 
 
 def measure_on_new_node(cell, side, options, results):
@@ -164,8 +164,8 @@ def rotated(items, steps):
 def measure_cell(cell, side, bench, results):
     try:
         results.add(cell, side, cell.measure(bench))
-    except (clients.ClientError, harness.ServerError, KafkaException) as error:
-        note(f"FAILED {side.title}, {', '.join(cell.labels())}: {error}")
+    except SIDE_ERRORS as error:
+        note(f"FAILED {side.title}, {cell}: {error}")
         results.fail(cell, side, str(error))
 
 
@@ -299,6 +299,8 @@ def arguments():
     unknown = [section for section in options.only if section not in SECTIONS]
     if unknown or options.rounds < 1:
         parser.error(f"sections are {', '.join(SECTIONS)}; rounds are at least 1")
+    if options.save_reached and (options.quick or options.check):
+        parser.error("--save-reached cannot be combined with --quick or --check")
     options.sides = options.sides.split(",")
     options.kills = options.kills or (2 if options.quick else cluster_cells.FAILOVER_ROUNDS)
     if not set(options.sides) <= set(cluster_cells.SIDE_KEYS) or options.kills < 1:
@@ -326,13 +328,7 @@ def set_up(options):
         sides.build_floor()
 
 
-def main():
-    options = arguments()
-    set_up(options)
-    tempfile.tempdir = os.path.abspath(options.directory)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
-    begin = time.monotonic()
-    machine, named, results = measure.machine(options.directory), versions(options), report.Results()
+def measure_all(separate_sections, options, results):
     measure_clients(options, results)
     for turn in range(options.rounds):
         for cell in (cells.Start(), cells.SlowSync()):
@@ -344,7 +340,6 @@ def main():
         if cells.Log.section in options.only:
             note(f"round {turn + 1} of {options.rounds}: {sides.LOG.title}")
             measure_log(options, results)
-    separate_sections = [section for name, section in SEPARATE_SECTIONS.items() if name in options.only]
     for section in separate_sections:
         is_once = section in map(SEPARATE_SECTIONS.get, options.once)
         measure_separately(section, argparse.Namespace(**vars(options) | {"rounds": 1}) if is_once else options, results)
@@ -355,7 +350,10 @@ def main():
         else:
             for side in chosen:
                 measure_cluster(kind, side, options, results)
-    seconds = time.monotonic() - begin
+
+
+def write_report(separate_sections, machine, named, options, results, seconds):
+    """Prints the tables, writes the files and returns the verdicts."""
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
     verdicts += report.default_verdicts(results, options.only)
     verdicts += [it for section in separate_sections if hasattr(section, "verdicts") for it in section.verdicts(results)]
@@ -370,6 +368,25 @@ def main():
         options.json.write_text(json.dumps(written, indent=1) + "\n")
     if options.chart:
         options.chart.write_text(overview.chart(results))
+    return verdicts
+
+
+def main():
+    options = arguments()
+    set_up(options)
+    tempfile.tempdir = os.path.abspath(options.directory)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
+    begin = time.monotonic()
+    machine, named, results = measure.machine(options.directory), versions(options), report.Results()
+    separate_sections = [section for name, section in SEPARATE_SECTIONS.items() if name in options.only]
+    try:
+        measure_all(separate_sections, options, results)
+    except BaseException:
+        print("INCOMPLETE: the run was cut short, so some figures have fewer rounds")
+        raise
+    finally:
+        # A run that is cut short still reports the hours that it has measured.
+        verdicts = write_report(separate_sections, machine, named, options, results, time.monotonic() - begin)
     reached = json.loads(REACHED.read_text())
     worse = [it for it in verdicts if options.check and not it.holds(reached)]
     for verdict in worse:

@@ -66,6 +66,14 @@ def run(command, broker_process_id):
     return Load(ended.stdout, broker_used, client_used, wall, other)
 
 
+def run_without_compiler(command, broker_process_id):
+    """A broker that has run for hours no longer compiles. The time of a compiler thread that has ended is lost."""
+    before = measure.compiler_seconds(broker_process_id)
+    load = run(command, broker_process_id)
+    compiling = max(0, measure.compiler_seconds(broker_process_id) - before)
+    return dataclasses.replace(load, broker_cpu_seconds=load.broker_cpu_seconds - compiling)
+
+
 GoSample = collections.namedtuple("GoSample", "seconds cpu_seconds records")
 
 

@@ -61,7 +61,7 @@ class Bench:
                 file.truncate(0)
 
     def run(self, command):
-        return clients.run(command, self.server.process_id())
+        return clients.run_without_compiler(command, self.server.process_id())
 
     def run_producer(self, command, topic, data_bytes):
         """Keeps as much page cache as the data needs in a file of ours, and gives it back when the first record arrives.

@@ -9,7 +9,6 @@ import sys
 import tempfile
 
 import clients
-import measure
 import sides
 from cells import JAVA, LIBRDKAFKA
 from clients import ClientError
@@ -104,10 +103,7 @@ def run(server, command, topic, producers, warm_up_seconds, seconds):
     if created["ErrorCode"]:
         raise ClientError(f"creating {topic} failed: {created}")
     sizes = [producers, RECORDS_PER_TRANSACTION, RECORD_BYTES, warm_up_seconds, seconds]
-    compiled = measure.compiler_seconds(server.process_id())
-    load = clients.run([*command, server.bootstrap, topic, *sizes], server.process_id())
-    # A broker that has run for hours no longer compiles. The time of a compiler thread that has ended is lost.
-    cpu = load.broker_cpu_seconds - max(0, measure.compiler_seconds(server.process_id()) - compiled)
+    load = clients.run_without_compiler([*command, server.bootstrap, topic, *sizes], server.process_id())
     if not (found := re.search(r"^committed=(\d+) measured=(\d+)$", load.output, re.MULTILINE)):
         raise ClientError(f"the producers printed no result: {load.output[-600:]}")
     committed, rate = int(found[1]), int(found[2]) / seconds
@@ -116,7 +112,7 @@ def run(server, command, topic, producers, warm_up_seconds, seconds):
     harness.wait_for(lambda: stable_offsets(server, topic, producers) >= offsets, f"{committed} transactions are stable")
     return {
         RATE: rate,
-        CPU: cpu / committed * 1e6,
+        CPU: load.broker_cpu_seconds / committed * 1e6,
         "records_per_second": rate * RECORDS_PER_TRANSACTION,
         "client_cpu_seconds": load.client_cpu_seconds,
         "other_cores": load.other_cores,
