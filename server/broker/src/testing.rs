@@ -267,8 +267,8 @@ pub(crate) fn broker(log: &Path) -> Arc<Broker> {
     })
 }
 
-/// The previous node's threads may still hold the directory lock briefly.
-fn open(log: &Path, id: Uuid) -> LogDirectory<LogDisk> {
+/// The previous node's threads may still hold the directory lock briefly. So does a child of another test, between its fork and exec.
+pub(crate) fn open(log: &Path, id: Uuid) -> LogDirectory<LogDisk> {
     for _ in 0..LOCKED_ATTEMPTS_MAX {
         match LogDirectory::open(LogDisk::new(RealDisk, log), log, id) {
             Err(log_directory::DirectoryError::Locked(_)) => std::thread::sleep(Duration::from_millis(5)),

@@ -8,6 +8,7 @@ use storage::{Origin, RealDisk, Wait};
 
 use super::*;
 use crate::fixture::leader;
+use crate::testing;
 
 const DELAY: Duration = Duration::from_secs(60);
 
@@ -19,7 +20,7 @@ pub(super) fn directories(root: &std::path::Path) -> LogDirectories {
         directory_id: Some(Uuid::from_bytes([9; 16])),
     };
     format(&RealDisk, root, &properties).unwrap();
-    let directory = LogDirectory::open(LogDisk::new(RealDisk, root), root, Uuid::from_bytes([8; 16])).unwrap();
+    let directory = testing::open(root, Uuid::from_bytes([8; 16]));
     LogDirectories::new(vec![directory], DELAY).unwrap()
 }
 
@@ -213,7 +214,7 @@ fn two_directories(root: &Path) -> LogDirectories {
         if !path.exists() {
             format(&RealDisk, &path, &properties).unwrap();
         }
-        LogDirectory::open(LogDisk::new(RealDisk, &path), &path, Uuid::from_bytes([8; 16])).unwrap()
+        testing::open(&path, Uuid::from_bytes([8; 16]))
     });
     LogDirectories::new(opened.into(), DELAY)
         .unwrap()

@@ -11,6 +11,7 @@ use storage::{Disk, LogOptions, Origin, RealDisk, Wait};
 use super::*;
 use crate::fixture::leader;
 use crate::partitions::{Partition, Placement};
+use crate::testing;
 
 const TOPIC: Uuid = Uuid::from_bytes([1; 16]);
 const IDS: [u8; 2] = [9, 10];
@@ -26,7 +27,7 @@ fn open(root: &Path) -> LogDirectories {
         };
         // It already exists on the second call.
         let _ = format(&RealDisk, &path, &properties);
-        LogDirectory::open(LogDisk::new(RealDisk, &path), &path, Uuid::ZERO).unwrap()
+        testing::open(&path, Uuid::ZERO)
     });
     LogDirectories::new(opened.into(), Duration::from_secs(60)).unwrap()
 }
@@ -151,12 +152,8 @@ fn what_a_log_has_left_behind_stays_until_the_controller_knows_and_keeps_others_
     drop((running, directories));
     // The node restarts without the other disk.
     std::fs::rename(path(root, 1), root.join("elsewhere")).unwrap();
-    let only = LogDirectory::open(
-        LogDisk::new(RealDisk, Path::new(&path(root, 0))),
-        Path::new(&path(root, 0)),
-        Uuid::ZERO,
-    );
-    let directories = LogDirectories::new(vec![only.unwrap()], Duration::from_secs(60)).unwrap();
+    let only = testing::open(Path::new(&path(root, 0)), Uuid::ZERO);
+    let directories = LogDirectories::new(vec![only], Duration::from_secs(60)).unwrap();
     for placement in [Placement::At(Uuid::from_bytes([9; 16])), Placement::Anywhere] {
         let (topic_partition, options) = (topic_partition(), LogOptions::default());
         let now = Timestamp::from_millis(1);
