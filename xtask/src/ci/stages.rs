@@ -90,7 +90,6 @@ pub(super) const CI: &[Stage] = &[
     Stage::black_box("kill-9", 300, &["tests/acceptance/kill9.py", "--rounds", "3"]),
     Stage::black_box("stop", 300, &["tests/acceptance/stop.py"]),
     Stage::black_box("fsync-order", 300, &["tests/acceptance/fsync-order.py"]),
-    Stage::black_box("proxies", 300, &["tests/acceptance/proxies.py"]),
     Stage::black_box("monitoring", 300, &["tests/acceptance/monitoring.py"]),
     Stage::black_box("simulator", 600, &["target/ci/release/simulator", "--seeds", "200"]),
     Stage::black_box("retention-keys", 120, &["tests/acceptance/retention-keys.py"]),
@@ -106,6 +105,7 @@ pub(super) const SOAK: &[Stage] = &[
     Stage::new("schema-clients", 900, &["tests/acceptance/schema-clients.py"]),
     Stage::new("avro-compatibility", 900, &["tests/acceptance/avro-compatibility.py"]),
     Stage::new("kafka-tools", 900, &["tests/acceptance/kafka-tools.py"]),
+    Stage::new("proxies", 300, &["tests/acceptance/proxies.py"]),
     Stage::new("restart", 300, &["tests/acceptance/restart.py"]),
     Stage::new("processors", 600, &["tests/acceptance/processors.py"]),
     // Kafka's tester and the full comparison with Kafka take minutes. `cargo xtask accept compaction` runs them.
