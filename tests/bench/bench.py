@@ -288,7 +288,7 @@ def arguments():
     parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="every sample, as JSON")
     parser.add_argument("--chart", type=pathlib.Path, metavar="FILE", help="the main results, as SVG")
     parser.add_argument("--check", action="store_true", help=f"fail if a figure misses its bound, and is worse than in {REACHED.name}")
-    parser.add_argument("--save-reached", action="store_true", help=f"write the figures of this run to {REACHED.name}")
+    parser.add_argument("--save-reached", action="store_true", help=f"write the missed targets of this run to {REACHED.name}")
     parser.add_argument("--directory", help="where the brokers' data goes (default: the system's temporary folder)")
     options = parser.parse_args()
     options.only = options.only.split(",")
@@ -392,8 +392,7 @@ def main():
     for verdict in worse:
         print(f"FAILED {verdict.text}")
     if options.save_reached:
-        reached |= {name: round(share, 3) for it in verdicts for name, share in it.shares.items()}
-        REACHED.write_text(json.dumps(reached, indent=1, ensure_ascii=False, sort_keys=True) + "\n")
+        REACHED.write_text(json.dumps(report.known_misses(reached, verdicts), indent=1, ensure_ascii=False, sort_keys=True) + "\n")
     return 1 if results.failures or worse else 0
 
 

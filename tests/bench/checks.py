@@ -210,6 +210,12 @@ class Verdicts(unittest.TestCase):
         self.assertEqual([True, False, False], [holds(ratio, {"work": 2}, most=5) for ratio in (11.9, 12.1, None)])
         self.assertEqual([True, False], [holds(ratio, {"work": 2}, least=12) for ratio in (5.1, 4.9)])
 
+    def test_a_target_that_was_met_may_not_be_missed_again(self):
+        run = [report.ratio_verdict("met", 4.9, most=5), report.ratio_verdict("missed", 6, most=5)]
+        reached = report.known_misses({"met": 1.5, "missed": 2, "not run": 3}, run)
+        self.assertEqual({"missed": 1.2, "not run": 3}, reached)
+        self.assertFalse(report.ratio_verdict("met", 5.1, most=5).holds(reached))
+
     def test_a_known_miss_does_not_hide_a_new_one_in_another_cell(self):
         results = produced(1.0, 10.0)
         results.samples[cells.PRODUCE[0], FSYNC.key] = [throughput(4.0)]

@@ -284,6 +284,12 @@ class Verdict:
         return [self.line(), *(f"  not met: {detail}" for detail in self.details)]
 
 
+def known_misses(reached: dict[str, float], verdicts: list[Verdict]) -> dict[str, float]:
+    """Updates `reached`. A target that is met loses its entry, because the margin would let a later run miss it."""
+    shares = reached | {name: round(share, 3) for it in verdicts for name, share in it.shares.items()}
+    return {name: share for name, share in shares.items() if share > 1}
+
+
 def verdict(what, value, relation, bound, unit):
     """A figure that is missing meets no bound."""
     limit = f"({relation} {bound}{unit})"
