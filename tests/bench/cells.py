@@ -93,8 +93,10 @@ class Produce:
                 bench.bootstrap, topic, self.record_bytes, records, self.acks, batch_bytes
             )
             rate_of = clients.librdkafka_produced
-        load = bench.run_producer(command, topic, records * self.record_bytes)
-        bench.delete_topic(topic)
+        try:
+            load = bench.run_producer(command, topic, records * self.record_bytes)
+        finally:
+            bench.delete_topic(topic)
         return throughput(load, rate_of(load.output, records), records, self.record_bytes)
 
 

@@ -64,10 +64,10 @@ class Bench:
         return clients.run_without_compiler(command, self.server.process_id())
 
     def run_producer(self, command, topic, data_bytes):
-        """Keeps as much page cache as the data needs in a file of ours, and gives it back when the first record arrives.
+        """Reserves page cache for the data in a file, and frees it when the first record arrives.
 
-        A hypervisor takes back memory that lies free for seconds, and a page that it has to provide anew costs several
-        times what the write into it does: an amount that comes and goes, and is no broker's.
+        A hypervisor reclaims memory that is unused for seconds. Getting a page back costs several times as much as writing
+        to it. That cost varies between runs, and the broker does not cause it.
         """
         ballast = self.directory / "ballast"
         measure.fill(ballast, int(data_bytes * LOG_BYTES_PER_VALUE_BYTE))
