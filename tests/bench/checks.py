@@ -279,6 +279,12 @@ class Tables(unittest.TestCase):
         drawn = [it.text or it.get("width") for it in ElementTree.fromstring(overview.chart(results))]
         self.assertEqual(["68", "0.31×", "440", "2.00×", "220", "1.00×"], drawn[-6:])
 
+    def test_each_row_of_the_overview_has_a_column_with_the_durability_of_kafkas_defaults(self):
+        for row in overview.ROWS:
+            ours = row.sides[list(overview.COLUMNS).index(REPLICATED)]
+            self.assertEqual(REPLICATED.settings, ours.settings, row.title)
+            self.assertIn(ours, getattr(row.cell, "measured_on", [ours]), row.title)
+
     def test_columns_stand_below_each_other(self):
         lines = report.throughput_table(produced(1.0, 4.0), cells.PRODUCE)
         bars = [[index for index, letter in enumerate(line) if letter == "|"] for line in lines]

@@ -30,7 +30,7 @@ class Failover:
     """The stall of an acks=all producer after kill -9 of its partition's leader."""
 
     section = "failover"
-    measured_on = (sides.FSYNC, sides.KAFKA)
+    measured_on = (sides.FSYNC, sides.REPLICATED, sides.KAFKA)
 
     @classmethod
     def samples(cls, nodes, _side, options):

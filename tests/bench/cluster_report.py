@@ -26,7 +26,7 @@ def stalls(results, side, victims="any leader"):
 
 
 def stall_ratio(results, statistic, victims="any leader"):
-    ours, kafkas = (stalls(results, side, victims) for side in Failover.measured_on)
+    ours, kafkas = (stalls(results, side, victims) for side in (sides.FSYNC, sides.KAFKA))
     return statistic(ours) / statistic(kafkas) if ours and kafkas else None
 
 
@@ -45,7 +45,7 @@ def failover_table(results):
         figures = [text for side in Failover.measured_on for text in spread(stalls(results, side, victims))]
         ratios = [ratio_text(stall_ratio(results, statistic, victims)) for statistic in (statistics.median, max)]
         lines.append([victims, *figures, *ratios])
-    return table(1, [*groups, Group("to Kafka's", ["median", "worst"])], lines)
+    return table(1, [*groups, Group("fsync to Kafka's", ["median", "worst"])], lines)
 
 
 def controller_table(results):

@@ -7,7 +7,10 @@ import os
 import tempfile
 
 from clients import CLIENT_SECONDS_MAX, ClientError
-from sides import harness
+from sides import REPLICATED, Side, harness
+
+# The second has the durability of Kafka's defaults. It runs only the cases of the main table.
+CURRENT, PAGE_CACHE = Side("current", "Millstream"), Side("page-cache", "Millstream, page cache", REPLICATED.settings)
 
 
 class HttpNode(harness.Millstream):
@@ -17,6 +20,12 @@ class HttpNode(harness.Millstream):
 
     def command(self):
         return [self.binary, *super().command()[1:]]
+
+    def restart_as(self, side: Side) -> None:
+        """A new process has its own peak of memory."""
+        self.stop()
+        self.settings = dict(side.settings)
+        self.start()
 
     def api(self, method, path, body=None):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http_port, CLIENT_SECONDS_MAX)) as connection:
@@ -34,10 +43,11 @@ class HttpNode(harness.Millstream):
 
 
 @contextlib.contextmanager
-def running(topic, partitions, binary=None):
-    """A new node with default settings and one topic."""
+def running(topic, partitions, binary=None, side: Side = CURRENT):
+    """A new node with one topic."""
     with tempfile.TemporaryDirectory(prefix="millstream-bench-http-") as directory:
         node = HttpNode(directory, binary or harness.binary())
+        node.settings = dict(side.settings)
         try:
             node.start()
             harness.wait_for(lambda: "Kafka clients: " in node.log_file.read_text(), "the node is ready")

@@ -5,6 +5,7 @@ from xml.sax.saxutils import escape
 
 import cells
 import cluster_cells
+import http_node
 import pipelines
 import rest
 import sides
@@ -19,8 +20,8 @@ COLUMNS = {
     sides.REPLICATED: "Millstream, page cache", sides.KAFKA: "Kafka, page cache (default)",
 }  # fmt: skip
 COLOURS = ("#0b5cad", "#a8480b", "#7fb5e8", "#f0b27a")
-# Processors and REST run only with the defaults.
-DEFAULTS = (windows.CURRENT, None, None, windows.STREAMS)
+# Kafka Streams runs only on a broker with default settings.
+WITH_STREAMS = (http_node.CURRENT, None, http_node.PAGE_CACHE, windows.STREAMS)
 BYTES, RECORDS = ("mib_per_second", "cpu_seconds_per_gib"), ("records_per_second", "cpu_seconds_per_million")
 PER_GIB, PER_MILLION = "MiB/s (CPU s/GiB)", "records/s (CPU s/million)"
 LABEL_WIDTH, BARS_WIDTH, WIDTH, BAR_HEIGHT, ROW_HEIGHT, TOP = 300, 440, 800, 12, 62, 64
@@ -53,9 +54,9 @@ ROWS = [
     Row("Latency at 10,000 records/s", "ms, median (p99)", cells.Latency(10_000, 5), ("p50_ms", "p99_ms")),
     Row("Stall after `kill -9` of the leader", "s", cluster_cells.Failover(), ("stall_seconds",)),
     Row("Transactions, one Java producer", "per second (CPU µs each)", transactions.CELLS[0], (transactions.RATE, transactions.CPU)),
-    Row("REST, one record per request", PER_MILLION, rest.Rest("native", 1), RECORDS, DEFAULTS),
-    Row("Windowed count, a million keys", PER_MILLION, windows.Count(windows.MANY_KEYS, windows.STREAMS_EMIT), RECORDS, DEFAULTS),
-    Row("Pipeline: revenue per minute", PER_MILLION, pipelines.Pipeline(pipelines.REVENUE, pipelines.LARGE), RECORDS, DEFAULTS),
+    Row("REST, one record per request", PER_MILLION, rest.HEADLINE, RECORDS, WITH_STREAMS),
+    Row("Windowed count, a million keys", PER_MILLION, windows.HEADLINE, RECORDS, WITH_STREAMS),
+    Row("Pipeline: revenue per minute", PER_MILLION, pipelines.HEADLINE, RECORDS, WITH_STREAMS),
 ]
 
 

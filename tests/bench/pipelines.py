@@ -13,8 +13,9 @@ import http_node
 import measure
 import sides
 from clients import TESTS, ClientError
+from http_node import CURRENT, PAGE_CACHE
 from report import Group, ratio_verdict, table, verdict
-from windows import CURRENT, STREAMS, java
+from windows import STREAMS, java
 
 SOURCE = TESTS / "bench" / "Orders.java"
 RECORDS, QUICK_RECORDS = 1_000_000, 100_000
@@ -58,6 +59,7 @@ class Pipeline:
 
 
 CELLS = [Pipeline(name, times) for name in PIPELINES for times in (SMALL, LARGE)]
+HEADLINE = Pipeline(REVENUE, LARGE)
 
 
 def samples(options):
@@ -65,7 +67,7 @@ def samples(options):
     with tempfile.TemporaryDirectory(prefix="millstream-bench-orders-") as classes:
         orders = clients.compile_java(SOURCE, classes)
         # Kafka Streams takes minutes, so it runs once. With the larger input, its start counts least.
-        yield Pipeline(REVENUE, LARGE), STREAMS, measure_streams(orders, base * LARGE)
+        yield HEADLINE, STREAMS, measure_streams(orders, base * LARGE)
         for times in (SMALL, LARGE):
             with http_node.running("unused", 1) as node:
                 records = base * times
@@ -76,6 +78,8 @@ def samples(options):
                 for turn in range(options.rounds):
                     for name in PIPELINES:
                         yield Pipeline(name, times), CURRENT, measure_pipeline(node, orders, name, turn, records, results)
+                    if times == HEADLINE.times:
+                        yield HEADLINE, PAGE_CACHE, measure_pipeline(node, orders, HEADLINE.name, turn, records, results, PAGE_CACHE)
 
 
 def measure_streams(orders, records):
@@ -98,14 +102,12 @@ def measure_streams(orders, records):
     return sample
 
 
-def measure_pipeline(node, orders, kind, turn, records, results):
+def measure_pipeline(node, orders, kind, turn, records, results, side: sides.Side = CURRENT):
     def clocks():
         return time.monotonic(), measure.cpu_seconds(node.process_id()), measure.machine_busy_seconds()
 
-    name = f"{kind}-{turn}"
-    # A new process has its own peak of memory.
-    node.stop()
-    node.start()
+    name = f"{kind}-{side.key}-{turn}"
+    node.restart_as(side)
     os.sync()
     begun = clocks()
     node.api("PUT", f"pipelines/{name}", {"from": "orders", **PIPELINES[kind], "to": name})
@@ -134,17 +136,17 @@ def measure_pipeline(node, orders, kind, turn, records, results):
 
 
 def tables(results):
-    both = (CURRENT, STREAMS)
-    rows = [[*cell.labels(), *(results.text(cell, side, metric) for side in both for metric in METRICS)] for cell in CELLS]
+    shown = (CURRENT, PAGE_CACHE, STREAMS)
+    rows = [[*cell.labels(), *(results.text(cell, side, metric) for side in shown for metric in METRICS)] for cell in CELLS]
     title = "Pipelines with exactly-once results (CPU s/M and peak MiB: all processes). A run fails unless all results are right"
-    return ["", title, *table(2, [Group(side.title, list(METRICS.values())) for side in both], rows)]
+    return ["", title, *table(2, [Group(side.title, list(METRICS.values())) for side in shown], rows)]
 
 
 def verdicts(results):
     if not any((cell, CURRENT.key) in results.samples or results.failed(cell, CURRENT) for cell in CELLS):
         return
     yield verdict("filter pipeline", results.median(Pipeline(FILTER, LARGE), CURRENT, CPU), "at most", FILTER_CPU_MAX, " CPU s/M")
-    to_streams = results.ratio(Pipeline(REVENUE, LARGE), CURRENT, CPU, STREAMS)
+    to_streams = results.ratio(HEADLINE, CURRENT, CPU, STREAMS)
     yield ratio_verdict(f"revenue pipeline: CPU to {STREAMS.title}", to_streams, most=TO_STREAMS_MAX)
     for name in PIPELINES:
         small, large = (results.median(Pipeline(name, times), CURRENT, MEMORY) for times in (SMALL, LARGE))

@@ -6,10 +6,11 @@ import subprocess
 
 import clients
 import http_node
+from http_node import CURRENT, PAGE_CACHE
 from report import Group, ratio_verdict, table
 from sides import Side
 
-CURRENT, BASELINE = Side("current", "Millstream"), Side("baseline", "baseline")
+BASELINE = Side("baseline", "baseline")
 LOAD_PROGRAM = clients.TESTS / ".cache" / "http-load"
 TOPIC = "rest"
 SECONDS, QUICK_SECONDS, WARM_UP_SECONDS = 3, 0.3, 0.2
@@ -50,8 +51,9 @@ class Rest:
 
 CELLS = [Rest(api, records) for records in (1, 100) for api in ("native", "v2", "v3")]
 CELLS += [Rest(api, 100, is_stream=True) for api in ("native", "v3")]
+HEADLINE = Rest("native", 1)
 # Every release has these.
-BASELINE_CELLS = [Rest("native", 1), Rest("native", 100)]
+BASELINE_CELLS = [HEADLINE, Rest("native", 100)]
 
 
 def line(value):
@@ -67,8 +69,9 @@ def samples(options):
     for turn in range(options.rounds):
         for cell in CELLS:
             sides = [CURRENT, BASELINE] if options.baseline and cell in BASELINE_CELLS else [CURRENT]
+            sides += [PAGE_CACHE] if cell == HEADLINE else []
             for side in reversed(sides) if turn % 2 else sides:
-                with http_node.running(TOPIC, 1, options.baseline if side == BASELINE else None) as node:
+                with http_node.running(TOPIC, 1, options.baseline if side == BASELINE else None, side) as node:
                     produce(node, cell, WARM_UP_SECONDS)
                     yield cell, side, produce(node, cell, QUICK_SECONDS if options.quick else SECONDS)
 
@@ -98,7 +101,7 @@ def produce(node, cell, duration):
 
 
 def measured_sides(results):
-    return [CURRENT, BASELINE] if (BASELINE_CELLS[0], BASELINE.key) in results.samples else [CURRENT]
+    return [CURRENT, PAGE_CACHE, *([BASELINE] if (HEADLINE, BASELINE.key) in results.samples else [])]
 
 
 def tables(results):

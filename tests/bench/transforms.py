@@ -93,9 +93,7 @@ def measure_filter(node, name, digest, records):
         time.sleep(IDLE_SECONDS)
         return measure.cpu_seconds(node.process_id()) - before < IDLE_CORES_MAX * IDLE_SECONDS
 
-    # A new process has its own peak of memory.
-    node.stop()
-    node.start()
+    node.restart_as(CURRENT)
     # A processor at the end of the topic keeps the module loaded, so that loading it is not measured.
     specification = {"module": digest, "input": TOPIC, "output": name, "config": {"text": KEPT_TEXT}}
     node.api("PUT", f"processors/{name}-idle", {**specification, "from": "latest"})

@@ -15,10 +15,11 @@ import http_node
 import measure
 import sides
 from clients import TESTS, ClientError
+from http_node import CURRENT, PAGE_CACHE
 from report import Group, ratio_verdict, table, verdict
 from sides import Side, harness
 
-CURRENT, STREAMS = Side("current", "Millstream"), Side("streams", "Kafka Streams", kind="kafka")
+STREAMS = Side("streams", "Kafka Streams", kind="kafka")
 TOPIC, PARTITIONS = "events", 2
 RECORDS, QUICK_RECORDS = 5_000_000, 100_000
 FEW_KEYS, MANY_KEYS = 10_000, 1_000_000
@@ -46,6 +47,7 @@ class Count:
 CELLS = [Count(keys, emit) for keys in (FEW_KEYS, MANY_KEYS) for emit in ("final", "interval", "update")]
 # Kafka Streams' cache, like `interval`, emits some of the updates.
 STREAMS_EMIT = "interval"
+HEADLINE = Count(MANY_KEYS, STREAMS_EMIT)
 # With many keys, against the Kafka Streams application without its broker.
 APPLICATION_CPU, APPLICATION_RATIO_MAX = "application_cpu_seconds_per_million", 0.08
 LIMITS = [
@@ -76,10 +78,12 @@ def samples_of(cells, records, rounds):
                     # The first transaction creates the internal topics, which every later start then loads.
                     measure_processor(node, count, reference, "warm-up", records, expected)
                 for turn in range(rounds):
-                    if turn and reference == Count(MANY_KEYS, STREAMS_EMIT):
+                    if turn and reference == HEADLINE:
                         yield reference, STREAMS, measure_streams(count, reference, records)[0]
                     for cell in chosen:
                         yield cell, CURRENT, measure_processor(node, count, cell, turn, records, expected)
+                    if reference == HEADLINE:
+                        yield reference, PAGE_CACHE, measure_processor(node, count, reference, turn, records, expected, PAGE_CACHE)
 
 
 def java(count, *arguments):
@@ -115,12 +119,12 @@ def measure_streams(count, cell, records):
     return sample, summary
 
 
-def measure_processor(node, count, cell, turn, records, expected):
+def measure_processor(node, count, cell, turn, records, expected, side: Side = CURRENT):
     def clocks():
         return time.monotonic(), measure.cpu_seconds(node.process_id()), measure.machine_busy_seconds()
 
     module = pathlib.Path(os.environ.get("PLUGINS_FOLDER", harness.ROOT / "target" / "plugins")) / "window-aggregates.wasm"
-    name = f"{cell.emit}-{cell.guarantee.replace('_', '-')}-{turn}"
+    name = f"{cell.emit}-{cell.guarantee.replace('_', '-')}-{side.key}-{turn}"
     specification = {
         "module": json.loads(node.api("POST", "modules", module.read_bytes()))["sha256"],
         "input": TOPIC, "from": "earliest", "output": name, "config": {"aggregate": "count"}, "emit": cell.emit,
@@ -128,9 +132,7 @@ def measure_processor(node, count, cell, turn, records, expected):
         **({"emit_interval_ms": EMIT_INTERVAL_MS} if cell.emit == "interval" else {}),
         **({"guarantee": cell.guarantee} if cell.guarantee == EXACTLY_ONCE else {}),
     }  # fmt: skip
-    # A new process has its own peak of memory.
-    node.stop()
-    node.start()
+    node.restart_as(side)
     os.sync()
     begun = clocks()
     node.api("PUT", f"processors/{name}", specification)
@@ -160,18 +162,18 @@ def measure_processor(node, count, cell, turn, records, expected):
 
 
 def tables(results):
-    both = (CURRENT, STREAMS)
-    rows = [[*cell.labels(), *(results.text(cell, side, metric) for side in both for metric in METRICS)] for cell in CELLS]
+    shown = (CURRENT, PAGE_CACHE, STREAMS)
+    rows = [[*cell.labels(), *(results.text(cell, side, metric) for side in shown for metric in METRICS)] for cell in CELLS]
     title = "Windowed count (CPU s/M and peak MiB: all processes). A run fails unless its counts equal Kafka Streams'"
-    return ["", title, *table(2, [Group(side.title, list(METRICS.values())) for side in both], rows)]
+    return ["", title, *table(2, [Group(side.title, list(METRICS.values())) for side in shown], rows)]
 
 
 def verdicts(results):
     for cell, metric, limit in LIMITS:
         if (cell, CURRENT.key) in results.samples:
             yield verdict(f"{', '.join(cell.labels())}, {METRICS[metric]}", results.median(cell, CURRENT, metric), "at most", limit, "")
-    application = results.median(Count(MANY_KEYS, STREAMS_EMIT), STREAMS, APPLICATION_CPU)
-    for cell in (Count(MANY_KEYS, "final"), Count(MANY_KEYS, STREAMS_EMIT)):
+    application = results.median(HEADLINE, STREAMS, APPLICATION_CPU)
+    for cell in (Count(MANY_KEYS, "final"), HEADLINE):
         if (cell, CURRENT.key) in results.samples:
             ours = results.median(cell, CURRENT, "cpu_seconds_per_million")
             text = f"{', '.join(cell.labels())}: CPU to that of Kafka Streams without its broker"
