@@ -2,10 +2,11 @@
 
 import { config, imports, log } from "./host.js";
 import { Output } from "./output.js";
-import { Arena, Batch, NULL, Row } from "./rows.js";
+import { Arena, Batch, NULL, rowsOf } from "./rows.js";
 import { convertWith, toBytes, toText } from "./text.js";
 
 /** @import { Aggregator, Descriptor, Joiner, Plugin, Transform, Validator } from "./plugin.js" */
+/** @import { Row } from "./rows.js" */
 /** @typedef {ConstructorParameters<typeof Batch>[0]} Packed */
 /** @typedef {{ row: number, reason: string }} Rejection */
 
@@ -65,10 +66,10 @@ function processing(plugin) {
     process(packed) {
       // A call costs the interpreter as much as a simple plugin's work, so this loop uses no callback.
       const [rows, output, rejections] = [new Batch(packed), new Output(), /** @type {Rejection[]} */ ([])];
+      const BatchRow = rowsOf(rows);
       for (let row = 0, length = rows.length; row < length; row++) {
         try {
-          output.origin = row;
-          plugin.transform(new Row(rows, row), output);
+          plugin.transform(new BatchRow((output.origin = row)), output);
         } catch (error) {
           rejections.push({ row, reason: reason(error) });
         }
@@ -98,12 +99,13 @@ function aggregation(plugin) {
      */
     accumulate(packed, panes) {
       const rows = new Batch(packed);
+      const BatchRow = rowsOf(rows);
       // Rows outside every pane are not read. A row in several panes is read once.
       const wanted = new Uint8Array(rows.length);
       for (const pane of panes) for (const row of pane.rows) wanted[row] = 1;
       const inputs = Array.from({ length: wanted.length });
       const rejections = rejecting(wanted.length, (row) => {
-        if (wanted[row]) inputs[row] = plugin.read(new Row(rows, row));
+        if (wanted[row]) inputs[row] = plugin.read(new BatchRow(row));
       });
       for (const { row } of rejections) wanted[row] = 0;
       const accs = [];
@@ -141,11 +143,11 @@ function keying(plugin) {
     /** @param {Packed} packed */
     assign(packed) {
       const rows = new Batch(packed);
-      const timestamps = Array.from(rows.timestamps);
+      const [BatchRow, timestamps] = [rowsOf(rows), Array.from(rows.timestamps)];
       /** @type {(Uint8Array | null)[]} */
       const keys = timestamps.map(() => null);
       const rejections = rejecting(keys.length, (index) => {
-        const row = new Row(rows, index);
+        const row = new BatchRow(index);
         const { key = row.key, timestamp } = plugin.assign(row);
         if (timestamp !== undefined) timestamps[index] = BigInt(timestamp);
         keys[index] = key === null ? null : toBytes(key);
@@ -161,12 +163,12 @@ function keying(plugin) {
 
 /** @param {Joiner} plugin */
 function joining(plugin) {
-  /** @type {(rows: Batch, index: number) => Row | null} */
-  const side = (rows, index) => (index === NULL ? null : new Row(rows, index));
+  /** @type {(BatchRow: ReturnType<typeof rowsOf>, index: number) => Row | null} */
+  const side = (BatchRow, index) => (index === NULL ? null : new BatchRow(index));
   return {
     /** @type {(left: Packed, right: Packed, matches: number[]) => Rejection[]} */
     join(packedLeft, packedRight, matches) {
-      const [left, right, output] = [new Batch(packedLeft), new Batch(packedRight), new Output()];
+      const [left, right, output] = [rowsOf(new Batch(packedLeft)), rowsOf(new Batch(packedRight)), new Output()];
       const rejections = rejecting(matches.length / 2, (index) => {
         output.origin = index;
         plugin.join(side(left, matches[2 * index]), side(right, matches[2 * index + 1]), output);
@@ -183,7 +185,8 @@ function validation(plugin) {
     /** @type {(topic: string, packed: Packed) => Rejection[]} */
     validate(topic, packed) {
       const rows = new Batch(packed);
-      return rejecting(rows.length, (index) => plugin.validate(topic, new Row(rows, index)));
+      const BatchRow = rowsOf(rows);
+      return rejecting(rows.length, (index) => plugin.validate(topic, new BatchRow(index)));
     },
   };
 }

@@ -62,11 +62,14 @@ export class Output {
    */
   forward(row, output = 0) {
     if (!(row instanceof Row)) throw new TypeError("forward takes an input row; use emit for a key and a value");
+    const rows = this.#forwarded.get(output);
+    if (rows) {
+      rows.push(row.index);
+      return;
+    }
     checkOutput(output);
     this.#flushEmitted();
-    const rows = this.#forwarded.get(output);
-    if (rows) rows.push(row.index);
-    else this.#forwarded.set(output, [row.index]);
+    this.#forwarded.set(output, [row.index]);
   }
 
   /** Passes pending rows to the host. The SDK calls this at the end of each call. */

@@ -47,33 +47,27 @@ export class Batch {
   }
 }
 
+/** One row of a batch. `rowsOf` creates rows and sets their fields, without this class's constructor. */
 export class Row {
-  #batch;
-
-  /**
-   * @param {Batch} batch
-   * @param {number} index
-   */
-  constructor(batch, index) {
-    this.#batch = batch;
-    this.index = index;
-  }
+  /** @private @type {Batch} */
+  batch = /** @type {never} */ (undefined);
+  index = 0;
 
   get key() {
-    return slice(this.#batch.arena, this.#batch.spans, 4 * this.index);
+    return slice(this.batch.arena, this.batch.spans, 4 * this.index);
   }
 
   get value() {
     // The plugin may change these bytes, and `text` must then show the change.
-    this.#batch.texts = NO_TEXTS;
-    return slice(this.#batch.arena, this.#batch.spans, 4 * this.index + 2);
+    this.batch.texts = NO_TEXTS;
+    return slice(this.batch.arena, this.batch.spans, 4 * this.index + 2);
   }
 
   /** The value as text. Throws if it is null or not UTF-8. */
   text() {
-    const text = (this.#batch.texts ?? this.#batch.decodeValues())[this.index];
+    const text = (this.batch.texts ?? this.batch.decodeValues())[this.index];
     if (text) return text;
-    const value = slice(this.#batch.arena, this.#batch.spans, 4 * this.index + 2);
+    const value = slice(this.batch.arena, this.batch.spans, 4 * this.index + 2);
     if (value === null) throw new Error("the value is null");
     return toText(value);
   }
@@ -90,25 +84,25 @@ export class Row {
 
   /** Milliseconds since 1970. */
   get timestamp() {
-    return Number(this.#batch.timestamps[this.index]);
+    return Number(this.batch.timestamps[this.index]);
   }
 
   get offset() {
-    return this.#batch.baseOffset + this.#batch.offsetDeltas[this.index];
+    return this.batch.baseOffset + this.batch.offsetDeltas[this.index];
   }
 
   get partition() {
-    return this.#batch.partition;
+    return this.batch.partition;
   }
 
   /** The index of the row's topic among the processor's inputs. */
   get input() {
-    return this.#batch.input;
+    return this.batch.input;
   }
 
   /** Names and values, in order. */
   get headers() {
-    const { arena, headerIndex, headerSpans } = this.#batch;
+    const { arena, headerIndex, headerSpans } = this.batch;
     /** @type {[string, Uint8Array | null][]} */
     const headers = [];
     if (headerIndex.length === 0) return headers;
@@ -118,6 +112,23 @@ export class Row {
     }
     return headers;
   }
+}
+
+/**
+ * Returns a constructor for the rows of a batch. Its rows inherit their batch, because each field of their own costs the interpreter
+ * about as much as a function call.
+ * @param {Batch} batch
+ * @returns {new (index: number) => Row}
+ */
+export function rowsOf(batch) {
+  /** @type {any} */
+  const BatchRow = /** @this {Row} @param {number} index */ function (index) {
+    this.index = index;
+  };
+  BatchRow.prototype = Object.create(Row.prototype, { batch: { value: batch } });
+  // QuickJS builds the layout of an object again unless a living object has it. A row has these two in turn.
+  BatchRow.layouts = [Object.create(BatchRow.prototype), new BatchRow(0)];
+  return BatchRow;
 }
 
 /** Collects the bytes that spans refer to. */
