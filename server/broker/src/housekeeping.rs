@@ -32,6 +32,8 @@ const RETENTION_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(10);
 type FutureSegments = BTreeMap<(TopicId, PartitionIndex), usize>;
 
 pub(crate) fn spawn(broker: &Arc<Broker>, future_segments: Arc<AtomicU64>, tasks: &mut JoinSet<()>) {
+    let queues = broker.partitions().queues().clone();
+    tasks.spawn(async move { queues.wake_relay.run().await });
     tasks.spawn(flush(broker.clone()));
     tasks.spawn(keep_high_watermarks(broker.clone()));
     tasks.spawn(keep_retention(broker.clone(), future_segments));

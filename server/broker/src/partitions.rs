@@ -16,6 +16,7 @@ mod partition;
 mod queue;
 mod sync_threads;
 mod traffic;
+mod wake_relay;
 
 pub(crate) use fetch_wait::FetchWait;
 pub use loading::{DirectoryFigures, LogDirectories, LogDirectoriesError};

@@ -5,6 +5,7 @@
 
 mod reading;
 mod replicating;
+mod wakeups;
 mod writing;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ use model::{BrokerId, ErrorCode, Monotonic, Offset, PartitionIndex, TopicName, T
 use replication::{Effect, LogEnds, PartitionKey, PartitionState, Replica, WaiterId};
 use storage::disk::FailureKind;
 use storage::{Disk, LogOptions, LogReader, PartitionLog};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tracing::error;
 
 use super::traffic::Traffic;
@@ -29,6 +30,7 @@ use super::{Listeners, LogDisk, Queues, sync_threads};
 use crate::cleaning_state::CleaningState;
 pub(crate) use reading::{FoundOffset, Isolation, Slice};
 pub(crate) use replicating::{FollowerFetch, Watcher};
+use wakeups::{Waiting, Wakeups};
 
 /// The minimum time between the starts of two syncs of a log under concurrent produce requests. On a fast disk, this
 /// lets more requests share a sync, which costs more CPU than appending a small batch. A single producer that awaits
@@ -44,12 +46,6 @@ pub(crate) struct Throttles {
 
 /// Resolves when a change to the log is committed, or when this replica can no longer tell.
 pub(crate) type Committed = oneshot::Receiver<Result<(), ErrorCode>>;
-
-/// The handle that wakes a waiter.
-enum Waiting {
-    Result(oneshot::Sender<Result<(), ErrorCode>>),
-    Consumer(Arc<Notify>),
-}
 
 struct State {
     replica: Replica<LogDisk>,
@@ -432,7 +428,10 @@ impl Partition {
         if state.awaiting_sync > 0 {
             self.sync_ended.notify_all();
         }
-        self.carry_out(state);
+        let (wakeups, key) = (self.apply_effects(state), self.key());
+        if !wakeups.is_empty() {
+            self.queues.wake_relay.pass(move || wakeups.wake(key));
+        }
         if again {
             thread::sleep(SYNC_INTERVAL_MIN.saturating_sub(begun.elapsed()));
         }
@@ -462,7 +461,12 @@ impl Partition {
     }
 
     /// Executes the replica's effects. Releases the lock before waking any waiter.
-    fn carry_out(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+    fn carry_out(self: &Arc<Self>, state: MutexGuard<'_, State>) {
+        self.apply_effects(state).wake(self.key());
+    }
+
+    #[inline]
+    fn apply_effects(self: &Arc<Self>, mut state: MutexGuard<'_, State>) -> Wakeups {
         let unstable = unstable_from(&state.replica).get();
         let has_stabilized = self.unstable_from.swap(unstable, Ordering::AcqRel) != unstable;
         let high_watermark = state.replica.high_watermark().get();
@@ -486,20 +490,13 @@ impl Partition {
         }
         let readers = (has_committed || has_stabilized).then(|| std::mem::take(&mut state.readers));
         drop(state);
-        readers.into_iter().for_each(|mut it| it.wake(self.key()));
         if sync {
             self.queue_sync();
         }
-        for session in watchers.iter().filter_map(|it| it.changed.upgrade()) {
-            session.add(self.key());
-        }
-        // Wake the newest first. A connection awaits its oldest response, so the others are ready when it wakes.
-        for (waiting, result) in woken.into_iter().rev() {
-            match waiting {
-                // The request may have timed out in the meantime.
-                Waiting::Result(sender) => drop(sender.send(result)),
-                Waiting::Consumer(grown) => grown.notify_one(),
-            }
+        Wakeups {
+            readers: readers.unwrap_or_default(),
+            watchers,
+            waiters: woken,
         }
     }
 

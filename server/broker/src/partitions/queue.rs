@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use replication::{PartitionKey, SharedReads};
 use tokio::sync::Notify;
 
+use super::wake_relay::WakeRelay;
+
 #[derive(Default)]
 pub(crate) struct PartitionQueue {
     keys: Mutex<BTreeSet<PartitionKey>>,
@@ -19,6 +21,7 @@ pub(crate) struct Queues {
     pub(crate) unsynced: PartitionQueue,
     /// Leaders that propose new in-sync replicas.
     pub(crate) proposing: PartitionQueue,
+    pub(crate) wake_relay: WakeRelay,
     shared_reads: Mutex<SharedReads>,
 }
 
@@ -59,6 +62,10 @@ impl Listeners {
         self.0
             .retain(|it| it.strong_count() > 0 && it.as_ptr() != Arc::as_ptr(changed));
         self.0.push(Arc::downgrade(changed));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Each listener is woken once.
