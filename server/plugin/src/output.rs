@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use model::{PartitionIndex, Timestamp};
 
 use crate::batch::Batch;
@@ -152,8 +152,11 @@ impl Output {
         // Spans may overlap, so the size is checked before anything is copied.
         let size_bytes = span_bytes(&columns.spans).saturating_add(span_bytes(&columns.header_spans));
         self.check_limits(rows, columns.header_spans.len() / 4, size_bytes)?;
-        let mut copies = BytesMut::with_capacity(span_bytes(&columns.spans));
-        let mut taken = Vec::with_capacity(rows);
+        let mut copies = Vec::with_capacity(span_bytes(&columns.spans));
+        for span in 0..2 * rows {
+            copies.extend_from_slice(columns::bytes_at(&columns.spans, span, &columns.arena).unwrap_or_default());
+        }
+        let (mut copies, mut taken) = (Bytes::from(copies), Vec::with_capacity(rows));
         for row in 0..rows {
             taken.push(self.read(columns, row, &mut copies)?);
         }
@@ -241,7 +244,7 @@ impl Output {
         below("origins", row, origin, self.bounds.origins)
     }
 
-    fn read(&self, columns: &RowsColumns, row: usize, copies: &mut BytesMut) -> Result<OutputRow, ColumnsError> {
+    fn read(&self, columns: &RowsColumns, row: usize, copies: &mut Bytes) -> Result<OutputRow, ColumnsError> {
         let output = columns.outputs.get(row).copied().unwrap_or(0);
         self.check_output(output)?;
         let origin = columns.origins.get(row).copied().filter(|origin| *origin != NULL);
@@ -263,10 +266,7 @@ impl Output {
                 });
             }
         }
-        let mut copy = |span| {
-            copies.extend_from_slice(columns::bytes_at(&columns.spans, span, &columns.arena)?);
-            Some(copies.split().freeze())
-        };
+        let mut copy = |span| Some(copies.split_to(columns::bytes_at(&columns.spans, span, &columns.arena)?.len()));
         Ok(OutputRow {
             output,
             partition: PartitionIndex::from_wire(partition),

@@ -17,8 +17,10 @@
 //! With `emit=interval`, a pane whose last row is not below `emitted below` still owes an update. Emitting it therefore
 //! changes only the progress record.
 
+mod pane_records;
 mod progress;
 
+pub use pane_records::PaneRecords;
 pub use progress::{Layout, Progress};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};

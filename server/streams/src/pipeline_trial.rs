@@ -388,7 +388,7 @@ impl<'a> PipelineTrial<'a> {
             Effect::Deliver(delivery) if run.task.options().is_transactional => run.uncommitted.push(delivery),
             Effect::Deliver(delivery) => self.publish(index, delivery)?,
             Effect::Commit(commit) => {
-                for ChangelogRecord { key, value } in commit.changelog {
+                for ChangelogRecord { key, value } in commit.copy_changelog() {
                     match value {
                         Some(value) => run.changelog.insert(key, value),
                         None => run.changelog.remove(&key),

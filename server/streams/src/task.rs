@@ -208,11 +208,9 @@ impl Task {
         }
     }
 
-    /// Returns the records to append for a commit of the last step. They include the results that were refused since that step.
-    #[must_use]
-    pub fn changelog_of(&self, mut commit: Commit) -> Vec<ChangelogRecord> {
+    /// Adds to a commit of the last step the results that were refused since that step. Call it before the append.
+    pub fn complete(&self, commit: &mut Commit) {
         commit.count_rejected_results(self.options(), &self.rejected_results);
-        commit.changelog
     }
 
     /// Emits and commits what is due. Call it after a restore and after each back-off.

@@ -16,12 +16,15 @@ use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
 use model::{LeaderEpoch, Timestamp, TopicId};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
-use streams::{ChangelogRecord, TaskEpoch, TaskOptions};
+use streams::{ChangelogRecord, Commit, TaskEpoch, TaskOptions};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
 const TALLY: &str = "tally";
 const INPUT_EPOCHS: &str = "input.leader.epochs";
 const TRANSACTIONAL_EPOCH: &str = "transactional.task.epoch";
+/// Estimates for the size of a batch, so that it is not moved while it grows.
+const RECORD_OVERHEAD_BYTES: usize = 12;
+const HEADERS_BYTES: usize = 256;
 
 /// The latest leader epoch seen in the input, and in the right side of a join.
 pub(super) type Epochs = [Option<LeaderEpoch>; 2];
@@ -46,11 +49,14 @@ pub(super) fn batch(
     epochs: Epochs,
     transactional_epoch: Option<TaskEpoch>,
     now: Timestamp,
-    records: &[ChangelogRecord],
+    commit: &Commit,
 ) -> Result<Bytes, model::record_batch::BatchError> {
     let progress = ChangelogKey::Progress.encode();
     let id = input.to_string();
     let mut builder = BatchBuilder::new(BatchOptions::default());
+    let record_bytes =
+        |(key, value): (&[u8], Option<&[u8]>)| RECORD_OVERHEAD_BYTES + key.len() + value.map_or(0, <[u8]>::len);
+    builder.reserve(HEADERS_BYTES + commit.changelog().map(record_bytes).sum::<usize>());
     let epochs = epochs
         .map(|epoch| epoch.map_or(-1, LeaderEpoch::get).to_string())
         .join(",");
@@ -61,15 +67,15 @@ pub(super) fn batch(
             .as_ref()
             .map(|epoch| (TRANSACTIONAL_EPOCH, Some(epoch.as_bytes()))),
     );
-    for (index, record) in records.iter().enumerate() {
-        let count = if index + 1 == records.len() {
+    for (index, (key, value)) in commit.changelog().enumerate() {
+        let count = if index + 1 == commit.record_count() {
             last_headers.len()
         } else {
             0
         };
         let epochs = &last_headers[..count];
-        if record.key == progress {
-            let mut value = record.value.clone();
+        if key == progress {
+            let mut value = value.map(Bytes::copy_from_slice);
             let tally = value.as_mut().and_then(Progress::split_off_tally);
             let mut headers = vec![(INPUT_TOPIC_ID, Some(id.as_bytes()))];
             headers.extend(
@@ -79,9 +85,9 @@ pub(super) fn batch(
                     .into_iter()
                     .chain(epochs.iter().copied()),
             );
-            builder.append(now, Some(&record.key), value.as_deref(), &headers)?;
+            builder.append(now, Some(key), value.as_deref(), &headers)?;
         } else {
-            builder.append(now, Some(&record.key), record.value.as_deref(), epochs)?;
+            builder.append(now, Some(key), value, epochs)?;
         }
     }
     builder.build()

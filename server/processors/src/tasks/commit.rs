@@ -18,7 +18,7 @@ use plugin::{Header, Window};
 use security::quotas::QuotaKind;
 use streams::emit::window_headers;
 use streams::task::STAGE_HEADER;
-use streams::{ChangelogRecord, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
+use streams::{Commit, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
 use tracing::warn;
 
 use super::changelog;
@@ -100,12 +100,12 @@ impl Job {
     }
 
     /// Appends to the changelog as one batch, and commits the open transaction. Returns the changelog's new end offset.
-    pub(super) async fn append(&mut self, records: Vec<ChangelogRecord>) -> Result<Offset, Halt> {
-        let count = i64::try_from(records.len()).expect("a batch's records are bounded");
+    pub(super) async fn append(&mut self, commit: Commit) -> Result<Offset, Halt> {
+        let count = i64::try_from(commit.record_count()).expect("a batch's records are bounded");
         let (input, epochs, now) = (self.ids.input, self.input_epochs, client::clock::now());
-        let is_large = records.len() > INLINE_RECORDS_MAX;
+        let is_large = commit.record_count() > INLINE_RECORDS_MAX;
         let transactional_epoch = self.deployment.is_exactly_once().then(|| self.epoch());
-        let encode = move || changelog::batch(input, epochs, transactional_epoch, now, &records);
+        let encode = move || changelog::batch(input, epochs, transactional_epoch, now, &commit);
         let encoded = if is_large {
             self.on_pool(encode).await?
         } else {

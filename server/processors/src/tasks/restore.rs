@@ -22,7 +22,7 @@ use plugin::stage::StageSteps;
 use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::{
-    ChangelogRecord, Limits, Plugin, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions,
+    ChangelogRecord, Commit, Limits, Plugin, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions,
 };
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
@@ -446,7 +446,7 @@ impl Job {
             key: ChangelogKey::Progress.encode(),
             value: Some(progress.encode()),
         };
-        let end = self.append(vec![record.clone()]).await?;
+        let end = self.append(Commit::new(vec![record.clone()], position)).await?;
         self.log(
             Level::Info,
             format!("starting at offset {position} ({from})"),

@@ -493,7 +493,7 @@ impl Job {
         for effect in effects {
             match effect {
                 Effect::Deliver(delivery) => task.note_rejected_results(&self.deliver(delivery, emit).await?),
-                Effect::Commit(commit) => {
+                Effect::Commit(mut commit) => {
                     // Deleting a processor also deletes its changelog.
                     let layout = self.parts.placement.layout();
                     if layout
@@ -504,8 +504,8 @@ impl Job {
                     }
                     let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
                     let (start, ends_transaction) = (Instant::now(), self.open_transaction().is_some());
-                    let records = task.changelog_of(commit);
-                    let appended = tokio::time::timeout(wait_max, self.append(records)).await;
+                    task.complete(&mut commit);
+                    let appended = tokio::time::timeout(wait_max, self.append(commit)).await;
                     appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
                     if ends_transaction {
                         task.note_transaction_cost(start.elapsed());

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use model::Timestamp;
 use siphasher::sip::SipHasher13;
 
-use crate::changelog::{ChangelogRecord, PaneEncoder, PaneState, pane_bound, pane_key};
+use crate::changelog::{PaneEncoder, PaneRecords, PaneState, pane_bound, pane_key};
 use crate::store::{STORE_WRITE_BYTES_MAX, ScanLimit, Store, StoreError};
 pub(super) use pane::{CachedPane, Flag};
 use window_panes::WindowPanes;
@@ -147,14 +147,12 @@ impl Cache {
     }
 
     /// Adds the panes that have changed to a commit.
-    pub(super) fn commit(&mut self, records: &mut Vec<ChangelogRecord>) {
-        let mut encoder = PaneEncoder::default();
+    pub(super) fn commit(&mut self, records: &mut PaneRecords) {
         for (&start, window) in &mut self.windows {
-            records.reserve(window.uncommitted.len());
             for index in std::mem::take(&mut window.uncommitted) {
                 let pane = window.get_mut(index);
                 if let Some(state) = pane.state() {
-                    records.push(encoder.record(start, pane.key(), Some(&state)));
+                    records.push(start, pane.key(), Some(&state));
                     pane.set(Flag::Uncommitted, false);
                     pane.set(Flag::InChangelog, true);
                 }

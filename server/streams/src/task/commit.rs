@@ -14,7 +14,7 @@ use super::schedule::Action;
 use super::stage::{Staging, with_rejected_results};
 use super::step::Step;
 use super::{Commit, Effect, TaskOptions};
-use crate::changelog::{ChangelogKey, ChangelogRecord, Progress};
+use crate::changelog::{ChangelogKey, ChangelogRecord, PaneRecords, Progress};
 use crate::store::StoreError;
 
 /// A checkpoint writes up to all state in memory. The interval grows with each step of this size, so that its share of the
@@ -32,19 +32,11 @@ const SLOW_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// Changes since the last commit, apart from the panes in the cache.
 #[derive(Default)]
 pub(super) struct Uncommitted {
-    tombstones: Vec<ChangelogRecord>,
-    tombstone_bytes: usize,
+    pub tombstones: PaneRecords,
     /// Whether anything has changed, if only the progress.
     pub is_changed: bool,
     /// Whether a transaction is open.
     has_output: bool,
-}
-
-impl Uncommitted {
-    pub(super) fn add_tombstone(&mut self, tombstone: ChangelogRecord) {
-        self.tombstone_bytes += tombstone.size_bytes();
-        self.tombstones.push(tombstone);
-    }
 }
 
 impl Core {
@@ -156,7 +148,7 @@ impl Core {
     }
 
     fn uncommitted_bytes(&self) -> usize {
-        self.cache.uncommitted_bytes() + self.uncommitted.tombstone_bytes + self.entries.uncommitted_bytes()
+        self.cache.uncommitted_bytes() + self.uncommitted.tombstones.size_bytes() + self.entries.uncommitted_bytes()
     }
 
     fn progress_record(&self, is_flushed: bool) -> ChangelogRecord {
@@ -193,10 +185,8 @@ impl Core {
     /// Sets whether the last commit was a flush. Everything must be committed.
     pub(super) fn set_flushed(&mut self, is_flushed: bool) {
         self.tally.is_flushed = is_flushed;
-        self.reopening = (is_flushed && !self.options.is_transactional).then(|| Commit {
-            changelog: vec![self.progress_record(false)],
-            position: self.input_positions()[0],
-        });
+        self.reopening = (is_flushed && !self.options.is_transactional)
+            .then(|| Commit::new(vec![self.progress_record(false)], self.input_positions()[0]));
     }
 
     /// Puts `reopening` before the effects of a step if they begin with output.
@@ -231,13 +221,13 @@ impl Core {
         }
         self.count_gaps();
         self.set_flushed(is_flush);
-        let mut changelog = vec![self.progress_record(is_flush)];
-        changelog.extend(uncommitted.tombstones);
-        self.cache.commit(&mut changelog);
-        self.entries.commit(&mut changelog);
+        let (mut records, mut panes) = (vec![self.progress_record(is_flush)], uncommitted.tombstones);
+        self.cache.commit(&mut panes);
+        self.entries.commit(&mut records);
         self.schedule.is_store_behind = true;
         step.commit(Commit {
-            changelog,
+            records,
+            panes,
             position: self.input_positions()[0],
         });
     }
@@ -249,7 +239,7 @@ impl Commit {
             return;
         }
         // Each commit begins with its progress record.
-        let value = &mut self.changelog[0].value;
+        let value = &mut self.records[0].value;
         let decoded = value.take().and_then(|it| Progress::decode(it).ok());
         let mut progress = decoded.expect("the task has just encoded its progress");
         if let Some(tally) = &mut progress.tally {

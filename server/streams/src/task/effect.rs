@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp};
 use plugin::{Header, OutputRow, Window};
 
-use crate::changelog::ChangelogRecord;
+use crate::changelog::{ChangelogRecord, PaneRecords};
 
 /// To be executed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,10 +58,46 @@ impl Delivery {
 /// The state that has changed since the last commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
-    /// To be appended as one batch.
-    pub changelog: Vec<ChangelogRecord>,
+    /// The progress record, then the entries and timers.
+    pub records: Vec<ChangelogRecord>,
+    pub panes: PaneRecords,
     /// The next offset to read from the first input after this commit.
     pub position: Offset,
+}
+
+impl Commit {
+    /// A commit without panes.
+    #[must_use]
+    pub fn new(records: Vec<ChangelogRecord>, position: Offset) -> Self {
+        Commit {
+            records,
+            panes: PaneRecords::default(),
+            position,
+        }
+    }
+
+    /// The keys and values to append as one batch.
+    pub fn changelog(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        let records = self.records.iter().map(|it| (&it.key[..], it.value.as_deref()));
+        records.chain(self.panes.iter())
+    }
+
+    /// Like [`Commit::changelog`], for a caller that keeps the records.
+    pub fn copy_changelog(&self) -> impl Iterator<Item = ChangelogRecord> {
+        self.changelog().map(|(key, value)| ChangelogRecord {
+            key: Bytes::copy_from_slice(key),
+            value: value.map(Bytes::copy_from_slice),
+        })
+    }
+
+    #[must_use]
+    pub fn record_count(&self) -> usize {
+        self.records.len() + self.panes.count()
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        self.records.iter().map(ChangelogRecord::size_bytes).sum::<usize>() + self.panes.size_bytes()
+    }
 }
 
 /// One record for an output.

@@ -1,7 +1,6 @@
 //! Collects the effects of one call into a task.
 
 use super::{Commit, Delivery, Effect, Limits, ResultRow};
-use crate::changelog::ChangelogRecord;
 
 pub(super) struct Step<'a> {
     effects: &'a mut Vec<Effect>,
@@ -50,7 +49,7 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn commit(&mut self, commit: Commit) {
-        self.size_bytes += commit.changelog.iter().map(ChangelogRecord::size_bytes).sum::<usize>();
+        self.size_bytes += commit.size_bytes();
         self.push(Effect::Commit(commit));
     }
 

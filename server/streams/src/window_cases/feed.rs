@@ -132,7 +132,7 @@ impl Written {
                     Effect::Deliver(delivery) => self.deliveries.push(delivery),
                     Effect::Commit(_) if self.is_cut_off => return,
                     Effect::Commit(commit) => {
-                        self.changelog.extend(commit.changelog);
+                        self.changelog.extend(commit.copy_changelog());
                         self.committed = self.deliveries.len();
                     }
                     Effect::Checkpoint => {

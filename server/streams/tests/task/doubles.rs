@@ -285,9 +285,9 @@ impl Shell {
                     self.late.extend(delivery.late);
                 }
                 Effect::Commit(commit) => {
-                    let bytes = commit.changelog[1..].iter().map(ChangelogRecord::size_bytes).sum();
+                    let bytes = commit.copy_changelog().skip(1).map(|it| it.size_bytes()).sum();
                     self.commit_bytes_max = self.commit_bytes_max.max(bytes);
-                    self.changelog.extend(commit.changelog);
+                    self.changelog.extend(commit.copy_changelog());
                     self.commits += 1;
                     self.committed = [
                         self.results.len(),

@@ -76,9 +76,9 @@ fn effects(plugin: Box<dyn WindowAggregator>, events: &Batch, rows: usize, emit:
 fn comparable(mut effect: Effect) -> Effect {
     match &mut effect {
         Effect::Commit(commit) => {
-            let mut progress = Progress::decode(commit.changelog[0].value.take().unwrap()).unwrap();
+            let mut progress = Progress::decode(commit.records[0].value.take().unwrap()).unwrap();
             progress.rejections.last_reason = None;
-            commit.changelog[0].value = Some(progress.encode());
+            commit.records[0].value = Some(progress.encode());
         }
         Effect::Deliver(delivery) => {
             delivery

@@ -5,7 +5,7 @@ use client::conditional::{Append, ConditionalBatch};
 use model::{Offset, Timestamp};
 use plugin::running::TaskPhase;
 use streams::changelog::{PaneState, Progress};
-use streams::{ChangelogRecord, TaskEpoch};
+use streams::{ChangelogRecord, Commit, TaskEpoch};
 
 use super::node::{TestNode, partition_of};
 use super::{await_status, counted, row, run};
@@ -26,13 +26,14 @@ pub(super) async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Appen
         key: stored[at].key.clone().unwrap(),
         value: Some(value),
     });
+    let commit = Commit::new(records.into(), Offset::ZERO);
     let (ids, now) = (node.ids("p"), Timestamp::from_millis(1));
     let transactional_epoch = changelog::transactional_epoch(&stored[1]).map(|_| progress.epoch);
     let batch = ConditionalBatch {
         partition: partition_of("p-changelog", 0),
         topic_id: ids.changelog,
         offset: Offset::new(offset),
-        batch: changelog::batch(ids.input, [None; 2], transactional_epoch, now, &records).unwrap(),
+        batch: changelog::batch(ids.input, [None; 2], transactional_epoch, now, &commit).unwrap(),
     };
     node.client.append_at(&CallContext::anonymous(), &batch).await.unwrap()
 }

@@ -98,12 +98,12 @@ impl Aggregation {
             if !is_in_changelog {
                 continue;
             }
-            let tombstone = encoder.record(pane.start, due.key(pane), None);
             if pane.is_stored {
+                let tombstone = encoder.record(pane.start, due.key(pane), None);
                 self.core.entries.store.apply(std::slice::from_ref(&tombstone))?;
                 self.core.buffered_tombstone_bytes += tombstone.size_bytes() + BUFFERED_TOMBSTONE_BYTES;
             }
-            self.core.uncommitted.add_tombstone(tombstone);
+            self.core.uncommitted.tombstones.push(pane.start, due.key(pane), None);
         }
         if let Some(last) = panes.last() {
             self.closed_below = pane_after(last.start, due.key(last));

@@ -117,6 +117,11 @@ impl CachedPane {
         was_set
     }
 
+    /// Reads both ends of the pane, which can be in different cache lines. The result has no meaning.
+    pub(super) fn preload(&self) -> u64 {
+        self.bits ^ u64::from(matches!(self.data, Data::Inline { .. }))
+    }
+
     pub(super) fn last_touch(&self) -> u64 {
         self.bits >> u8::BITS
     }

@@ -1,6 +1,7 @@
 //! The cached panes of one window. They are found by hash while the window is open, and sorted once when it closes.
 
 use std::collections::VecDeque;
+use std::hint::black_box;
 
 use hashbrown::HashTable;
 use siphasher::sip::SipHasher13;
@@ -9,6 +10,8 @@ use super::{CachedPane, Flag};
 
 /// One list of all panes would leave up to half of its memory unused.
 const CHUNK_PANES: usize = 128;
+/// How many closing panes are loaded into the processor's cache together.
+const PRELOADED_PANES: usize = 64;
 
 pub(super) struct WindowPanes {
     chunks: Vec<Vec<CachedPane>>,
@@ -128,7 +131,13 @@ impl WindowPanes {
 
     /// The panes that have yet to close, by key.
     pub(super) fn closing(&self) -> impl Iterator<Item = &CachedPane> {
-        self.closing.iter().flatten().map(|index| self.get(*index))
+        let groups = self.closing.iter().flat_map(|it| <[_; 2]>::from(it.as_slices()));
+        groups.flat_map(|it| it.chunks(PRELOADED_PANES)).flat_map(|indexes| {
+            // In key order, nearly every pane is a cache miss. In a loop that does nothing else, the misses overlap.
+            let panes = indexes.iter().map(|index| self.get(*index));
+            black_box(panes.clone().fold(0, |sum, pane| sum ^ pane.preload()));
+            panes
+        })
     }
 
     pub(super) fn pop_closing(&mut self) -> Option<&mut CachedPane> {
