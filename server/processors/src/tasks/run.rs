@@ -235,10 +235,7 @@ impl Job {
         self.upstream = UpstreamWatch::default();
         self.follow_upstream(&mut task);
         self.learn_epochs(task.positions().to_vec()).await;
-        let mut size = StepSize::new(
-            task.options().definition.folds_per_row(),
-            self.deployment.stage.as_ref(),
-        );
+        let mut size = StepSize::new(&task.options().definition, self.deployment.stage.as_ref());
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.entry.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use plugin::stage::Stage;
+use streams::Definition;
 
 /// The smallest step, unless its rows would be added to more than `FOLDS_MIN` windows in total.
 const ROWS_MIN: usize = 1_024;
@@ -18,6 +19,9 @@ const STAGE_ROWS_MAX: usize = 8_192;
 /// The times of a step below which it doubles and above which it halves. A plugin call may take 100 ms.
 const QUICK: Duration = Duration::from_millis(20);
 const SLOW: Duration = Duration::from_millis(50);
+/// A transform has no panes, so a larger step only saves it waits for its output. Beyond `BYTES_MIN` it must be this quick to grow. That
+/// excludes Python and JavaScript, whose SDKs would decode the values of such a step one by one, at up to 40% more CPU time.
+const TRANSFORM_QUICK: Duration = Duration::from_millis(4);
 const BYTES_MIN: usize = 1 << 20;
 /// The byte limit grows with the row limit, as if rows had this size.
 const BYTES_PER_ROW: usize = 128;
@@ -26,15 +30,21 @@ pub(super) struct StepSize {
     rows: usize,
     min: usize,
     max: usize,
+    is_transform: bool,
 }
 
 impl StepSize {
-    pub(super) fn new(folds_per_row: usize, stage: Option<&Stage>) -> Self {
+    pub(super) fn new(definition: &Definition, stage: Option<&Stage>) -> Self {
         let is_small = stage.is_some_and(|it| it.state.is_none() || it.writes_as.is_some());
         let rows_max = if is_small { STAGE_ROWS_MAX } else { ROWS_MAX };
-        let rows = |rows: usize, folds: usize| (folds / folds_per_row).clamp(1, rows);
+        let rows = |rows: usize, folds: usize| (folds / definition.folds_per_row()).clamp(1, rows);
         let (min, max) = (rows(ROWS_MIN, FOLDS_MIN), rows(rows_max, FOLDS_MAX));
-        StepSize { rows: min, min, max }
+        StepSize {
+            rows: min,
+            min,
+            max,
+            is_transform: *definition == Definition::Transform,
+        }
     }
 
     pub(super) fn rows(&self) -> usize {
@@ -46,9 +56,11 @@ impl StepSize {
     }
 
     pub(super) fn on_step(&mut self, rows: usize, elapsed: Duration) {
+        let is_large_transform = self.is_transform && 2 * self.rows * BYTES_PER_ROW > BYTES_MIN;
+        let quick = if is_large_transform { TRANSFORM_QUICK } else { QUICK };
         if elapsed > SLOW {
             self.rows = (self.rows / 2).max(self.min);
-        } else if elapsed < QUICK && 2 * rows > self.rows {
+        } else if elapsed < quick && 2 * rows > self.rows {
             self.rows = (2 * self.rows).min(self.max);
         }
     }
@@ -61,11 +73,22 @@ impl StepSize {
 
 #[cfg(test)]
 mod tests {
+    use streams::{Emit, Hopping, Windows};
+
     use super::*;
+
+    fn hopping(windows_per_row: i64) -> Definition {
+        Definition::aligned(
+            Windows::Hopping(Hopping::new(windows_per_row, 1).unwrap()),
+            0,
+            Emit::Final,
+        )
+        .unwrap()
+    }
 
     #[test]
     fn steps_grow_only_with_a_backlog_and_a_quick_plugin() {
-        let mut size = StepSize::new(1, None);
+        let mut size = StepSize::new(&Definition::Transform, None);
         size.on_step(100, Duration::ZERO);
         size.on_step(ROWS_MIN, QUICK);
         assert_eq!((size.rows(), size.bytes()), (ROWS_MIN, BYTES_MIN));
@@ -79,8 +102,23 @@ mod tests {
     }
 
     #[test]
+    fn only_a_very_quick_transform_gets_more_than_a_mebibyte() {
+        let grown = |definition: &Definition, microseconds_per_1024_rows: u64| {
+            let mut size = StepSize::new(definition, None);
+            for _ in 0..10 {
+                let elapsed = Duration::from_micros(microseconds_per_1024_rows * size.rows() as u64 / 1024);
+                size.on_step(size.rows(), elapsed);
+            }
+            size.bytes() >> 20
+        };
+        assert_eq!(grown(&Definition::Transform, 200), 4);
+        assert_eq!(grown(&Definition::Transform, 1_000), 1);
+        assert_eq!(grown(&hopping(1), 1_000), 4);
+    }
+
+    #[test]
     fn overlapping_windows_take_fewer_rows() {
-        let size = StepSize::new(1_000, None);
+        let size = StepSize::new(&hopping(1_000), None);
         assert_eq!((size.min, size.max), (16, 65));
     }
 }
