@@ -115,8 +115,8 @@ export class Row {
 }
 
 /**
- * Returns a constructor for the rows of a batch. Its rows inherit their batch, because each field of their own costs the interpreter
- * about as much as a function call.
+ * Returns a constructor for the rows of a batch. The rows inherit the field `batch`, because setting a field on each row costs the
+ * interpreter about as much as a function call.
  * @param {Batch} batch
  * @returns {new (index: number) => Row}
  */
@@ -126,7 +126,7 @@ export function rowsOf(batch) {
     this.index = index;
   };
   BatchRow.prototype = Object.create(Row.prototype, { batch: { value: batch } });
-  // QuickJS builds the layout of an object again unless a living object has it. A row has these two in turn.
+  // QuickJS frees an object layout that no object uses. These keep the layouts of a row before and after it gets its index.
   BatchRow.layouts = [Object.create(BatchRow.prototype), new BatchRow(0)];
   return BatchRow;
 }

@@ -208,7 +208,7 @@ impl Task {
         }
     }
 
-    /// Adds to a commit of the last step the results that were refused since that step. Call it before the append.
+    /// Counts the results that were refused since the last step in a commit of that step. Call it before the append.
     pub fn complete(&self, commit: &mut Commit) {
         commit.count_rejected_results(self.options(), &self.rejected_results);
     }

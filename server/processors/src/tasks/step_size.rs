@@ -19,9 +19,9 @@ const STAGE_ROWS_MAX: usize = 8_192;
 /// The times of a step below which it doubles and above which it halves. A plugin call may take 100 ms.
 const QUICK: Duration = Duration::from_millis(20);
 const SLOW: Duration = Duration::from_millis(50);
-/// A transform has no panes, so a larger step only saves it waits for its output. Beyond `BYTES_MIN` it must be this quick to grow. That
-/// excludes Python and JavaScript, whose SDKs would decode the values of such a step one by one, at up to 40% more CPU time.
-const TRANSFORM_QUICK: Duration = Duration::from_millis(4);
+/// A transform has no panes, so it gains little from large steps. Its steps grow beyond `BYTES_MIN` only if a row takes less than this.
+/// Interpreters are slower, and their SDKs would decode the values of a large step one by one. In Python that takes a third more time.
+const TRANSFORM_ROW_QUICK: Duration = Duration::from_nanos(500);
 const BYTES_MIN: usize = 1 << 20;
 /// The byte limit grows with the row limit, as if rows had this size.
 const BYTES_PER_ROW: usize = 128;
@@ -57,7 +57,11 @@ impl StepSize {
 
     pub(super) fn on_step(&mut self, rows: usize, elapsed: Duration) {
         let is_large_transform = self.is_transform && 2 * self.rows * BYTES_PER_ROW > BYTES_MIN;
-        let quick = if is_large_transform { TRANSFORM_QUICK } else { QUICK };
+        let quick = if is_large_transform {
+            QUICK.min(TRANSFORM_ROW_QUICK.saturating_mul(u32::try_from(rows).unwrap_or(u32::MAX)))
+        } else {
+            QUICK
+        };
         if elapsed > SLOW {
             self.rows = (self.rows / 2).max(self.min);
         } else if elapsed < quick && 2 * rows > self.rows {
@@ -114,6 +118,10 @@ mod tests {
         assert_eq!(grown(&Definition::Transform, 200), 4);
         assert_eq!(grown(&Definition::Transform, 1_000), 1);
         assert_eq!(grown(&hopping(1), 1_000), 4);
+        let mut size = StepSize::new(&Definition::Transform, None);
+        (0..3).for_each(|_| size.on_step(size.rows(), Duration::ZERO));
+        size.on_step(size.rows() / 2 + 1, Duration::from_millis(3));
+        assert_eq!(size.bytes(), BYTES_MIN, "a step that is quick because it is half full");
     }
 
     #[test]

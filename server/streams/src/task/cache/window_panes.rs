@@ -10,7 +10,7 @@ use super::{CachedPane, Flag};
 
 /// One list of all panes would leave up to half of its memory unused.
 const CHUNK_PANES: usize = 128;
-/// How many closing panes are loaded into the processor's cache together.
+/// How many closing panes are loaded into the CPU cache together.
 const PRELOADED_PANES: usize = 64;
 
 pub(super) struct WindowPanes {
