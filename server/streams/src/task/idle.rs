@@ -74,11 +74,15 @@ impl Idle {
             (core.stream_time, core.last_row) = (core.stream_time.max(Some(now)), None);
             core.uncommitted.is_changed = true;
             operator.catch_up(step)?;
-            operator.core_mut().tally.has_closed_all = operator.next_close()?.is_none();
+        }
+        // Many windows take several steps to close, so the last may have closed before this call, or before a restore.
+        let (next_close, core) = (operator.next_close()?, operator.core_mut());
+        if next_close.is_none() && core.last_row.is_none() && !core.tally.has_closed_all {
+            (core.tally.has_closed_all, core.uncommitted.is_changed) = (true, true);
         }
         let lag_ms = wall_clock.millis() - now.millis();
         let on_wall_clock = |close: Timestamp| Timestamp::from_millis(close.millis().saturating_add(lag_ms));
-        self.next = match operator.next_close()? {
+        self.next = match next_close {
             Some(close) => Next::At(operator.core().monotonic(on_wall_clock(close))),
             None => Next::Never,
         };

@@ -72,6 +72,28 @@ fn an_idle_task_gains_the_idle_time_and_moves_only_to_close_something() {
 }
 
 #[test]
+fn an_idle_task_knows_that_nothing_is_open_after_closing_took_several_steps() {
+    for window in [r#""tumbling","size_ms":100"#, r#""session","gap_ms":89"#] {
+        let operation = format!(r#"{{"window":{{"type":{window},"grace_ms":0}},"emit":"final","idle_after_ms":30}}"#);
+        let mut options = TaskOptions::of(&serde_json::from_str(&operation).unwrap()).unwrap();
+        (options.limits.firings_per_call, options.limits.step_results) = (1, 1);
+        let mut trial = Trial::new(options, listing(), Timestamp::from_millis(NOW)).unwrap();
+        let record = |(offset, key)| Record {
+            offset,
+            input: 0,
+            key: Some(key),
+            value: Some("1".to_owned()),
+            time: 10,
+        };
+        trial.push(&batch(&[(0, "a"), (1, "b"), (2, "c")].map(record))).unwrap();
+        assert!(wait(&mut trial, 89).is_empty() && !trial.task().tally().has_closed_all);
+        assert_eq!(wait(&mut trial, 1).len(), 3);
+        assert!(trial.task().tally().has_closed_all, "{window}");
+        assert_eq!((wait(&mut trial, 20_000), trial.task().deadline()), (vec![], None));
+    }
+}
+
+#[test]
 fn processing_time_ignores_timestamps_and_closes_windows_by_the_clock() {
     let window = r#""window":{"type":"tumbling","size_ms":100,"grace_ms":0},"emit":"final""#;
     let mut trial = trial(&format!(r#"{{{window},"time":"processing"}}"#), listing());
