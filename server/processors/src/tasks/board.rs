@@ -177,9 +177,11 @@ impl TaskEntry {
         let (counters, calls, rejecting) = (task.counters(), task.calls(), self.rejecting(task));
         let mut status = self.lock();
         status.position = Some(task.position());
-        status.end_offset = status.end_offset.max(status.position);
+        // An unknown end stays unknown. The position in its place would show a lag of 0.
+        let at_least = |end: Option<Offset>, position| end.and(end.max(position));
+        status.end_offset = at_least(status.end_offset, status.position);
         status.right_position = task.positions().get(1).copied();
-        status.right_end_offset = status.right_end_offset.max(status.right_position);
+        status.right_end_offset = at_least(status.right_end_offset, status.right_position);
         (status.stream_time, status.closed_time) = (task.stream_time(), task.closed_time());
         status.processed = counters.processed;
         status.late = counters.late;

@@ -230,6 +230,9 @@ impl Job {
 
     async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
         self.refused = 0;
+        if self.entry.ends()[0].is_none() {
+            refresh_ends(&self.parts, std::slice::from_ref(&self.entry)).await;
+        }
         self.entry.show(&task, self.refused);
         let mut task = self.wait_while_paused(task).await?;
         self.upstream = UpstreamWatch::default();

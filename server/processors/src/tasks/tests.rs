@@ -461,3 +461,31 @@ fn an_applied_deployment_has_resolved_its_start_offset() {
         node.stop().await;
     });
 }
+
+#[test]
+fn a_task_with_a_backlog_never_shows_its_position_as_the_end() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics_of("p");
+        for value in ["1", "2", "3"] {
+            row(&node, "p", value).await;
+        }
+        let (name, wanted) = (
+            ProcessorName::new("p").unwrap(),
+            deployment("p", node.upload("count").await),
+        );
+        let first_with_position = async {
+            loop {
+                let tasks = node.runtime.plugins().status(&name).map(|it| it.tasks);
+                match tasks.into_iter().flatten().find(|it| it.position.is_some()) {
+                    Some(task) => break task,
+                    None => tokio::task::yield_now().await,
+                }
+            }
+        };
+        let (first, _) = tokio::join!(first_with_position, deploy(&node, "p", &wanted));
+        assert_eq!(first.end_offset, Some(Offset::new(3)));
+        node.stop().await;
+    });
+}
