@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use coordinator::transaction::Markers;
-use coordinator::{Call, Effect, GroupShard, Log, Now, Runner, Shard, Token};
+use coordinator::{Call, Effect, GroupShard, Loader, Log, Now, Runner, Shard, Token};
 use model::causes::describe;
 use model::record_batch::BatchHeader;
 use model::{ErrorCode, Monotonic, Offset, Timestamp};
@@ -62,7 +62,8 @@ struct Appends<'a> {
 }
 
 impl<S: Shard + Send + 'static> Coordinator<S> {
-    /// Starts loading the partition. Requests fail with COORDINATOR_LOAD_IN_PROGRESS until it is loaded.
+    /// Starts loading the partition. Requests fail with COORDINATOR_LOAD_IN_PROGRESS until it is loaded. A new partition has
+    /// nothing to load, and is served at once.
     pub(crate) fn start(
         partition: Arc<Partition>,
         empty_shard: impl Fn() -> S + Send + 'static,
@@ -82,6 +83,10 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
             send_markers,
             rescheduled: Notify::new(),
         });
+        // The request that creates the topic is followed at once by a commit, which librdkafka's admin client does not retry.
+        if coordinator.partition.is_leader() && coordinator.partition.log_end_offset() == Offset::ZERO {
+            coordinator.activate(Loader::new(empty_shard()).finish());
+        }
         let task = tokio::spawn(coordinator.clone().run(empty_shard));
         (coordinator, task)
     }
@@ -143,12 +148,15 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
     /// Serves the partition until it is given up, loading it again after each write with an unknown outcome.
     async fn run(self: Arc<Self>, empty_shard: impl Fn() -> S) {
         loop {
-            // Loading stops at the high watermark, which must first pass everything in the log. The previous leader may
-            // have acknowledged all of it.
-            if !self.partition.until_committed().await {
-                return self.resign();
+            if matches!(self.lock().phase, Phase::Loading) {
+                // Loading stops at the high watermark, which must first pass everything in the log. The previous leader may
+                // have acknowledged all of it.
+                if !self.partition.until_committed().await {
+                    return self.resign();
+                }
+                self.load(empty_shard()).await;
             }
-            self.load_and_tick(empty_shard()).await;
+            self.tick().await;
             let mut state = self.lock();
             let Phase::Stale = state.phase else { return };
             state.phase = Phase::Loading;
@@ -165,8 +173,7 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         }
     }
 
-    /// Loads the shard, then ticks for as long as it is active.
-    async fn load_and_tick(self: &Arc<Self>, shard: S) {
+    async fn load(self: &Arc<Self>, shard: S) {
         let partition = self.partition.clone();
         match tokio::task::spawn_blocking(move || load(&partition, shard)).await {
             Ok(Ok(runner)) => self.activate(runner),
@@ -176,8 +183,12 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
                 self.lock().phase = Phase::Over;
             }
             // The node is shutting down.
-            Err(_) => return,
+            Err(_) => {}
         }
+    }
+
+    /// Drives the shard's timers for as long as it is active.
+    async fn tick(self: &Arc<Self>) {
         while let Some(deadline) = self.next_wait() {
             match deadline {
                 Some(deadline) => tokio::select! {
@@ -197,13 +208,12 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         }
     }
 
-    /// Returns the time of the next tick, if any. The outer `None` means that the coordinator has stopped.
+    /// Returns the time of the next tick, if any. The outer `None` means that the shard is not active.
     fn next_wait(&self) -> Option<Option<Instant>> {
         let now = self.clock.monotonic();
         let mut state = self.lock();
         state.next_tick = match &state.phase {
-            Phase::Over | Phase::Stale => return None,
-            Phase::Loading => None,
+            Phase::Over | Phase::Stale | Phase::Loading => return None,
             Phase::Active(runner) => runner.shard().next_deadline(),
         };
         Some(state.next_tick.map(|due| Instant::now() + due.since(now)))

@@ -1,4 +1,4 @@
-//! Tests of failed writes that span several batches.
+//! Tests of loading, and of failed writes that span several batches.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use storage::{AppendAs, LogOptions};
 
 use super::*;
 use crate::fixture::{broker, lead};
+use crate::node::Broker;
 use crate::settings::group_config;
 
 const LOAD_WAIT_MAX: Duration = Duration::from_mins(1);
@@ -75,6 +76,51 @@ async fn committed_offsets(coordinator: &Arc<Coordinator<GroupShard>>) -> usize 
     }
 }
 
+fn start(broker: &Broker, partition: &Arc<Partition>) -> Arc<Coordinator<GroupShard>> {
+    let config = group_config(&broker.settings());
+    let empty_shard = move || GroupShard::new(config.clone());
+    Coordinator::start(
+        partition.clone(),
+        empty_shard,
+        Box::new(|_, _| {}),
+        broker.clock().clone(),
+    )
+    .0
+}
+
+fn commit(partitions: i32) -> Request {
+    let partitions = (0..partitions).map(|partition_index| OffsetCommitRequestPartition {
+        partition_index,
+        committed_metadata: Some("m".repeat(4000).into()),
+        ..Default::default()
+    });
+    Request::from(OffsetCommitRequest {
+        group_id: "g".into(),
+        topics: vec![OffsetCommitRequestTopic {
+            name: "t".into(),
+            partitions: partitions.collect(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    })
+}
+
+/// The runtime has one thread, so a coordinator's task cannot run before the test awaits something.
+#[tokio::test]
+async fn only_a_partition_with_records_makes_requests_wait_for_loading() {
+    let temporary = tempfile::tempdir().unwrap();
+    let broker = broker(temporary.path());
+    let partition = lead(&broker, "offsets", LogOptions::default(), |_| {});
+    let first = start(&broker, &partition);
+    assert_eq!(first.read(|_| ()), Ok(()));
+    assert!(call(&first, commit(2)).await.is_some());
+    first.resign();
+
+    let second = start(&broker, &partition);
+    assert_eq!(second.read(|_| ()), Err(ErrorCode::CoordinatorLoadInProgress));
+    assert_eq!(committed_offsets(&second).await, 2);
+}
+
 #[tokio::test]
 async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() {
     let temporary = tempfile::tempdir().unwrap();
@@ -89,33 +135,9 @@ async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() 
         builder.append(now, None, None, &[]).unwrap();
         log.append(&builder.build().unwrap(), AppendAs::Follower, now).unwrap();
     });
-    let start = || {
-        let config = group_config(&broker.settings());
-        Coordinator::start(
-            partition.clone(),
-            move || GroupShard::new(config.clone()),
-            Box::new(|_, _| {}),
-            broker.clock().clone(),
-        )
-        .0
-    };
-    let partitions = (0..300).map(|partition_index| OffsetCommitRequestPartition {
-        partition_index,
-        committed_metadata: Some("m".repeat(4000).into()),
-        ..Default::default()
-    });
-    let commit = OffsetCommitRequest {
-        group_id: "g".into(),
-        topics: vec![OffsetCommitRequestTopic {
-            name: "t".into(),
-            partitions: partitions.collect(),
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let coordinator = start();
-    assert_eq!(call(&coordinator, commit.into()).await, None);
+    let coordinator = start(&broker, &partition);
+    assert_eq!(call(&coordinator, commit(300)).await, None);
     let served = committed_offsets(&coordinator).await;
     assert!((1..300).contains(&served), "{served}");
-    assert_eq!(committed_offsets(&start()).await, served);
+    assert_eq!(committed_offsets(&start(&broker, &partition)).await, served);
 }
