@@ -30,11 +30,18 @@ impl ProcessorStatus {
             _ => None,
         };
         let mixed = || (0..inputs.len()).find_map(|side| self.mixed_partitioners(side, inputs[side]));
-        let detail = self.shared_key(&inputs).or_else(other_side).or_else(mixed)?;
+        // A misplaced key is split only if another producer writes it to its usual partition.
+        let (condition, detail) = match self.shared_key(&inputs) {
+            Some(detail) => ("gets the records of one key in several partitions", detail),
+            None => (
+                "may get the records of one key in several partitions",
+                other_side().or_else(mixed)?,
+            ),
+        };
         let to_copy = Vec::from_iter(misplaced.iter().map(|side| inputs[*side])).join(" and ");
         Some(incomplete(
             "split_keys",
-            "gets the records of one key in several partitions",
+            condition,
             format!(
                 "{detail} Each partition has its own state, so a key that is in several has partial results. The usual causes are added partitions, \
                  a module that chooses the key, and different partitioners: librdkafka uses CRC32, and Java murmur2."

@@ -261,6 +261,16 @@ fn a_few_keys_from_another_partitioner_are_found_among_many() {
 }
 
 #[test]
+fn a_split_is_stated_as_a_fact_only_for_a_key_seen_in_two_partitions() {
+    let mut status = processor(3, r#""table":{}"#);
+    write(&mut status, 0, 0..20, 0);
+    write(&mut status, 0, 20..21, 1);
+    assert!(status.split_keys().unwrap().condition.starts_with("may get "));
+    write(&mut status, 0, 0..20, 1);
+    assert!(status.split_keys().unwrap().condition.starts_with("gets "));
+}
+
+#[test]
 fn faults_depend_on_the_kind_of_processor() {
     let inner = r#""join":{"type":"stream-table","kind":"inner","with":"customers"}"#;
     for (fields, counts, expected) in [
