@@ -1,7 +1,7 @@
 //! The pane records of one commit, packed into a few buffers.
 //!
-//! A commit can have 100,000 of them. As a list of [`ChangelogRecord`](super::ChangelogRecord)s they would take three times the
-//! memory, in one allocation so large that the allocator returns it to the system after each commit.
+//! A commit can have 100,000 of them. As a list of [`ChangelogRecord`](super::ChangelogRecord)s they would take more than twice
+//! the memory, in one allocation so large that the allocator returns it to the system after each commit.
 //!
 //! ```text
 //! | key bytes u32 | value bytes u32 | key … | value … |      A pane's value is never empty, so 0 bytes mean a tombstone.
