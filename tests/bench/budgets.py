@@ -19,7 +19,7 @@ from sides import harness
 import wire
 
 # Instructions per request, and per record for the count. A change that lowers a count lowers its budget too.
-BUDGETS = {"produce, 1 record": 33_000, "produce, 150 records": 57_000, "windowed count": 10_000}
+BUDGETS = {"produce, 1 record": 33_000, "produce, 150 records": 57_000, "windowed count": 9_500}
 # Far fewer instructions mean that the budget is outdated, or that a function in COUNTED has another name.
 SHARE_MIN = 0.75
 COUNTED = ("network::connection::Connection<N>::run::{{closure}}", "streams::task::Task::on_inputs")
