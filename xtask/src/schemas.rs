@@ -3,6 +3,9 @@
 //! The jars hold each message's schema as JSON with `//` comments. Only names, types, versions and defaults are
 //! extracted. Each message gets one file in the format described in `server/protocol/generator/notation.rs`.
 
+// `zip` inflates with this crate, but does not choose its implementation.
+extern crate flate2 as _;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::io::Read as _;
