@@ -21,6 +21,7 @@ use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
 
 use crate::protection::Protection;
+use crate::serve::taken_ports::DefaultListeners;
 
 const CONFIG_FILE_BYTES_MAX: u64 = 16 << 20;
 
@@ -56,12 +57,14 @@ pub(crate) struct NodeConfig {
     pub(crate) chosen_controller_port: Option<u16>,
     /// The keys given with `--set`.
     pub(crate) command_line_keys: Vec<String>,
+    pub(crate) default_listeners: DefaultListeners,
 }
 
 impl NodeConfig {
     pub(crate) fn load(mut args: ServeArgs) -> anyhow::Result<Self> {
         args.config = args.config.or(args.config_file.take());
         let properties = merge_sources(&args)?;
+        let default_listeners = DefaultListeners::of_node(properties.values());
         let explained = |error| blame_quotes(&properties, error);
         let mut loaded = properties.clone().load().map_err(explained)?;
         for notice in &loaded.notices {
@@ -98,6 +101,7 @@ impl NodeConfig {
             data_directory,
             chosen_controller_port,
             command_line_keys: args.settings.into_iter().map(|setting| setting.name).collect(),
+            default_listeners,
         })
     }
 }

@@ -10,6 +10,7 @@ mod file_limit;
 mod http;
 mod mirrored_acls;
 mod running_listeners;
+pub(crate) mod taken_ports;
 pub(crate) mod worker;
 
 use std::future::pending;
@@ -43,6 +44,8 @@ const BLOCKING_THREADS_MAX: usize = 64;
 /// The maximum wait for remaining async tasks after the node has stopped.
 const RUNTIME_WAIT_MAX: Duration = Duration::from_secs(5);
 const COPYING_METADATA: &str = "copying the metadata log";
+const QUICK_BUILD: &str =
+    "This is a quick build. It is not for measurements or production: `make release` builds the optimised binary.";
 
 /// Runs a node until it receives a stop signal. Calls `on_ready` inside its runtime after the start-up lines are printed.
 ///
@@ -54,7 +57,8 @@ pub(crate) fn run(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send 
     if authorizer.has_policy() {
         telemetry::hide_quotes();
     }
-    block_on(serve(config, authorizer, on_ready))
+    let defaults = config.default_listeners;
+    block_on(serve(config, authorizer, on_ready)).map_err(|error| defaults.advise(error))
 }
 
 fn block_on(node: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
@@ -157,6 +161,10 @@ fn awaited(quorum: &ControllerHandle, broker: Option<&Broker>) -> Option<String>
 fn announce(greeting: &str) {
     info!("ready");
     output::tell(greeting);
+    // Only the profile of `make run` has debug assertions.
+    if cfg!(debug_assertions) {
+        output::tell(QUICK_BUILD);
+    }
     service_manager::notify("READY=1");
 }
 

@@ -11,7 +11,7 @@ use security::audit::{AUDIT_TOPIC, WOULD_DENY};
 use serde_json::Value;
 
 use crate::options::Session;
-use crate::output::{print_line, tell};
+use crate::output::{print_line, shell_word, tell};
 
 /// The operations by principal, resource type and name.
 #[derive(Default)]
@@ -90,30 +90,19 @@ impl Needs {
             let needed = Vec::from_iter(operations.iter().map(String::as_str).filter(|it| !is_implied(it))).join(",");
             let resource = match kind.as_str() {
                 "cluster" => "--cluster".to_owned(),
-                _ => quoted(&format!("--{kind}={name}")),
+                _ => shell_word(&format!("--{kind}={name}")),
             };
             (!needed.is_empty()).then(|| {
                 format!(
                     "millstream acl allow {} --operation {} {resource}",
-                    quoted(user),
-                    quoted(&needed)
+                    shell_word(user),
+                    shell_word(&needed)
                 )
             })
         });
         commands
             .chain(self.comments.iter().map(|it| format!("# {it}")))
             .collect()
-    }
-}
-
-/// One word for a POSIX shell.
-fn quoted(word: &str) -> String {
-    match word
-        .chars()
-        .all(|it| it.is_ascii_alphanumeric() || "-_.,:=".contains(it))
-    {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
     }
 }
 

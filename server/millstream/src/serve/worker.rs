@@ -26,6 +26,7 @@ use tracing::{info, warn};
 use super::broker_role::{COMPILED_FOLDER, HISTORY_FILE};
 use super::http::{self, Http};
 use super::mirrored_acls::MirroredAcls;
+use super::taken_ports::DefaultListeners;
 use super::{StopSignals, announce, block_on};
 use crate::audit::AuditWriter;
 use crate::config::worker::{IdFile, WorkerArgs};
@@ -50,6 +51,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: WorkerArgs) -> anyhow::Result<()>
         telemetry::hide_quotes();
     }
     block_on(serve(cluster, settings, protection, &args.data_dir))
+        .map_err(|error| DefaultListeners::default().advise(error))
 }
 
 async fn serve(
