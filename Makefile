@@ -8,10 +8,11 @@ ARGS ?=
 TEST_SUITES ?=
 
 # MILLSTREAM=PATH selects an existing binary instead of building one.
-BUILD := $(if $(MILLSTREAM),,release)
-BINARY := $(or $(MILLSTREAM),$(CARGO_TARGET_DIR)/release/millstream)
+BUILD := $(if $(MILLSTREAM),,build)
+BINARY := $(or $(MILLSTREAM),$(CARGO_TARGET_DIR)/debug/millstream)
 
-.PHONY: run cluster release package plugins web-ui test check fmt suites
+.PHONY: run cluster build release package plugins web-ui test test-all test-tools check fmt suites
+.NOTPARALLEL:
 
 # Start a node with the live demo.
 run: $(BUILD)
@@ -21,6 +22,11 @@ run: $(BUILD)
 cluster: $(BUILD)
 	demo/cluster "$(BINARY)"
 
+# The quick build. With a test among the targets, Cargo picks the library features that tests need, so `make test` reuses it.
+build:
+	$(CARGO) build --locked --workspace --bin millstream --test end_to_end
+
+# The optimised build, for production and measurements.
 release:
 	$(CARGO) build --locked --release --package millstream
 
@@ -36,19 +42,28 @@ plugins:
 web-ui:
 	web-ui/build/run
 
-# Run everything that CI runs.
+# Run the tests that need only Rust.
 test:
+	$(CARGO) test --locked --workspace
+	@echo 'These tests have passed. `make test-all` adds the ignored ones, the lints and the suites with real clients.'
+
+# Run everything that CI runs.
+test-all: test-tools test
 	$(CARGO) xtask ci
 
-# Run the format check, the lints and the unit tests.
+# List the programs that test-all lacks, before any time goes into a build.
+test-tools:
+	@tests/setup packages root
+
+# Run the format check, the lints and the tests that need only Rust.
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --workspace --all-targets -- --deny warnings
-	$(CARGO) test --workspace --quiet
+	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
+	$(CARGO) test --locked --workspace --quiet
 
 fmt:
 	$(CARGO) fmt --all
 
 # Run only the client suites.
 suites: $(BUILD)
-	tests/run $(TEST_SUITES)
+	MILLSTREAM="$(abspath $(BINARY))" tests/run $(TEST_SUITES)

@@ -116,6 +116,17 @@ fn run_seeds(from: u64, end: u64, trace: Trace, only_groups: bool) -> Result<Tot
 mod tests {
     use super::*;
 
+    /// `make test-all` goes on from this seed, with an optimised build.
+    const SEEDS: u64 = 10;
+
+    #[test]
+    fn the_first_seeds_break_no_rule() {
+        let totals = run_seeds(0, SEEDS, Trace::Off, false).unwrap_or_else(|seed| panic!("seed {seed} failed"));
+
+        // A run in which nothing happens would break no rule either.
+        assert!(totals.committed > 0 && totals.results > 0 && totals.delivered > 0);
+    }
+
     #[test]
     fn a_seed_determines_its_run() {
         let [first, again, other] = [1, 1, 2].map(|seed| cluster::run(seed, Trace::Hash));

@@ -22,6 +22,7 @@ fn guest(definition: &Definition, example: &Example) -> Result<Plugin, CaseError
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn every_window_case_passes_with_guests() {
     let mut tally = Tally::default();
     for entry in std::fs::read_dir(format!("{}/../../tests/cases/windows", env!("CARGO_MANIFEST_DIR"))).unwrap() {
@@ -139,6 +140,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "needs built plugins; `make test-all` runs it"]
     fn the_partitions_of_the_guest_are_those_of_kafkas_clients(
         keys in prop::collection::vec(prop::option::of(prop::collection::vec(any::<u8>(), 0..40)), 0..50),
         partitions in 1..100u32,
@@ -151,6 +153,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn with_a_separator_only_the_head_of_the_key_counts() {
     let mut guest = module("key-partitioner")
         .partitioner(settings(&[("separator", ":")]))

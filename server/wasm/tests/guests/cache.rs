@@ -13,7 +13,7 @@ use crate::fixtures::{component, settings};
 fn load(folder: &Path) -> ModuleInfo {
     let engine = Engine::new(Some(folder.to_owned())).expect("the folder can be used");
     engine
-        .load(&component("key-partitioner"))
+        .load(&component("route-by-text"))
         .expect("the module is sound")
         .info()
         .clone()
@@ -97,16 +97,16 @@ fn the_folder_is_closed_to_others() {
 #[test]
 fn an_engine_knows_a_module_that_is_still_held() {
     let engine = Engine::new(None).unwrap();
-    let first = engine.load(&component("key-partitioner")).unwrap();
-    let second = engine.load(&component("key-partitioner")).unwrap();
+    let first = engine.load(&component("route-by-text")).unwrap();
+    let second = engine.load(&component("route-by-text")).unwrap();
     assert!(std::ptr::eq(first.info(), second.info()));
 }
 
 #[test]
 fn a_module_stays_loaded_for_as_long_as_an_instance_runs() {
-    let module = Engine::new(None).unwrap().load(&component("key-partitioner")).unwrap();
+    let module = Engine::new(None).unwrap().load(&component("delay-statistics")).unwrap();
     let (instance, loaded) = (
-        module.partitioner(settings(&[])).unwrap(),
+        module.window_aggregator(settings(&[])).unwrap(),
         std::sync::Arc::downgrade(&module),
     );
     drop(module);

@@ -43,6 +43,7 @@ fn thread_time() -> Duration {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_guest_that_lost_the_processor_for_long_is_not_interrupted() {
     let mut guest = module("evil").window_aggregator(prompt_settings(&[])).unwrap();
     let limit = InstanceLimits::PROCESSOR.call_time;
@@ -80,6 +81,7 @@ fn a_guest_that_lost_the_processor_for_long_is_not_interrupted() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_call_that_works_too_long_is_interrupted_soon_after_its_limit() {
     for limit in [Duration::from_millis(10), Duration::from_millis(100)] {
         let mut settings = prompt_settings(&[]);
@@ -99,6 +101,7 @@ fn a_call_that_works_too_long_is_interrupted_soon_after_its_limit() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn deadlines_work_after_the_ticker_has_slept() {
     let mut guest = module("evil").window_aggregator(prompt_settings(&[])).unwrap();
     for _ in 0..2 {

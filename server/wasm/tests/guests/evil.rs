@@ -58,6 +58,7 @@ fn trap(answer: Result<impl std::fmt::Debug, CallError>) -> Trap {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn each_end_of_a_call_has_its_kind() {
     for (wish, kind) in [
         ("trap", TrapKind::Fault),
@@ -79,6 +80,7 @@ fn each_end_of_a_call_has_its_kind() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn the_reason_of_a_trap_names_functions_of_the_guest() {
     let reason = trap(count(&mut *aggregator("evil", &[]), "trap because")).reason;
     assert!(
@@ -89,6 +91,7 @@ fn the_reason_of_a_trap_names_functions_of_the_guest() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn results_that_break_the_interface_are_bad_replies() {
     for (wish, reason) in [
         ("spans", "is outside the arena"),
@@ -110,6 +113,7 @@ fn results_that_break_the_interface_are_bad_replies() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn an_instance_that_does_not_start_says_why() {
     for (wish, reason) in [
         ("refuse", "init: asked to refuse"),
@@ -126,6 +130,7 @@ fn an_instance_that_does_not_start_says_why() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn memory_that_a_guest_hoards_is_taken_back_between_calls() {
     let mut guest = aggregator("evil", &[]);
     for _ in 0..5 {
@@ -137,6 +142,7 @@ fn memory_that_a_guest_hoards_is_taken_back_between_calls() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_smaller_memory_can_be_asked_for() {
     let mut settings = settings(&[]);
     settings.limits.memory_bytes = 8 << 20;
@@ -146,6 +152,7 @@ fn a_smaller_memory_can_be_asked_for() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_flood_of_messages_and_series_is_bounded() {
     let settings = settings(&[]);
     let (logs, measurements) = (settings.logs.clone(), settings.measurements.clone());

@@ -1,8 +1,7 @@
 //! Guests, settings and batches for the tests.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,22 +13,15 @@ use wasm::Engine;
 
 static ENGINE: LazyLock<Engine> = LazyLock::new(|| Engine::new(None).expect("this machine runs WebAssembly"));
 
-static COMPONENTS: LazyLock<PathBuf> = LazyLock::new(|| {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let status = Command::new(cargo)
-        .args(["xtask", "plugins"])
-        // CI lints while it builds the tests. With that wrapper, cargo would build xtask a second time.
-        .env_remove("RUSTC_WORKSPACE_WRAPPER")
-        .current_dir(&root)
-        .status()
-        .expect("cargo starts");
-    assert!(status.success(), "cargo xtask plugins: {status}");
-    root.join("target/plugins")
-});
-
+/// The modules in `demo/` are committed. A test that needs any other is ignored by default, because building it takes a
+/// WebAssembly toolchain.
 pub(crate) fn component(name: &str) -> Vec<u8> {
-    std::fs::read(COMPONENTS.join(format!("{name}.wasm"))).expect("the plugin is built")
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let read = |folder: &str| std::fs::read(root.join(folder).join(format!("{name}.wasm")));
+
+    read("demo")
+        .or_else(|_| read("target/plugins"))
+        .unwrap_or_else(|error| panic!("cannot read the plugin {name}; `cargo xtask plugins` builds it: {error}"))
 }
 
 /// Modules stay loaded, as they do where they are deployed.

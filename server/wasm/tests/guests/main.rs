@@ -1,4 +1,6 @@
-//! Tests the host with the guests in `plugins/`, built once by `cargo xtask plugins`.
+//! Tests the host with the guests in `plugins/`.
+//!
+//! The ignored tests need guests that are not committed. `cargo xtask ci plugins guests` builds those and runs them.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

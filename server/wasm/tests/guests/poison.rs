@@ -54,6 +54,7 @@ fn run(wish: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn of_512_rows_with_one_poison_row_511_leave() {
     for (wish, reason) in [
         ("trap because", "panicked at"),
@@ -82,6 +83,7 @@ fn of_512_rows_with_one_poison_row_511_leave() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn rows_that_only_cost_much_are_counted_like_all_others() {
     for wish in ["hoard 45", "shout", "series", "fields"] {
         let outcome = run(wish);
@@ -91,6 +93,7 @@ fn rows_that_only_cost_much_are_counted_like_all_others() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_retry_and_a_fatal_failure_are_the_tasks_to_handle() {
     let task = |wish: &str| {
         let options = TaskOptions::new(Windows::Tumbling(Tumbling::new(10).unwrap()), 0, Emit::Update).unwrap();

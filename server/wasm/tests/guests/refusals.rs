@@ -17,6 +17,7 @@ fn of_text(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_module_says_what_it_is() {
     let module = module("window-aggregates");
     let info = module.info();
@@ -45,8 +46,8 @@ fn a_module_says_what_it_is() {
 #[test]
 fn a_digest_is_the_sha_256_of_the_file() {
     use sha2::Digest as _;
-    let expected = sha2::Sha256::digest(component("evil"));
-    assert_eq!(module("evil").info().digest.bytes()[..], expected[..]);
+    let expected = sha2::Sha256::digest(component("route-by-text"));
+    assert_eq!(module("route-by-text").info().digest.bytes()[..], expected[..]);
 }
 
 #[test]
@@ -54,7 +55,7 @@ fn what_is_no_component_is_refused() {
     assert!(refusal(b"").contains("not WebAssembly"));
     assert!(refusal(b"#!/bin/sh\n").contains("not WebAssembly"));
     assert!(refusal(&wat::parse_str("(module)").unwrap()).contains("core module"));
-    let whole = component("key-partitioner");
+    let whole = component("route-by-text");
     for size in [8, 9, 1_000, whole.len() / 2, whole.len() - 1] {
         refusal(&whole[..size]);
     }
@@ -64,7 +65,7 @@ fn what_is_no_component_is_refused() {
 
 #[test]
 fn a_component_with_a_byte_changed_is_refused_or_sound() {
-    let whole = component("key-partitioner");
+    let whole = component("route-by-text");
     for place in (8..whole.len()).step_by(4_999) {
         let mut damaged = whole.clone();
         damaged[place] ^= 0x55;
@@ -126,6 +127,7 @@ fn exports_that_are_missing_or_have_no_place_are_named() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_module_of_another_kind_makes_no_instance() {
     let Err(error) = module("json-binary-serde").window_aggregator(settings(&[])).map(drop) else {
         panic!("a serde aggregates");

@@ -17,6 +17,7 @@ fn json(text: &str) -> Datum {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn what_was_encoded_is_decoded_with_exact_numbers_and_fields_in_order() {
     let texts = [
         r#"{"z":1,"a":[true,null,"ä"],"m":{"x":-1.5}}"#,
@@ -42,6 +43,7 @@ fn what_was_encoded_is_decoded_with_exact_numbers_and_fields_in_order() {
 }
 
 #[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_bad_item_is_named_and_the_others_stand() {
     let mut guest = guest();
     let deep = "[".repeat(100_000);
@@ -100,6 +102,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
+    #[ignore = "needs built plugins; `make test-all` runs it"]
     fn any_json_comes_back_as_it_was(value in any_json()) {
         let mut guest = guest();
         let encoded = guest.encode("t", Part::Key, &[json(&value.to_string())]).unwrap().remove(0).unwrap();
