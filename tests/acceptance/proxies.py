@@ -158,7 +158,7 @@ def check(stack, directory):
 def main():
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     if sys.argv[1:] != [INSIDE]:
-        run(harness.TESTS / "setup", "packages", "browser")
+        run(harness.TESTS / "setup", "packages", "soak", "browser")
         user = [] if os.geteuid() == 0 else ["--map-root-user"]
         os.execvp("unshare", ["unshare", *user, "--net", "--mount", sys.executable, __file__, INSIDE])
     with tempfile.TemporaryDirectory(prefix="millstream-proxies-") as directory, contextlib.ExitStack() as stack:
