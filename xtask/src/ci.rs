@@ -1,35 +1,31 @@
-//! `ci [STAGE…]`: runs the CI stages side by side, and prints the output of each when it ends.
+//! `ci [STAGE…]`: runs the stages that `make test-all` adds to `make test`, side by side, and prints the output of each when it ends.
 //!
 //! A running stage writes to `target/ci/STAGE.log`. After a failure no stage starts, and the running ones finish.
 
-mod stages;
+pub(crate) mod stages;
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Instant;
 
 use anyhow::{Context, bail, ensure};
 
-use self::stages::Stage;
+use crate::stage::{Stage, excerpt};
 use crate::{console, root};
 
 /// Most stages wait for part of their time, so three keep two cores busy.
 const CI_JOBS: usize = 3;
-/// The exit code of `timeout` when the limit is reached.
-const TIMED_OUT: i32 = 124;
 /// What `.ci/build` makes.
 const BINARY: &str = "target/ci/release/millstream";
-const EXCERPT_LINES: usize = 20;
 
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     run_stages(&root::path()?, choose(stages::CI, arguments)?, CI_JOBS)
 }
 
-/// The soak's stages need an idle disk.
-pub(crate) fn run_soak(arguments: &[String]) -> anyhow::Result<()> {
-    run_stages(&root::path()?, choose(stages::SOAK, arguments)?, 1)
+/// For stages that need an idle disk.
+pub(crate) fn run_one_by_one(stages: &[Stage], names: &[String]) -> anyhow::Result<()> {
+    run_stages(&root::path()?, choose(stages, names)?, 1)
 }
 
 fn choose<'a>(stages: &'a [Stage], names: &[String]) -> anyhow::Result<Vec<&'a Stage>> {
@@ -56,7 +52,7 @@ fn run_stages(root: &Path, mut waiting: Vec<&Stage>, jobs: usize) -> anyhow::Res
             let next = waiting.iter().position(is_ready);
             if let Some(index) = next.filter(|_| running < jobs && failures.is_empty()) {
                 let (stage, sender, begin) = (waiting.remove(index), sender.clone(), Instant::now());
-                console::line(&format!("== {} starts: {}", stage.name, stage.command.join(" ")));
+                console::line(&format!("== {} starts: {}", stage.name, stage.command_line()));
                 scope.spawn(move || sender.send((stage, begin, run_stage(root, stage, &log_of(stage)))));
                 continue;
             }
@@ -90,49 +86,10 @@ fn run_stages(root: &Path, mut waiting: Vec<&Stage>, jobs: usize) -> anyhow::Res
     Ok(())
 }
 
-/// The lines from the first test that has failed, or else the last ones.
-fn excerpt(output: &str) -> String {
-    let lines = Vec::from_iter(output.lines());
-    let first_failure = lines
-        .iter()
-        .position(|line| line.starts_with("FAIL") || line.starts_with("---- "));
-    let start = first_failure.unwrap_or(lines.len().saturating_sub(EXCERPT_LINES));
-    lines[start..lines.len().min(start + EXCERPT_LINES)].join("\n")
-}
-
-/// `timeout` also ends the stage's child processes.
+/// A stage that needs the build tests its binary, unless the user names another.
 fn run_stage(root: &Path, stage: &Stage, log: &Path) -> anyhow::Result<()> {
-    let output = File::create(log).with_context(|| format!("create {}", log.display()))?;
     let uses_build = stage.needs.contains(&"build") && std::env::var_os("MILLSTREAM").is_none();
-    let mut command = Command::new("timeout");
-    // Cargo sets these for this program. The build script of ring watches them, so each new checkout would compile ring again.
-    for (name, _) in std::env::vars_os() {
-        if ["CARGO_MANIFEST_", "CARGO_PKG_"]
-            .iter()
-            .any(|it| name.to_string_lossy().starts_with(it))
-        {
-            command.env_remove(name);
-        }
-    }
-    let status = command
-        .args(["--kill-after=30", &stage.limit_seconds.to_string()])
-        .args(stage.command)
-        .envs(stage.environment.iter().copied())
-        .envs(uses_build.then(|| ("MILLSTREAM", root.join(BINARY))))
-        .current_dir(root)
-        .stdin(Stdio::null())
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .status()
-        .with_context(|| format!("start stage {}", stage.name))?;
-    ensure!(
-        status.code() != Some(TIMED_OUT),
-        "stage {} took longer than {} s",
-        stage.name,
-        stage.limit_seconds
-    );
-    ensure!(status.success(), "stage {} failed: {status}", stage.name);
-    Ok(())
+    stage.run(root, log, uses_build.then(|| root.join(BINARY)).as_deref())
 }
 
 #[cfg(test)]

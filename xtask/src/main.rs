@@ -12,6 +12,7 @@ mod plugins;
 mod root;
 mod schemas;
 mod soak;
+mod stage;
 mod tidy;
 mod window_cases;
 
@@ -33,7 +34,11 @@ const VERBS: &[Verb] = &[
          [--check]`",
         bench::run,
     ),
-    ("ci", "run all CI stages, or the named ones: `ci [STAGE…]`", ci::run),
+    (
+        "ci",
+        "run the stages that `make test-all` adds, or the named ones: `ci [STAGE…]`",
+        ci::run,
+    ),
     (
         "compatibility",
         "write the tables of configuration keys in docs/compatibility.md",
@@ -61,7 +66,7 @@ const VERBS: &[Verb] = &[
     ),
     (
         "soak",
-        "run tests that take too long for CI: `soak NAME [ARGS…]`; without a name, list them",
+        "run tests that take too long for CI: `soak all` or `soak NAME [ARGS…]`; without a name, list them",
         soak::run,
     ),
     ("tidy", "check the repository's conventions", tidy::run),

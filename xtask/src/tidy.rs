@@ -3,6 +3,7 @@
 //! - `layers`: dependencies between crates, and the restrictions on deterministic crates.
 //! - `files`: module comments, file names, file sizes and forbidden words.
 //! - `evidence`: the tests named in `tests/README.md` exist.
+//! - `scripts`: a stage of CI or a soak runs each test script.
 //! - `unused_dependencies`: every dependency in a manifest is used.
 //! - `config_keys`: code reads every key that is listed as in effect. It needs the key table, so only the test runs it.
 
@@ -11,6 +12,7 @@ mod config_keys;
 mod evidence;
 mod files;
 mod layers;
+mod scripts;
 mod unused_dependencies;
 
 use std::path::Path;
@@ -38,6 +40,7 @@ fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut findings = layers::check(root)?;
     findings.extend(files::check(root)?);
     findings.extend(evidence::check(root)?);
+    findings.extend(scripts::check(root)?);
     findings.extend(unused_dependencies::check(root)?);
     Ok(findings)
 }
