@@ -77,9 +77,8 @@ def stage(binary: Path, prefix: Path) -> None:
     write(prefix / ENTRY_POINT, template("container-entry-point"), mode=0o755)
     for path in PACKAGING.glob("monitoring/*"):
         write(prefix / "share/millstream/monitoring" / path.name, path.read_bytes())
-    manual = [*ROOT.glob("docs/**/*.md"), *ROOT.glob("docs/*.png"), *ROOT.glob("docs/*.svg")]
-    for path in (ROOT / "LICENSE", ROOT / "README.md", ROOT / "CHANGELOG.md", *manual):
-        write(prefix / DOCUMENTS / path.relative_to(ROOT), path.read_bytes())
+    # xtask chooses the pages, so that `tidy` checks the links of the same files.
+    output("cargo", "xtask", "manual", prefix / DOCUMENTS, cwd=ROOT)
     stage_licenses(prefix / DOCUMENTS / "licenses")
 
 

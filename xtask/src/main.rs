@@ -8,6 +8,8 @@ mod compatibility;
 mod config_keys;
 mod console;
 mod generated;
+mod manual;
+mod markdown;
 mod plugins;
 mod root;
 mod schemas;
@@ -48,6 +50,11 @@ const VERBS: &[Verb] = &[
         "config-keys",
         "compare the recorded configuration keys with Kafka's jars: `config-keys [--jars DIR]`",
         config_keys::run,
+    ),
+    (
+        "manual",
+        "write the manual as the packages install it: `manual DIR`",
+        manual::run,
     ),
     (
         "openapi",

@@ -2,6 +2,7 @@
 //!
 //! - `layers`: dependencies between crates, and the restrictions on deterministic crates.
 //! - `files`: module comments, file names, file sizes and forbidden words.
+//! - `links`: links, anchors and paths of the manual lead somewhere, also in the packages.
 //! - `evidence`: the tests named in `tests/README.md` exist.
 //! - `scripts`: a stage of CI or a soak runs each test script.
 //! - `unused_dependencies`: every dependency in a manifest is used.
@@ -12,6 +13,7 @@ mod config_keys;
 mod evidence;
 mod files;
 mod layers;
+mod links;
 mod scripts;
 mod unused_dependencies;
 
@@ -39,6 +41,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
 fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut findings = layers::check(root)?;
     findings.extend(files::check(root)?);
+    findings.extend(links::check(root)?);
     findings.extend(evidence::check(root)?);
     findings.extend(scripts::check(root)?);
     findings.extend(unused_dependencies::check(root)?);
