@@ -1,5 +1,5 @@
 # Example alerts for Millstream. They expect a scrape job named `millstream` for one cluster, with every node as a target.
-# Adjust the thresholds and durations to your traffic. docs/metrics.md describes the metrics.
+# Adjust the thresholds and durations to your traffic. docs/reference/metrics.md describes the metrics.
 groups:
   - name: millstream-nodes
     rules:
@@ -44,14 +44,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A log directory of {{ $labels.instance }} has failed or is full"
-          description: See docs/operations.md.
+          description: See docs/operations/disks.md.
       - alert: MillstreamCorruptRecords
         expr: millstream_log_damaged_partitions > 0
         for: 10m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} have corrupt records"
-          description: See docs/operations.md.
+          description: See docs/operations/disks.md.
 
   - name: millstream-clients
     rules:

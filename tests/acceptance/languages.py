@@ -23,7 +23,7 @@ import deployments  # noqa: E402
 import plugin_projects  # noqa: E402
 from plugin_projects import LANGUAGES, SOURCES, succeed  # noqa: E402
 
-BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / "docs" / "plugin-guide.md").read_text(), re.M | re.S)
+BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / "docs/processing/plugin-guide.md").read_text(), re.M | re.S)
 GUIDE_LANGUAGE = "--language python"
 GUIDE_EXAMPLES = ("route-by-text", "sum-field")
 OTHER_KINDS = ("joiner", "validator")

@@ -264,7 +264,7 @@ def prometheus_fires_the_alerts_for_lag_and_late_records(node, prometheus):
 def the_examples_and_the_manual_name_only_metrics_that_exist(node, prometheus):
     dashboard, text = (EXAMPLES / "grafana-dashboard.json").read_text(), page(node)
     named = set(re.findall(r"\b(?:millstream|process)_\w+", dashboard + (EXAMPLES / "alerts.yml").read_text()))
-    manual = (harness.ROOT / "docs" / "metrics.md").read_text()
+    manual = (harness.ROOT / "docs/reference/metrics.md").read_text()
     for cell in re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \|", manual.split("## Limits")[0]):
         named |= {f"millstream_{name}" for name in re.findall(r"\w+", cell) if not name.startswith("plugin_")}
     missing = named - set(re.findall(r"(?m)^(?:# TYPE )?(\w+)", text))

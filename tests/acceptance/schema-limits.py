@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Exceeds each limit of docs/schemas.md, and checks that a node with little memory refuses that and keeps working.
+"""Exceeds each limit of docs/guides/schemas.md, and checks that a node with little memory refuses and keeps working.
 
     schema-limits.py [CASE...]
 

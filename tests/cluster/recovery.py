@@ -1,4 +1,4 @@
-"""Disasters, and the ways back that docs/recovery.md describes. The scenarios run the commands of that page."""
+"""Disasters, and the ways back that docs/operations/recovery.md describes. The scenarios run its commands."""
 
 import json
 import os
@@ -16,7 +16,7 @@ VALUES = numbered(20)
 SETTINGS = {"min.insync.replicas": 2, "broker.session.timeout.ms": 4000}
 SECTIONS = {
     section.split("\n", 1)[0]: re.findall(r"^```sh\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
-    for section in (harness.ROOT / "docs/recovery.md").read_text().split("\n## ")[1:]
+    for section in (harness.ROOT / "docs/operations/recovery.md").read_text().split("\n## ")[1:]
 }
 
 

@@ -1,4 +1,4 @@
-"""Secures a running cluster in the four rolling restarts of docs/security.md."""
+"""Secures a running cluster in the four rolling restarts of docs/operations/security.md."""
 
 import contextlib
 import shlex

@@ -1,4 +1,4 @@
-"""Tests docs/test-fixture.md: nodes on free ports, and the container with the variables of the apache/kafka image."""
+"""Tests docs/guides/test-fixture.md: nodes on free ports, and the container with the variables of apache/kafka."""
 
 import contextlib
 import os
@@ -16,7 +16,7 @@ from isolation import SCRATCH, run
 from manual import Page, Shell
 from usage import KAFKA, WAIT_SECONDS_MAX, listening, passed, running, succeeds, wait_for
 
-PAGE = Page("docs/test-fixture.md")
+PAGE = Page("docs/guides/test-fixture.md")
 COMPOSE = dict(re.findall(r"^ +([A-Z_]+): (.*)", PAGE.block("services:"), re.M))
 OWN_LOG, KAFKA_LOG = "/var/lib/millstream/log", "/var/lib/kafka/data"
 SECRET = "hunter2"

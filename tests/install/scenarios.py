@@ -41,7 +41,7 @@ def install_archive(root, file):
     """Runs the commands of the manual. No systemd runs, so the test starts the unit itself."""
     (root / "srv/dist").mkdir()
     shutil.copy(file, root / "srv/dist")
-    with Page("docs/install.md") as page:
+    with Page("docs/start/install.md") as page:
         # `run` has the cargo command and `readme` the demo. The root has no apt and no container engine.
         page.skip("cargo install", "millstream demo", "apt install", "docker build", "docker run", "daemon-reload")
         for text in ("tar ", "useradd", "install -D", "enable --now"):

@@ -64,7 +64,7 @@ def readme(_):
             for url in re.findall(r"<(http://.*?)>", (REPOSITORY / "README.md").read_text()):
                 assert "<html" in shell.run(f"curl --location {url}"), url
         assert (shell.directory / page.inline("./millstream-data") / "log/installed-0").is_dir()
-        with foreground(shell, Page("docs/http.md").take("millstream serve")):
+        with foreground(shell, Page("docs/reference/http.md").take("millstream serve")):
             headers = shell.run("curl --include -H 'origin: http://localhost:5173' 127.0.0.1:8080/api/v1/topics")
             assert "access-control-allow-origin: http://localhost:5173" in headers, headers
     passed("`millstream serve` serves clients, the web UI and the API reference, and can allow other origins")
@@ -72,7 +72,7 @@ def readme(_):
     with new_shell("demo") as shell:
         for name in ("Makefile", "demo"):
             (shell.directory / name).symlink_to(REPOSITORY / name)
-        assert Page("docs/install.md").take("millstream demo") in (demo := page.take("millstream demo"))
+        assert Page("docs/start/install.md").take("millstream demo") in (demo := page.take("millstream demo"))
         for command, copies in ((demo, 1), (page.take("make run"), 1), (page.take("make cluster"), 3)):
             with foreground(shell, command):
                 usage.check_demo()
@@ -84,7 +84,7 @@ def readme(_):
 
 
 def security(_):
-    with new_shell("security") as shell, Page("docs/security.md", shell) as page:
+    with new_shell("security") as shell, Page("docs/operations/security.md", shell) as page:
         page.run("security init")
         page.run("export")
         with foreground(shell, page.take("millstream serve")):
@@ -141,7 +141,7 @@ def security(_):
 
 
 def cluster(_):
-    with new_shell("cluster") as shell, Page("docs/cluster.md", shell) as page:
+    with new_shell("cluster") as shell, Page("docs/operations/cluster.md", shell) as page:
         # These need systemd on three machines, or Kafka.
         page.skip("systemctl mask", "apt install", "systemctl unmask", "systemctl enable", "systemctl restart")
         page.skip("kafka-storage.sh")
@@ -186,7 +186,7 @@ def three_nodes(page, shell):
     passed("three nodes serve a record while one is dead, and that one catches up")
 
     http("/api/v1/topics", {"name": "hello", "partitions": 1, "replication_factor": 1})
-    Page("docs/http.md", shell).run("/cluster/moves")
+    Page("docs/reference/http.md", shell).run("/cluster/moves")
     wait_for("three replicas", lambda: sorted(replicas("hello")[0]) == list(NODES))
     passed("a move over HTTP adds replicas")
 

@@ -1,4 +1,4 @@
-//! `openapi` and `compatibility`: regenerate `openapi/millstream.json` and the key tables in `docs/compatibility.md`.
+//! `openapi` and `compatibility`: regenerate `openapi/millstream.json` and the manual's tables of keys.
 //!
 //! A test compares each file with the server's code. These commands run that test in update mode, so xtask does not
 //! depend on the server's crates.

@@ -43,7 +43,7 @@ const VERBS: &[Verb] = &[
     ),
     (
         "compatibility",
-        "write the tables of configuration keys in docs/compatibility.md",
+        "write the tables of configuration keys in docs/reference/compatibility.md",
         generated::compatibility,
     ),
     (

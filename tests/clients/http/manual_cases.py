@@ -100,7 +100,7 @@ def the_pipelines_of_the_readme_give_the_results_that_it_shows():
 
 @case
 def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
-    with reader() as shell, Page("docs/pipelines.md", shell) as page:
+    with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
         names = [it for it in pipeline_examples(page) if ".test." not in it]
         equal(7, len(names))
         equal("1 passed, 0 failed", page.run("pipeline test").splitlines()[-1])
@@ -113,7 +113,7 @@ def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
 
 @case
 def the_processor_of_the_page_on_reprocessing_is_replayed_upgraded_and_rolled_back():
-    with reader() as shell, Page("docs/reprocessing.md", shell) as page:
+    with reader() as shell, Page("docs/processing/reprocessing.md", shell) as page:
         first_example(page)
         reprocess(page, shell)
 
@@ -140,10 +140,10 @@ def reprocess(page, shell):
 @case
 def the_examples_of_windows_transforms_and_validators_need_no_files():
     with reader() as shell:
-        for name in ("docs/windows.md", "docs/validators.md"):
+        for name in ("docs/processing/windows.md", "docs/processing/validators.md"):
             with Page(name, shell) as page:
                 first_example(page)
-        with Page("docs/processors.md", shell) as page:
+        with Page("docs/processing/processors.md", shell) as page:
             first_example(page)
             equal("INFO started\n", shell.run("millstream topic consume other-logs -n 1"))
             write("clicks", [{"partition": 2, "key": key, "value": "home"} for key in ("bea", "cy")])
@@ -154,7 +154,7 @@ def the_examples_of_windows_transforms_and_validators_need_no_files():
 
 @case
 def the_examples_of_tables_and_joins_give_results():
-    with reader() as shell, Page("docs/joins.md", shell) as page:
+    with reader() as shell, Page("docs/processing/joins.md", shell) as page:
         create("stock-changes", "clicks", "orders", "customers")
         page.run("--table")
         write("stock-changes", [{"key": "item-7", "value": count} for count in (5, 4)])
@@ -172,11 +172,11 @@ def the_examples_of_tables_and_joins_give_results():
 @case
 def the_examples_of_records_and_consumers_over_http_work():
     with reader() as shell:
-        with Page("docs/http-records.md", shell) as page:
+        with Page("docs/guides/http-records.md", shell) as page:
             equal(3, page.json('"name":"hello"')["partitions"])
             equal([0], [it["offset"] for it in page.json('"records"')["offsets"]])
             wait_for_records(shell, page.take("/records"), [{"n": 1}])
-            with Page("docs/http-consumers.md", shell) as consumers:
+            with Page("docs/guides/http-consumers.md", shell) as consumers:
                 consume_in_a_group(consumers, shell)
             write_and_export(page, shell)
             assert all(value == "new" for value in values(json.loads(follow(shell, page.take("wait=")))))
@@ -229,7 +229,7 @@ def follow(shell, command, until=None):
 
 @case
 def the_workers_of_the_queues_page_work():
-    with reader() as shell, Page("docs/queues.md", shell) as page:
+    with reader() as shell, Page("docs/guides/queues.md", shell) as page:
         page.skip("kafka-console-share-consumer")
         for text in ("topic create", "/records", "queue=", "/settings", "/receive"):
             page.run(text)
@@ -245,7 +245,7 @@ def the_workers_of_the_queues_page_work():
 
 @case
 def the_examples_of_transactions_work():
-    with reader() as shell, Page("docs/transactions.md", shell) as page:
+    with reader() as shell, Page("docs/guides/transactions.md", shell) as page:
         page.skip("kafka-features")
         for name in ("orders", "audit", "invoices"):
             page.run(f"topic create {name}")
@@ -272,7 +272,7 @@ def the_examples_of_the_rest_proxy_work():
     def reads(command, expected):
         return wait_for_json(shell, command, lambda found: [it["value"] for it in found] == expected)
 
-    with reader() as shell, Page("docs/rest-proxy.md", shell) as page:
+    with reader() as shell, Page("docs/reference/rest-proxy.md", shell) as page:
         page.run("url=")
         equal([(0, None)], [(it["offset"], it["error"]) for it in page.json("/topics/hello")["offsets"]])
         instance, subscription = page.take('"name":"a"'), page.take("/subscription")
@@ -299,7 +299,7 @@ def the_examples_of_processors_plugins_and_operations_over_http_work():
     with reader() as shell:
         create("flights")
         create("hello", **{"retention.ms": "-1", "message.timestamp.after.max.ms": str(1 << 62)})
-        with Page("docs/http.md", shell) as page:
+        with Page("docs/reference/http.md", shell) as page:
             page.skip("/cluster/moves", "millstream serve")
             shutil.copytree(server.ROOT / "demo", shell.directory / "demo")
             digest = page.json("/modules")["sha256"]
@@ -309,7 +309,7 @@ def the_examples_of_processors_plugins_and_operations_over_http_work():
             shell.run(page.take("/plugins").replace("DIGEST", upload("json-binary-serde")))
             write("hello", [{"value": [1], "timestamp": f"2026-11-17T14:{minute}:00Z"} for minute in (29, 31, 32)])
             equal(["kQE="] * 3, values(read("hello", "?value_format=base64")))
-        with Page("docs/http-monitoring.md", shell) as page:
+        with Page("docs/operations/monitoring.md", shell) as page:
             operate(page, shell)
 
 
@@ -329,7 +329,7 @@ def operate(page, shell):
 
 @case
 def the_examples_of_the_schema_registry_print_what_their_page_shows():
-    with reader() as shell, Page("docs/schemas.md", shell) as page:
+    with reader() as shell, Page("docs/guides/schemas.md", shell) as page:
         for name, text in (("order.avsc", '"name": "Order"'), ("label.proto", "message Label"), ("labels.yaml", "# labels.yaml")):
             (shell.directory / name).write_text(page.block(text))
         for (language, text), (following, shown) in itertools.pairwise(blocks(page.name)):

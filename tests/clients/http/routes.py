@@ -1,4 +1,4 @@
-"""Lists the routes: the native ones from the OpenAPI document, and those of REST v2 and v3 from docs/rest-proxy.md."""
+"""Lists the routes: the native ones from the OpenAPI document, and REST v2 and v3 from docs/reference/rest-proxy.md."""
 
 import dataclasses
 import functools
@@ -40,8 +40,8 @@ def document():
 def all_routes():
     paths = document()["paths"]
     native = [Route(method.upper(), path, operation) for path in paths for method, operation in paths[path].items()]
-    proxy = [Route(*row) for row in PROXY_ROW.findall((server.ROOT / "docs/rest-proxy.md").read_text())]
-    assert proxy, "docs/rest-proxy.md has no table of routes"
+    proxy = [Route(*row) for row in PROXY_ROW.findall((server.ROOT / "docs/reference/rest-proxy.md").read_text())]
+    assert proxy, "docs/reference/rest-proxy.md has no table of routes"
     return list(dict.fromkeys(native + proxy))
 
 
