@@ -1,4 +1,4 @@
-//! Generates the configuration tables of `docs/compatibility.md`.
+//! Generates the tables of configuration keys for the manual.
 
 use std::fmt::Write;
 

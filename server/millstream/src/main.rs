@@ -1,6 +1,6 @@
 //! The binary. Everything but its allocator is in the library.
 
-/// Chosen by measurement: see "Allocator" in `docs/performance.md`.
+/// Chosen by measurement: see "Allocator" in `docs/benchmarks.md`.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

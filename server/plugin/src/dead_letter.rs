@@ -1,4 +1,4 @@
-//! The headers of dead letters, and the records by which they are redriven. See docs/processors.md.
+//! The headers of dead letters, and the records by which they are redriven. See docs/processing/processors.md.
 
 use std::collections::BTreeMap;
 

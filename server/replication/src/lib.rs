@@ -1,7 +1,7 @@
 //! Partition replication: which records are committed, which replicas are in sync, and how followers copy the leader.
 //!
 //! The crate is deterministic and synchronous. Its inputs are metadata, appends, fetches, completed syncs and time. It
-//! returns effects, which the caller executes in order. `docs/replication.md` states the rules.
+//! returns effects, which the caller executes in order. `docs/operations/replication.md` states the rules.
 
 pub mod alter_partition;
 mod fetch;

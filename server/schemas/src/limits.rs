@@ -1,4 +1,4 @@
-//! The bounds on schemas and values. docs/schemas.md lists them.
+//! The bounds on schemas and values. docs/guides/schemas.md lists them.
 
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
 /// Of a schema's JSON, and of a value.

@@ -4111,7 +4111,7 @@ export interface components {
         ProcessorAllowance: "late" | "unmatched" | "without_key" | "without_value" | "rejected" | "split_keys" | "idle" | "mixed_state" | "misordered" | "repeated" | "event_time" | "loop";
         /** @description A reason why the results of a processor are missing or wrong. */
         ProcessorFault: {
-            /** @description The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all. */
+            /** @description The kind of fault, such as `late_records` or `split_keys`. The manual's page on faults lists all. */
             code: string;
             /** @description The evidence, and the likely causes. */
             detail: string;

@@ -107,7 +107,7 @@ impl ProcessorRecords {
 /// A reason why the results of a processor are missing or wrong.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProcessorFault {
-    /// The kind of fault, such as `late_records` or `split_keys`. The manual's page on processors lists all.
+    /// The kind of fault, such as `late_records` or `split_keys`. The manual's page on faults lists all.
     code: &'static str,
     /// What is wrong.
     title: String,

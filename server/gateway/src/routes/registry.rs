@@ -1,4 +1,4 @@
-//! The API of Confluent's Schema Registry, at the root of the HTTP port. docs/schemas.md describes it.
+//! The API of Confluent's Schema Registry, at the root of the HTTP port. docs/guides/schemas.md describes it.
 //!
 //! Its clients send parameters that other registries do not know, and `True` for `true`. So unknown parameters and fields are ignored.
 

@@ -1,6 +1,6 @@
 //! The v2 and v3 APIs of Confluent's REST Proxy, with the additions of Redpanda's HTTP Proxy.
 //!
-//! `docs/rest-proxy.md` lists the routes. They are not part of the OpenAPI document.
+//! `docs/reference/rest-proxy.md` lists the routes. They are not part of the OpenAPI document.
 
 mod call;
 mod jackson;
@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_route() {
-        let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/rest-proxy.md")).unwrap();
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/rest-proxy.md");
+        let manual = std::fs::read_to_string(path).unwrap();
         let rows = manual
             .lines()
             .filter_map(|line| line.strip_prefix("| `")?.split('`').next());

@@ -1,5 +1,5 @@
 //! The format of dead letters and late records: the original key, value, headers and timestamp, followed by headers that give the
-//! origin and the reason. The header names are documented in docs/processors.md.
+//! origin and the reason. The header names are documented in docs/processing/processors.md.
 
 use std::borrow::Cow;
 

@@ -158,7 +158,7 @@ fn each_value_has_the_recorded_bytes_and_json() {
             ["name", "schemaType", "schema", "sent"].map(|it| case[it].as_str().unwrap());
         let schema = parse(format, schema);
         let encoded = schema.encode(1, sent, None, Style::RestProxy);
-        // docs/schemas.md lists these as differences.
+        // docs/guides/schemas.md lists these as differences.
         let is_accepted_here = ["avro-not-a-number", "avro-missing-field-with-default"].contains(&name);
         assert_eq!(
             encoded.is_err(),

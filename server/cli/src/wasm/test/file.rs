@@ -1,4 +1,4 @@
-//! Parses a test file. docs/plugin-tests.md describes the format.
+//! Parses a test file. docs/processing/testing.md describes the format.
 
 use std::collections::BTreeMap;
 
