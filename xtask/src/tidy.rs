@@ -3,6 +3,7 @@
 //! - `layers`: dependencies between crates, and the restrictions on deterministic crates.
 //! - `files`: module comments, file names, file sizes and forbidden words.
 //! - `links`: links, anchors and paths of the manual lead somewhere, also in the packages.
+//! - `fault_codes`: the manual lists every code of a fault.
 //! - `evidence`: the tests named in `tests/README.md` exist.
 //! - `scripts`: a stage of CI or a soak runs each test script.
 //! - `unused_dependencies`: every dependency in a manifest is used.
@@ -11,6 +12,7 @@
 #[cfg(test)]
 mod config_keys;
 mod evidence;
+mod fault_codes;
 mod files;
 mod layers;
 mod links;
@@ -42,6 +44,7 @@ fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut findings = layers::check(root)?;
     findings.extend(files::check(root)?);
     findings.extend(links::check(root)?);
+    findings.extend(fault_codes::check(root)?);
     findings.extend(evidence::check(root)?);
     findings.extend(scripts::check(root)?);
     findings.extend(unused_dependencies::check(root)?);
