@@ -1,10 +1,10 @@
-//! Compares the configuration key tables in `docs/reference/compatibility.md` with the server's key table.
+//! Compares the configuration key tables in `docs/reference/keys.md` with the server's key table.
 
 use anyhow::Context;
 
 use crate::root;
 
-const PAGE: &str = "docs/reference/compatibility.md";
+const PAGE: &str = "docs/reference/keys.md";
 const BEGIN: &str = "<!-- keys: written by `cargo xtask compatibility` -->\n";
 const END: &str = "<!-- end of keys -->\n";
 

@@ -43,7 +43,7 @@ const VERBS: &[Verb] = &[
     ),
     (
         "compatibility",
-        "write the tables of configuration keys in docs/reference/compatibility.md",
+        "write the tables of configuration keys in docs/reference/keys.md",
         generated::compatibility,
     ),
     (
