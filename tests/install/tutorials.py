@@ -99,45 +99,50 @@ def security(_):
             usage.check_page("topics/orders/messages", "hello", "from-kafka", "from-curl", base=base)
             passed("after `security init`, Kafka's producer and curl write records, and Chromium shows them")
 
-            for text in ("user set", "allow billing"):
-                page.run(text)
-            assert "orders" in page.run("acl list")
-            settings = page.block("sasl.username")
-            password = (shell.directory / "billing.password").read_text().strip()
-            (shell.directory / "billing.properties").write_text(settings.replace("PASSWORD", password))
-            as_billing = "millstream --command-config billing.properties"
-            assert shell.run(f"{as_billing} topic consume orders --group billing -n 1") == "hello\n"
-            shell.run(f"echo denied | {as_billing} topic produce orders", code=1)
-            assert "hello" in page.run("curl")
-            assert "unauthenticated" in shell.run("curl --cacert secure/ca.pem https://localhost:8080/metrics", code=22)
-            passed("a consumer reads over Kafka and HTTPS, and cannot write")
+            with Page("docs/operations/access.md", shell) as access:
+                control_access(access, shell)
 
-            page.run("token create")
-            assert '"orders"' in page.run("--oauth2-bearer")
-            assert "dashboard" in page.run("token list")
-            assert "hello" in shell.run("MILLSTREAM_TOKEN=$(cat dashboard.token) millstream topic search orders hello")
-            passed("a token reads its topic")
 
-            page.run("quota set")
-            assert "1048576" in shell.run("millstream quota list")
-            # The node writes its events a moment later.
-            events = page.take("__millstream_audit")
-            shell.run(f"for _ in $(seq 300); do {events} | grep AlterClientQuotas && break; sleep 0.1; done")
-            assert '"result":"denied"' in shell.run(events)
-            page.run("acl suggest")
-            assert (shell.directory / "acls.sh").read_text() == ""
-            passed("the audit log has a denial, which `acl suggest` does not offer to allow")
+def control_access(page: Page, shell: Shell) -> None:
+    for text in ("user set", "allow billing"):
+        page.run(text)
+    assert "orders" in page.run("acl list")
+    settings = page.block("sasl.username")
+    password = (shell.directory / "billing.password").read_text().strip()
+    (shell.directory / "billing.properties").write_text(settings.replace("PASSWORD", password))
+    as_billing = "millstream --command-config billing.properties"
+    assert shell.run(f"{as_billing} topic consume orders --group billing -n 1") == "hello\n"
+    shell.run(f"echo denied | {as_billing} topic produce orders", code=1)
+    assert "hello" in page.run("curl")
+    assert "unauthenticated" in shell.run("curl --cacert secure/ca.pem https://localhost:8080/metrics", code=22)
+    passed("a consumer reads over Kafka and HTTPS, and cannot write")
 
-            for text in ("user set shop", "allow shop"):
-                page.run(text)
-            password = (shell.directory / "shop.password").read_text().strip()
-            settings = settings.replace("billing", "shop").replace("PASSWORD", password)
-            (shell.directory / "shop.properties").write_text(settings)
-            (shell.directory / "shop.yaml").write_text(SHOP_PIPELINE)
-            shell.run("export MILLSTREAM_COMMAND_CONFIG=shop.properties MILLSTREAM_URL=https://localhost:8080")
-            shell.run("millstream apply shop.yaml && echo 21 | millstream topic produce shop-in")
-            assert shell.run("millstream topic consume shop-out -n 1") == "42\n"
-            passed("an ACL for a prefix is enough to run a pipeline")
+    page.run("token create")
+    assert '"orders"' in page.run("--oauth2-bearer")
+    assert "dashboard" in page.run("token list")
+    assert "hello" in shell.run("MILLSTREAM_TOKEN=$(cat dashboard.token) millstream topic search orders hello")
+    passed("a token reads its topic")
+
+    page.run("quota set")
+    assert "1048576" in shell.run("millstream quota list")
+    # The node writes its events a moment later.
+    events = page.take("__millstream_audit")
+    shell.run(f"for _ in $(seq 300); do {events} | grep AlterClientQuotas && break; sleep 0.1; done")
+    assert '"result":"denied"' in shell.run(events)
+    page.run("acl suggest")
+    assert (shell.directory / "acls.sh").read_text() == ""
+    passed("the audit log has a denial, which `acl suggest` does not offer to allow")
+
+    for text in ("user set shop", "allow shop"):
+        page.run(text)
+    password = (shell.directory / "shop.password").read_text().strip()
+    settings = settings.replace("billing", "shop").replace("PASSWORD", password)
+    (shell.directory / "shop.properties").write_text(settings)
+    (shell.directory / "shop.yaml").write_text(SHOP_PIPELINE)
+    shell.run("export MILLSTREAM_COMMAND_CONFIG=shop.properties MILLSTREAM_URL=https://localhost:8080")
+    shell.run("millstream apply shop.yaml && echo 21 | millstream topic produce shop-in")
+    assert shell.run("millstream topic consume shop-out -n 1") == "42\n"
+    passed("an ACL for a prefix is enough to run a pipeline")
 
 
 def cluster(_):
