@@ -148,7 +148,7 @@ def control_access(page: Page, shell: Shell) -> None:
 def cluster(_):
     with new_shell("cluster") as shell, Page("docs/operations/cluster.md", shell) as page:
         # These need systemd on three machines, or Kafka.
-        page.skip("systemctl mask", "apt install", "systemctl unmask", "systemctl enable", "systemctl restart")
+        page.skip("systemctl mask", "apt install", "systemctl unmask", "systemctl enable")
         page.skip("kafka-storage.sh")
         try:
             three_nodes(page, shell)
@@ -187,7 +187,10 @@ def three_nodes(page, shell):
     page.run("serve 3.properties")
     page.run("> 3.pid")
     wait_until_healthy(shell, NODES)
-    page.run("until millstream cluster health")
+    with Page("docs/operations/upgrading.md", shell) as upgrading:
+        # These need systemd, or a cluster that Kafka has founded.
+        upgrading.skip("systemctl restart", "kafka-features")
+        upgrading.run("until millstream cluster health")
     passed("three nodes serve a record while one is dead, and that one catches up")
 
     http("/api/v1/topics", {"name": "hello", "partitions": 1, "replication_factor": 1})

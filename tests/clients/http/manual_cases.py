@@ -246,7 +246,6 @@ def the_workers_of_the_queues_page_work():
 @case
 def the_examples_of_transactions_work():
     with reader() as shell, Page("docs/guides/transactions.md", shell) as page:
-        page.skip("kafka-features")
         for name in ("orders", "audit", "invoices"):
             page.run(f"topic create {name}")
         order = page.take("idempotency-key")
