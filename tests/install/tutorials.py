@@ -147,9 +147,8 @@ def control_access(page: Page, shell: Shell) -> None:
 
 def cluster(_):
     with new_shell("cluster") as shell, Page("docs/operations/cluster.md", shell) as page:
-        # These need systemd on three machines, or Kafka.
+        # These need systemd on three machines.
         page.skip("systemctl mask", "apt install", "systemctl unmask", "systemctl enable")
-        page.skip("kafka-storage.sh")
         try:
             three_nodes(page, shell)
             fourth_broker(page, shell)

@@ -332,7 +332,7 @@ def the_examples_of_the_schema_registry_print_what_their_page_shows():
         for name, text in (("order.avsc", '"name": "Order"'), ("label.proto", "message Label"), ("labels.yaml", "# labels.yaml")):
             (shell.directory / name).write_text(page.block(text))
         for (language, text), (following, shown) in itertools.pairwise(blocks(page.name)):
-            if language != "sh" or "schema copy" in text:
+            if language != "sh":
                 continue
             assert following == "text", f"the page shows no output of {text}"
             *first, last = map(page.take, commands_in(text))
@@ -341,9 +341,15 @@ def the_examples_of_the_schema_registry_print_what_their_page_shows():
             printed += output + (errors if code else "")
             assert printed.endswith(shown) and code == ("error: " in shown), f"{last} exits with {code}:\n{printed}"
             if "registered version 2" in shown:
-                with reader() as other:
-                    copy = page.take("schema copy").replace("http://old-registry:8081", shell.node.http)
-                    equal((0, "", page.block("copied")), other.attempt(copy))
+                copy_schemas(shell.node)
+
+
+def copy_schemas(source: server.Millstream) -> None:
+    with reader() as shell, Page("docs/operations/migration.md", shell) as page:
+        # These need Kafka.
+        page.skip("log import", "millstream serve", "log export", "kafka-server-start.sh", "kafka-storage.sh")
+        copy = page.take("schema copy").replace("http://old-registry:8081", source.http)
+        equal((0, "", page.block("copied")), shell.attempt(copy))
 
 
 @case
