@@ -116,6 +116,7 @@ def the_processor_of_the_page_on_reprocessing_is_replayed_upgraded_and_rolled_ba
     with reader() as shell, Page("docs/processing/reprocessing.md", shell) as page:
         first_example(page)
         reprocess(page, shell)
+        redrive(page, shell)
 
 
 def reprocess(page, shell):
@@ -135,6 +136,13 @@ def reprocess(page, shell):
     call("GET", "/api/v1/processors/delays-shadow", ok=404)
     page.run("wasm rollback")
     equal(first, deployment("delays")["module"])
+
+
+def redrive(page: Page, shell: Shell) -> None:
+    write("departures", [{"key": "SFO", "value": {"delay": "unknown"}}])
+    consume(shell, "delays-dead-letter", 1)
+    equal(1, page.json("/redrive")["sent"])
+    equal([10, 30, 5, "unknown", "unknown"], [value["delay"] for value in values(read("departures"))])
 
 
 @case
@@ -308,22 +316,26 @@ def the_examples_of_processors_plugins_and_operations_over_http_work():
             shell.run(page.take("/plugins").replace("DIGEST", upload("json-binary-serde")))
             write("hello", [{"value": [1], "timestamp": f"2026-11-17T14:{minute}:00Z"} for minute in (29, 31, 32)])
             equal(["kQE="] * 3, values(read("hello", "?value_format=base64")))
+        with Page("docs/guides/clients.md", shell) as page:
+            # tests/clients/examples runs the first command. The second needs Kafka's tools.
+            page.skip("topic create greetings", "kafka-configs.sh")
+            reset_offsets(page, shell)
         with Page("docs/operations/monitoring.md", shell) as page:
-            operate(page, shell)
+            read_statistics(page, shell)
 
 
-def operate(page, shell):
+def reset_offsets(page: Page, shell: Shell) -> None:
     shell.run("millstream topic consume hello --group billing -n 3 >/dev/null")
     page.run("url=")
     page.run("dry_run")
     reset = page.json("plan")
     equal((True, [(3, 1)]), (reset["applied"], [(it["old"], it["new"]) for it in reset["partitions"]]))
+
+
+def read_statistics(page: Page, shell: Shell) -> None:
     wait_for_json(shell, page.take("stats/groups"), lambda found: [it["lag"] for it in found["groups"]] == [2])
     wait_for_json(shell, page.take("stats/topics?"), lambda found: "hello" in [it["name"] for it in found["topics"]])
     wait_for_json(shell, page.take("stats/topics/"), lambda found: found["topic"]["name"] == "flights")
-    consume(shell, "flight-delays-dead-letter", 1)
-    equal(1, page.json("/redrive")["sent"])
-    equal([7, "unknown", "unknown"], [it["delay"] for it in values(read("flights"))])
 
 
 @case
