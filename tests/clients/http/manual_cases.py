@@ -101,9 +101,11 @@ def the_pipelines_of_the_readme_give_the_results_that_it_shows():
 @case
 def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
-        names = [it for it in pipeline_examples(page) if ".test." not in it]
+        names = pipeline_examples(page)
         equal(7, len(names))
-        equal("1 passed, 0 failed", page.run("pipeline test").splitlines()[-1])
+        with Page("docs/processing/testing.md", shell) as testing:
+            (shell.directory / "count.test.yaml").write_text(testing.block("# count.test.yaml"))
+            equal("1 passed, 0 failed", testing.run("pipeline test").splitlines()[-1])
         for name in names:
             shell.run(page.inline("millstream plan").replace("FILE", name))
             shell.run(page.inline("millstream apply").replace("FILE", name))
