@@ -99,6 +99,12 @@ def the_pipelines_of_the_readme_give_the_results_that_it_shows():
 
 
 @case
+def the_example_of_the_concepts_keeps_the_records_of_a_key_in_one_partition() -> None:
+    with reader() as shell, Page("docs/start/concepts.md", shell) as page:
+        first_example(page)
+
+
+@case
 def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
         names = pipeline_examples(page)
