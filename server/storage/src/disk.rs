@@ -184,7 +184,7 @@ pub trait File: Clone + Send + Sync + 'static {
     /// Returns [`io::ErrorKind::WouldBlock`] if the file is already locked.
     fn lock(&self) -> io::Result<()>;
 
-    /// Makes the file's contents durable (fdatasync).
+    /// Makes the file's contents durable (fdatasync, or `F_FULLFSYNC` on macOS).
     ///
     /// # Errors
     /// Returns any I/O error. The state on disk is then unknown.

@@ -98,10 +98,18 @@ pub fn format<D: Disk>(disk: &D, path: &Path, properties: &MetaProperties) -> Re
             Ok(()) => {}
             // This ancestor belongs to another user, so it already existed.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => break,
+            // So did one on a read-only volume, such as the root of macOS.
+            Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => break,
             Err(error) => return Err(error.into()),
         }
     }
     Ok(())
+}
+
+/// Whether the file system of a formatted directory ignores the case of names, as that of macOS does by default.
+pub fn ignores_case<D: Disk>(disk: &D, path: &Path) -> bool {
+    let upper_case = path.join(META_PROPERTIES.to_ascii_uppercase());
+    disk.open(&upper_case, OpenMode::Read).is_ok()
 }
 
 impl<D: Disk> LogDirectory<D> {

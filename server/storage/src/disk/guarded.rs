@@ -429,10 +429,13 @@ fn failure_kind(error: &io::Error) -> Option<FailureKind> {
         Errno::NODEV,
         Errno::NODATA,
         // File systems report corruption of their own structures with these codes.
+        #[cfg(target_os = "linux")]
         Errno::UCLEAN,
         Errno::BADMSG,
         Errno::ILSEQ,
+        #[cfg(target_os = "linux")]
         Errno::REMOTEIO,
+        #[cfg(target_os = "linux")]
         Errno::NOMEDIUM,
     ];
     let code = error.raw_os_error()?;

@@ -1,8 +1,17 @@
-//! The disk implementation for the real file system.
-#![allow(clippy::disallowed_types, reason = "this is the one file that opens files")]
+//! The disk implementation for the real file system. `system` has the operations that differ between Linux and macOS.
+//!
+//! Every sync goes through `sync_data` or `sync_all` of the standard library, which use `F_FULLFSYNC` on macOS. A plain
+//! `fsync` there leaves the data in the drive's cache.
+#![allow(clippy::disallowed_types, reason = "this is the one module that opens files")]
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(target_os = "macos")]
+mod macos;
+mod portable;
 
 use std::fs;
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
@@ -10,8 +19,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use model::Timestamp;
-use rustix::io::ReadWriteFlags;
 
+#[cfg(target_os = "linux")]
+use self::linux as system;
+#[cfg(target_os = "macos")]
+use self::macos as system;
 use super::{DirectoryEntry, Disk, DiskSpace, File, OpenMode, is_out_of_files};
 
 /// The real file system. Paths are used unchanged.
@@ -22,10 +34,8 @@ pub struct RealDisk;
 #[derive(Clone, Debug)]
 pub struct RealFile(Arc<fs::File>);
 
-/// The maximum number of buffers per write call. Linux accepts 1024.
+/// The maximum number of buffers per write call. Linux and macOS accept 1024.
 const PARTS_MAX: usize = 64;
-/// The block of zeroes written to allocate space if `fallocate` is unsupported.
-static FILLING: [u8; 64 << 10] = [0; 64 << 10];
 
 /// The number of files that this process has open, including sockets, and its limit (`ulimit -n`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,16 +61,12 @@ impl OpenFiles {
     }
 }
 
-/// The file in which Linux reports the boot id.
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-
 impl Disk for RealDisk {
     type File = RealFile;
 
     fn boot_id(&self) -> Option<String> {
         static ID: OnceLock<Option<String>> = OnceLock::new();
-        let read = || Some(fs::read_to_string(BOOT_ID).ok()?.trim().to_owned());
-        ID.get_or_init(read).clone()
+        ID.get_or_init(system::boot_id).clone()
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
@@ -117,7 +123,7 @@ impl Disk for RealDisk {
     fn copy_file(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut source = fs::File::open(from)?;
         let mut target = fs::File::create(to)?;
-        // This uses copy_file_range, so the files share blocks copy-on-write if the file system supports it.
+        // On Linux this uses copy_file_range, so the files share blocks if the file system supports it.
         io::copy(&mut source, &mut target)?;
         target.sync_data()
     }
@@ -162,12 +168,7 @@ impl File for RealFile {
     }
 
     fn read_at_nowait(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let mut parts = [IoSliceMut::new(buffer)];
-        match rustix::io::preadv2(&*self.0, &mut parts, position, ReadWriteFlags::NOWAIT) {
-            // The file system does not support the flag. The caller decides where to do the blocking read.
-            Err(rustix::io::Errno::OPNOTSUPP) => Err(io::ErrorKind::WouldBlock.into()),
-            result => result.map_err(io::Error::from),
-        }
+        system::read_at_nowait(&self.0, buffer, position)
     }
 
     fn write_all_at(&self, parts: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
@@ -195,30 +196,15 @@ impl File for RealFile {
     }
 
     fn allocate(&self, size_bytes: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&*self.0, rustix::fs::FallocateFlags::empty(), 0, size_bytes) {
-            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => {}
-            result => return Ok(result?),
-        }
-        let mut position = 0;
-        while position < size_bytes {
-            let part = usize::try_from(size_bytes - position)
-                .unwrap_or(usize::MAX)
-                .min(FILLING.len());
-            self.write_all_at(&[IoSlice::new(&FILLING[..part])], position)?;
-            position += part as u64;
-        }
-        Ok(())
+        system::allocate(&self.0, size_bytes)
     }
 
     fn preallocate(&self, position: u64, bytes: u64) {
-        let _ = rustix::fs::fallocate(&*self.0, rustix::fs::FallocateFlags::KEEP_SIZE, position, bytes);
+        system::preallocate(&self.0, position, bytes);
     }
 
     fn lock(&self) -> io::Result<()> {
-        // flock excludes other Millstream nodes. The record lock excludes a JVM, which uses that kind of lock.
-        rustix::fs::flock(&*self.0, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
-        rustix::fs::fcntl_lock(&*self.0, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
-        Ok(())
+        system::lock(&self.0)
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -161,9 +161,26 @@ fn injected_faults_hit_the_call_they_name() {
 fn what_is_no_file_is_refused_without_a_wait() {
     let temporary = tempfile::tempdir().unwrap();
     let pipe = temporary.path().join("pipe");
+    #[cfg(target_os = "linux")]
     rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR).unwrap();
+    #[cfg(not(target_os = "linux"))]
+    assert!(
+        std::process::Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap()
+            .success()
+    );
     for mode in [OpenMode::Read, OpenMode::ReadWrite, OpenMode::Create] {
         let refused = RealDisk.open(&pipe, mode).err().unwrap();
         assert_eq!(refused.kind(), ErrorKind::InvalidInput, "{mode:?}");
     }
+}
+
+#[test]
+fn the_real_disk_knows_the_boot_id() {
+    let id = RealDisk.boot_id().unwrap();
+    let group_lengths: Vec<usize> = id.split('-').map(str::len).collect();
+
+    assert_eq!(group_lengths, [8, 4, 4, 4, 12], "{id}");
 }

@@ -230,6 +230,17 @@ fn a_directory_in_use_is_not_opened_again() {
     assert!(open().is_ok());
 }
 
+#[test]
+fn a_file_system_ignores_case_if_it_finds_a_file_by_its_upper_case_name() {
+    let (disk, path) = (SimDisk::new(1), Path::new("/log"));
+    format(&disk, path, &properties()).unwrap();
+    assert!(!ignores_case(&disk, path));
+
+    disk.link_file(&path.join(META_PROPERTIES), &path.join("META.PROPERTIES"))
+        .unwrap();
+    assert!(ignores_case(&disk, path));
+}
+
 /// A directory whose only log starts at 17 and is cleaned up to 23. Its oldest leader epoch starts at `epochs_start`.
 fn trimmed_and_cleaned(epochs_start: i64) -> SimDisk {
     let disk = formatted();

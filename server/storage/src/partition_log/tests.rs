@@ -780,6 +780,7 @@ fn a_sync_is_due_when_the_clock_was_set_back() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux preallocates")]
 fn a_segment_that_grows_takes_room_ahead_and_gives_it_back_when_it_is_left() {
     use std::os::unix::fs::MetadataExt;
 

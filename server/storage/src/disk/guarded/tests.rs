@@ -94,7 +94,14 @@ fn what_cannot_be_read_and_what_is_wrong_with_a_call_leave_the_directory_in_use(
 
 #[test]
 fn every_error_of_a_device_is_one() {
-    for errno in [Errno::IO, Errno::UCLEAN, Errno::NODEV, Errno::TIMEDOUT, Errno::STALE] {
+    for errno in [
+        Errno::IO,
+        #[cfg(target_os = "linux")]
+        Errno::UCLEAN,
+        Errno::NODEV,
+        Errno::TIMEDOUT,
+        Errno::STALE,
+    ] {
         assert_eq!(failure_kind(&errno.into()), Some(FailureKind::Dead), "{errno}");
     }
     assert_eq!(failure_kind(&Errno::ROFS.into()), Some(FailureKind::ReadOnly));
