@@ -154,6 +154,8 @@ pub struct ControllerOptions {
     pub has_authorizer: bool,
     /// `millstream.bootstrap.scram`: the users that a new cluster begins with.
     pub first_users: Vec<(String, Credential)>,
+    /// Whether the node's file system ignores case. Topics `orders` and `Orders` would then share their directories.
+    pub file_names_ignore_case: bool,
 }
 
 impl Default for ControllerOptions {
@@ -171,6 +173,7 @@ impl Default for ControllerOptions {
             local_broker: None,
             has_authorizer: false,
             first_users: Vec::new(),
+            file_names_ignore_case: false,
         }
     }
 }

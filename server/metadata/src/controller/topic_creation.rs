@@ -45,7 +45,8 @@ impl Controller {
             let created = if repeated.contains(&topic.name) {
                 Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
-                self.create_topic(topic, &mut brokers, context)
+                self.check_case(&topic.name, &outcome.response.topics)
+                    .and_then(|()| self.create_topic(topic, &mut brokers, context))
             };
             let result = match created {
                 Ok(new) => {
@@ -158,6 +159,29 @@ impl Controller {
             }
         }
         Ok(())
+    }
+
+    /// `earlier` has the results of the preceding topics in the request.
+    fn check_case(&self, name: &str, earlier: &[CreatableTopicResult]) -> Result<(), Refusal> {
+        if !self.options.file_names_ignore_case {
+            return Ok(());
+        }
+
+        let existing = self.image().topics.iter().map(|topic| topic.name.as_str());
+        let created = earlier
+            .iter()
+            .filter(|result| result.error_code == ErrorCode::None.code());
+        let mut names = existing
+            .chain(created.map(|result| &*result.name))
+            .chain([METADATA_TOPIC]);
+
+        match names.find(|other| *other != name && other.eq_ignore_ascii_case(name)) {
+            Some(other) => {
+                let message = format!("Topic '{name}' collides with topic '{other}': the file system ignores case.");
+                Err(Refusal::new(ErrorCode::InvalidTopicException, message))
+            }
+            None => Ok(()),
+        }
     }
 
     fn check_configs(&self, topic: &CreatableTopic) -> Result<Configs, Refusal> {

@@ -42,6 +42,33 @@ fn what_is_left_out_comes_from_the_defaults() {
 }
 
 #[test]
+fn names_that_differ_only_in_case_collide_if_the_file_system_ignores_case() {
+    let collision = |name: &str, other: &str| {
+        let message = format!("Topic '{name}' collides with topic '{other}': the file system ignores case.");
+        (ErrorCode::InvalidTopicException, Some(message))
+    };
+    let create = |file_names_ignore_case| {
+        let mut cluster = Cluster::with_brokers(1);
+        cluster.controller.options.file_names_ignore_case = file_names_ignore_case;
+        cluster.create(vec![topic("orders", 1, 1)]);
+
+        let names = ["Orders", "trips", "TRIPS", "__Cluster_Metadata"];
+        cluster.create(names.map(|name| topic(name, 1, 1)).into())
+    };
+
+    assert_eq!(create(false), vec![(ErrorCode::None, None); 4]);
+    assert_eq!(
+        create(true),
+        [
+            collision("Orders", "orders"),
+            (ErrorCode::None, None),
+            collision("TRIPS", "trips"),
+            collision("__Cluster_Metadata", "__cluster_metadata"),
+        ]
+    );
+}
+
+#[test]
 fn refusals_of_new_topics_are_in_kafkas_words() {
     let mut cluster = Cluster::with_brokers(1);
     cluster.create(vec![topic("first", 3, 1), topic("a.b", 1, 1)]);
