@@ -48,4 +48,30 @@ mod tests {
             }
         }
     }
+
+    /// Long inputs take the library's widest SIMD loops, which differ between CPUs.
+    #[test]
+    fn checksums_match_the_crc32c_crate() {
+        const ALIGNMENTS: usize = 64;
+        let around_powers_of_two = (9..=17).flat_map(|power| (1 << power) - 1..=(1 << power) + 1);
+        let lengths = (0..=400).chain((401..20_000).step_by(997)).chain(around_powers_of_two);
+        let data: Vec<u8> = (0..140_000u32)
+            .map(|at| (at.wrapping_mul(2_654_435_761) >> 13) as u8)
+            .collect();
+
+        for length in lengths {
+            for start in 0..ALIGNMENTS {
+                let bytes = &data[start..start + length];
+                let expected = crc32c::crc32c(bytes);
+                assert_eq!(crc32c(bytes), expected, "{length} bytes from {start}");
+
+                let (head, tail) = bytes.split_at(length * start / ALIGNMENTS);
+                assert_eq!(
+                    crc32c_append(crc32c(head), tail),
+                    expected,
+                    "{length} bytes from {start}, in two parts"
+                );
+            }
+        }
+    }
 }

@@ -329,7 +329,7 @@ proptest! {
     fn a_damaged_batch_is_read_or_refused(
         code in 0u8..5,
         damage in vec((0usize..600, any::<u8>()), 1..4),
-        cut in 0usize..600,
+        cut in option::of(any::<prop::sample::Index>()),
     ) {
         let mut bytes = golden(Compression::from_code(code).unwrap()).to_vec();
         for (at, value) in damage {
@@ -337,7 +337,9 @@ proptest! {
                 *byte = value;
             }
         }
-        bytes.truncate(bytes.len().max(cut));
+        if let Some(cut) = cut {
+            bytes.truncate(cut.index(bytes.len()));
+        }
         let _ = read_all(&bytes);
         if let Ok((batch, _)) = Batch::split_first(&bytes) {
             let _ = walk(&batch, LIMIT);
