@@ -4,6 +4,7 @@
 
 use std::io::{self, Write};
 use std::os::fd::AsFd;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -27,7 +28,7 @@ impl Stop {
         let requested = watch::Sender::new(false);
         let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
         // A handler would undo `nohup`.
-        if !ignores_hangup(&std::fs::read_to_string("/proc/self/status").unwrap_or_default()) {
+        if !runs_under_nohup() {
             kinds.push(SignalKind::hangup());
         }
         for kind in kinds {
@@ -54,7 +55,7 @@ impl Stop {
     pub fn on_signal_or_closed_output() -> anyhow::Result<Self> {
         let stop = Stop::on_signal()?;
         let requested = stop.0.clone();
-        // Registering a regular file fails, and a file has no reader that could exit.
+        // Registering a regular file fails on Linux, and a file has no reader that could exit.
         let out = io::stdout().as_fd().try_clone_to_owned();
         if let Ok(out) = out.and_then(pipe::Sender::from_owned_fd_unchecked) {
             tokio::spawn(async move {
@@ -97,6 +98,20 @@ impl Stop {
     }
 }
 
+fn runs_under_nohup() -> bool {
+    if cfg!(target_os = "linux") {
+        ignores_hangup(&std::fs::read_to_string("/proc/self/status").unwrap_or_default())
+    } else {
+        survives_hangup(&mut Command::new("/bin/sh"))
+    }
+}
+
+/// A child inherits the ignored signals. So a shell that sends itself SIGHUP shows whether this process ignores it.
+fn survives_hangup(shell: &mut Command) -> bool {
+    let ended = shell.args(["-c", "kill -HUP $$"]).output();
+    ended.is_ok_and(|output| output.status.success())
+}
+
 /// Reads the mask of ignored signals in `/proc/self/status`. SIGHUP is its lowest bit.
 fn ignores_hangup(status: &str) -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -113,5 +128,15 @@ mod tests {
         assert!(ignores_hangup("SigBlk:\t0000\nSigIgn:\t0000000000001001\n"));
         assert!(!ignores_hangup("SigBlk:\t0001\nSigIgn:\t0000000000001000\n"));
         assert!(!ignores_hangup(""));
+    }
+
+    #[test]
+    fn nohup_is_detected_without_proc() {
+        let mut ignoring = Command::new("/bin/sh");
+        ignoring.args(["-c", r#"trap '' HUP; exec "$@""#, "nohup", "/bin/sh"]);
+        assert!(survives_hangup(&mut ignoring));
+
+        // The tests themselves may run under `nohup`.
+        assert_eq!(survives_hangup(&mut Command::new("/bin/sh")), runs_under_nohup());
     }
 }

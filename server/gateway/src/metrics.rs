@@ -143,7 +143,7 @@ fn registered<T: Collector + Clone + 'static>(registry: &Registry, metric: prome
     metric
 }
 
-/// `status` counts in KiB, whatever the size of a page is.
+/// `status` counts in KiB, whatever the size of a page is. Only Linux has it.
 fn resident_bytes() -> Option<f64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -151,7 +151,12 @@ fn resident_bytes() -> Option<f64> {
 }
 
 fn open_files() -> Option<f64> {
-    Some(std::fs::read_dir("/proc/self/fd").ok()?.count() as f64)
+    let directory = if cfg!(target_os = "linux") {
+        "/proc/self/fd"
+    } else {
+        "/dev/fd"
+    };
+    Some(std::fs::read_dir(directory).ok()?.count() as f64)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io;
+#[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -22,8 +23,9 @@ pub(crate) fn notify(state: &str) {
 
 fn send(socket: &OsStr, state: &str) -> io::Result<()> {
     let address = match socket.as_bytes().strip_prefix(b"@") {
+        #[cfg(target_os = "linux")]
         Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(socket)?,
+        _ => SocketAddr::from_pathname(socket)?,
     };
     let sender = UnixDatagram::unbound()?;
     sender.set_write_timeout(Some(SEND_WAIT_MAX))?;
@@ -40,6 +42,7 @@ mod tests {
         let path = format!("{}/notify", directory.path().display());
         for (name, address) in [
             (path.clone(), SocketAddr::from_pathname(&path)),
+            #[cfg(target_os = "linux")]
             (format!("@{path}"), SocketAddr::from_abstract_name(&path)),
         ] {
             let receiver = UnixDatagram::bind_addr(&address.unwrap()).unwrap();

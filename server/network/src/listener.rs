@@ -22,6 +22,8 @@ use crate::metrics::ListenerMetrics;
 const ACCEPT_RETRY_WAIT: Duration = Duration::from_millis(100);
 /// The time that connections get to send their pending responses when the listener stops.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The wait for a connection to a port on this machine.
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Large enough for the clients that reconnect together after a restart.
 const DEFAULT_BACKLOG: u32 = 1024;
 
@@ -219,11 +221,11 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 /// # Errors
 /// If the address cannot be bound.
 pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() {
-        TcpSocket::new_v4()?
-    } else {
-        TcpSocket::new_v6()?
-    };
+    if cfg!(target_os = "macos") {
+        check_unserved(address)?;
+    }
+
+    let socket = socket_for(address)?;
     socket.set_reuseaddr(true)?;
     if let Some(bytes) = options.send_buffer_bytes {
         socket.set_send_buffer_size(bytes)?;
@@ -233,4 +235,44 @@ pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpList
     }
     socket.bind(address)?;
     socket.listen(options.backlog.unwrap_or(DEFAULT_BACKLOG))
+}
+
+fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {
+    if address.is_ipv4() {
+        TcpSocket::new_v4()
+    } else {
+        TcpSocket::new_v6()
+    }
+}
+
+/// Fails if another program listens at `address`. With `SO_REUSEADDR`, macOS would let a socket bind `127.0.0.1:9092`
+/// beside one on `0.0.0.0:9092`, and take its clients.
+fn check_unserved(address: SocketAddr) -> io::Result<()> {
+    let bound = socket_for(address)?.bind(address);
+    let is_served = || std::net::TcpStream::connect_timeout(&address, PROBE_WAIT_MAX).is_ok();
+
+    match bound {
+        // Without `SO_REUSEADDR`, the closed connections of an earlier process also count as a use.
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse && is_served() => Err(error),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_port_is_taken_by_a_listener_but_not_by_its_leftover_connections() {
+        let options = SocketOptions::default();
+        let listener = listen(([127, 0, 0, 1], 0).into(), options).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _client = tokio::net::TcpStream::connect(address).await.unwrap();
+        let _leftover = listener.accept().await.unwrap();
+
+        assert_eq!(check_unserved(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+
+        drop(listener);
+        check_unserved(address).unwrap();
+    }
 }

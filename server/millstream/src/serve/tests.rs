@@ -1,11 +1,12 @@
 //! Runs two nodes in this process with a test policy, and checks the access rule of every Kafka API and HTTP route.
 //!
-//! The policy tells its users apart by their loopback addresses. Node 1 leads all partitions, so node 2 must judge requests that
-//! it passes on.
+//! The policy tells its users apart by the source ports of their connections. Node 1 leads all partitions, so node 2 must judge
+//! requests that it passes on.
 
 mod kafka;
 mod routes;
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Mutex;
@@ -24,10 +25,13 @@ use crate::arguments::{Cli, Verb};
 const SECRET: &str = "secret";
 const ATTEMPTS_MAX: usize = 500;
 
+/// The user of each connection that no node has accepted yet, by source port. macOS has only one loopback address.
+static CONNECTING: Mutex<BTreeMap<u16, User>> = Mutex::new(BTreeMap::new());
+
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum User {
     /// May do everything, as the nodes may.
-    Anonymous = 1,
+    Anonymous,
     /// May do nothing.
     Mallory,
     /// May do everything that the test has not revoked.
@@ -41,12 +45,10 @@ struct TestPolicy {
 
 impl Policy for TestPolicy {
     fn identify(&self, address: SocketAddr) -> Principal {
-        match [User::Mallory, User::Ada]
-            .into_iter()
-            .find(|it| address.ip() == it.address())
-        {
+        // The entry is removed, because a node may get the same port later.
+        match CONNECTING.lock().unwrap().remove(&address.port()) {
+            Some(User::Anonymous) | None => Principal::anonymous(),
             Some(user) => Principal::user(&format!("{user:?}")),
-            None => Principal::anonymous(),
         }
     }
 
@@ -62,13 +64,12 @@ impl Policy for TestPolicy {
 }
 
 impl User {
-    fn address(self) -> Ipv4Addr {
-        Ipv4Addr::new(127, 0, 0, self as u8)
-    }
-
     async fn connect(self, address: &str) -> TcpStream {
         let socket = TcpSocket::new_v4().unwrap();
-        socket.bind((self.address(), 0).into()).unwrap();
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        CONNECTING.lock().unwrap().insert(port, self);
+
         socket.connect(address.parse().unwrap()).await.unwrap()
     }
 

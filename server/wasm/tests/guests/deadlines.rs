@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use model::Timestamp;
 use plugin::host::InstanceLimits;
 use plugin::{Accumulated, CallError, Pane, TrapKind, Window, WindowAggregator};
-use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::fixtures::{module, prompt_settings, rows};
@@ -37,6 +36,22 @@ fn spin(guest: &mut dyn WindowAggregator, rounds: u64) -> Result<Accumulated, Ca
     guest.accumulate(&rows(&[&format!("spin {rounds}")]), &[pane])
 }
 
+/// Restricts this thread and those it starts to as few CPUs as the system allows, and returns their number.
+#[cfg(target_os = "linux")]
+fn restrict_cpus() -> usize {
+    use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+
+    let mut here = CpuSet::new();
+    here.set(sched_getcpu());
+    sched_setaffinity(None, &here).unwrap();
+    1
+}
+
+#[cfg(not(target_os = "linux"))]
+fn restrict_cpus() -> usize {
+    std::thread::available_parallelism().unwrap().get()
+}
+
 fn thread_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap())
@@ -58,10 +73,7 @@ fn a_guest_that_lost_the_processor_for_long_is_not_interrupted() {
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let stopping = Stop(&stop);
-        let mut here = CpuSet::new();
-        here.set(sched_getcpu());
-        sched_setaffinity(None, &here).unwrap();
-        for _ in 0..RIVALS {
+        for _ in 0..RIVALS * restrict_cpus() {
             scope.spawn(|| {
                 while !stop.load(Ordering::Relaxed) {
                     std::hint::spin_loop();
