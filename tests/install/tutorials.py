@@ -56,7 +56,7 @@ def wait_until_healthy(shell, brokers):
 
 
 def readme(_):
-    """The first block of the README. `make` uses $MILLSTREAM instead of building."""
+    """The README's commands that start nodes. `make` uses $MILLSTREAM instead of building."""
     page = Page("README.md")
     with new_shell("serve") as shell:
         with foreground(shell, page.take("millstream serve")):
@@ -72,15 +72,15 @@ def readme(_):
     with new_shell("demo") as shell:
         for name in ("Makefile", "demo"):
             (shell.directory / name).symlink_to(REPOSITORY / name)
-        assert Page("docs/start/install.md").take("millstream demo") in (demo := page.take("millstream demo"))
+        demo = Page("docs/start/install.md").take("millstream demo")
         for command, copies in ((demo, 1), (page.take("make run"), 1), (page.take("make cluster"), 3)):
             with foreground(shell, command):
                 usage.check_demo()
                 assert {len(it) for it in replicas("flights")} == {copies}
             run("rm", "-rf", shell.directory / "millstream-data")
         passed("`millstream demo`, `make run` and `make cluster` produce results and stop on Ctrl-C")
-        assert shell.run(f"MAKEFLAGS=ns CARGO=cargo {page.take('make test')}") == "cargo xtask ci\n"
-        passed("`make test` would run CI")
+        assert shell.run(f"MAKEFLAGS=ns CARGO=cargo {page.take('make test')}").startswith("cargo test ")
+        passed("`make test` would run the Rust tests")
 
 
 def security(_):

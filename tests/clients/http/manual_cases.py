@@ -85,23 +85,20 @@ def pipeline_examples(page):
 
 
 @case
-def the_pipelines_of_the_readme_give_the_results_that_it_shows():
+def the_examples_of_the_readme_give_the_results_that_it_shows():
     def has_totals(*totals):
-        return lambda page: [it["total"] for it in values(page)] == list(totals)
+        return lambda page: [value["total"] for value in values(page)] == list(totals)
 
     with reader() as shell, Page("README.md", shell) as page:
-        page.skip("cargo install", "millstream demo", "millstream serve", "make run", "make cluster", "make test")
-        equal(["revenue.yaml", "gifts.yaml"], pipeline_examples(page))
-        shell.until(page.inline("millstream pipeline status"), lambda output: "running" in output)
-        equal([4], [it["offset"] for it in page.json('"records"')["offsets"]])
-        wait_for_json(shell, page.take("/records"), has_totals(19.99, 8, 5.5, 120, 7))
+        page.skip("make run", "make test", "cargo install", "millstream serve", "make cluster")
+        page.run('"name":"orders"')
+        equal([0, 1, 2, 3], [written["offset"] for written in page.json('"records"')["offsets"]])
+        wait_for_json(shell, page.take("/records"), has_totals(19.99, 8, 5.5, 120))
         wait_for_json(shell, page.take("/search"), has_totals(120))
 
-
-@case
-def the_example_of_the_concepts_keeps_the_records_of_a_key_in_one_partition() -> None:
-    with reader() as shell, Page("docs/start/concepts.md", shell) as page:
-        first_example(page)
+        page.run("export PATH")
+        page.run("millstream apply")
+        equal(page.output(), page.run("topic consume"))
 
 
 @case

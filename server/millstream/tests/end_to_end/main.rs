@@ -12,20 +12,22 @@ use serde_json::{Value, json};
 use node::{Node, wait_for};
 
 const PIPELINE: &str = "\
-from: orders
-time: value.at
-steps:
-  - wasm: { module: route-by-text, config: { text: gift } }
-  - key: value.country
-  - aggregate:
-      window: { type: tumbling, size: 1m, grace: 0s }
-      emit: final
-      fields:
-        minute: window.start
-        orders: count()
-        revenue: sum(value.total)
-  - set: { country: key }
-to: gift-revenue
+pipelines:
+  gifts:
+    from: orders
+    time: value.at
+    steps:
+      - wasm: { module: route-by-text, config: { text: gift } }
+      - key: value.country
+      - aggregate:
+          window: { type: tumbling, size: 1m, grace: 0s }
+          emit: final
+          fields:
+            minute: window.start
+            orders: count()
+            revenue: sum(value.total)
+      - set: { country: key }
+    to: gift-revenue
 ";
 
 struct Order {
@@ -96,7 +98,7 @@ fn a_pipeline_with_a_wasm_step_gives_exact_results_after_a_kill_in_mid_window() 
 
     let node = Node::start(directory.path(), "serve");
     node.post("/api/v1/topics", &json!({"name": "orders", "partitions": 1}));
-    node.request("PUT", "/api/v1/pipelines/gifts", "application/yaml", PIPELINE);
+    node.apply(PIPELINE);
     produce(&node, before);
     assert_eq!(results(&node, 3), expected_results(&orders, 1));
     node.kill();

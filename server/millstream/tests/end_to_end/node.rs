@@ -89,28 +89,24 @@ impl Node {
 
     /// Returns the JSON of a successful response.
     pub(crate) fn get(&self, path: &str) -> Option<Value> {
-        let (status, body) = self.exchange("GET", path, "application/json", "");
+        let (status, body) = self.exchange("GET", path, "");
         (status == 200).then(|| serde_json::from_str(&body).unwrap())
     }
 
-    pub(crate) fn post(&self, path: &str, body: &Value) {
-        self.request("POST", path, "application/json", &body.to_string());
-    }
-
     /// Sends a request that must succeed.
-    pub(crate) fn request(&self, method: &str, path: &str, content_type: &str, body: &str) {
-        let (status, response) = self.exchange(method, path, content_type, body);
-        assert!(matches!(status, 200 | 201), "{method} {path}: {status} {response}");
+    pub(crate) fn post(&self, path: &str, body: &Value) {
+        let (status, response) = self.exchange("POST", path, &body.to_string());
+        assert!(matches!(status, 200 | 201), "{path}: {status} {response}");
     }
 
-    fn exchange(&self, method: &str, path: &str, content_type: &str, body: &str) -> (u16, String) {
+    fn exchange(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let address = self.address("HTTP: http://");
         let mut stream = TcpStream::connect(&address).unwrap();
         stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
 
         // With HTTP/1.0, the response is not chunked and ends with the connection.
         let length = body.len();
-        let headers = format!("host: {address}\r\ncontent-type: {content_type}\r\ncontent-length: {length}");
+        let headers = format!("host: {address}\r\ncontent-type: application/json\r\ncontent-length: {length}");
         let request = format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}");
         stream.write_all(request.as_bytes()).unwrap();
 
@@ -121,15 +117,28 @@ impl Node {
         (status, body.to_owned())
     }
 
+    /// Creates the pipelines of a YAML text.
+    pub(crate) fn apply(&self, text: &str) {
+        let file = self.output.with_file_name("pipelines.yaml");
+        fs::write(&file, text).unwrap();
+        self.run_client(&["apply", file.to_str().unwrap()]);
+    }
+
     /// Reads the committed JSON values of a topic by the Kafka protocol.
     pub(crate) fn consume(&self, topic: &str) -> Vec<Value> {
-        let bootstrap = self.address("Kafka clients: ");
-        let arguments = ["topic", "consume", topic, "--exit", "--bootstrap", &bootstrap];
-        let output = command(BINARY).args(arguments).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-
-        let lines = String::from_utf8(output.stdout).unwrap();
+        let lines = self.run_client(&["topic", "consume", topic, "--exit"]);
         lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    fn run_client(&self, arguments: &[&str]) -> String {
+        let mut client = command(BINARY);
+        client.env("MILLSTREAM_BOOTSTRAP", self.address("Kafka clients: "));
+        client.env("MILLSTREAM_URL", self.address("HTTP: "));
+
+        let output = client.args(arguments).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
     }
 }
 
