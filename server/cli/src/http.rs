@@ -105,11 +105,11 @@ pub(crate) enum Payload {
     Module(Bytes),
 }
 
-/// The node compiles a module before it answers. On a busy machine, a Python plugin of 18 MiB takes about a minute.
+/// The node compiles a module before it answers. A quick build on a slow core needs about 25 seconds for each MiB.
 fn compile_time(payload: &Payload) -> Duration {
-    const SECONDS_PER_MIB: u64 = 10;
+    const SECONDS_PER_MIB: u64 = 60;
     match payload {
-        Payload::Module(bytes) => Duration::from_secs(SECONDS_PER_MIB * (bytes.len() as u64 >> 20)),
+        Payload::Module(bytes) => Duration::from_secs((SECONDS_PER_MIB * bytes.len() as u64) >> 20),
         _ => Duration::ZERO,
     }
 }
