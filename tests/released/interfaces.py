@@ -115,16 +115,21 @@ def source_text(checkout, folder):
 
 
 def literals(checkout):
-    """Names in the source code. Some problem codes and metrics appear only after failures that this test cannot cause."""
-    return set(re.findall(r'"([a-z_]+)"', source_text(checkout, "gateway") + source_text(checkout, "millstream")))
+    """Names in the source code. Some problem codes and metrics appear only after failures that this test cannot cause.
+
+    All crates count, so that code can move between them.
+    """
+    return set(re.findall(r'"([a-z_]+)"', source_text(checkout, ".")))
 
 
 def documented_problem_codes(checkout):
-    """The OpenAPI document does not list the codes. docs/http.md has a table, and the manual names more."""
-    table = (checkout / "docs" / "http.md").read_text().partition("| Area | Codes |")[2].partition("\n\n")[0]
+    """The OpenAPI document does not list the codes. One page of the manual has a table, and the others name more."""
+    # The layout of docs/ differs between releases. The decisions are no part of the manual.
+    pages = [page for page in sorted((checkout / "docs").rglob("*.md")) if page.parent.name != "decisions"]
+    manual = "".join(page.read_text() for page in pages)
+    table = manual.partition("| Area | Codes |")[2].partition("\n\n")[0]
     runs = re.findall(r"`[a-z_]+`", table)
-    assert runs, "docs/http.md has no table of problem codes"
-    manual = "".join(page.read_text() for page in (checkout / "docs").glob("*.md"))
+    assert runs, "the manual has no table of problem codes"
     # The names of Kafka's errors are derived, so the source code does not spell them out.
     named = set(re.findall(r"\b[45]\d\d `([a-z_]+)`", manual)) & literals(checkout)
     return sorted(named | {run.strip("`") for run in runs})
