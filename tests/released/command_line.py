@@ -13,7 +13,7 @@ from node import TIMEOUT_SECONDS
 
 OPTION = re.compile(r"^ {2,6}(?:(-\w), )?(--[\w-]+)(?: <(\S+)>)?(.*(?:\n {8,}.*)*)", re.MULTILINE)
 # A flag without a default or a list of values is recorded with the first of these that it accepts.
-SAMPLES = ("1", "10s", "a=b", "earliest", "tumbling:10s", "0" * 64, "record")
+SAMPLES = ("1", "10s", "a=b", "earliest", "tumbling:10s", "0" * 64, "record", "http://127.0.0.1:1", "127.0.0.1", "Read")
 
 
 def run(*arguments, environment=None):

@@ -6,10 +6,15 @@ import json
 import os
 import tarfile
 import tempfile
+from collections.abc import Iterable, Iterator
 from unittest import mock
 
 import server as harness
 from confluent_kafka.admin import AdminClient, ConfigResource
+
+# A check yields a line for each incompatibility. A part yields the name and the findings of each of its checks.
+Findings = Iterator[str]
+Cases = Iterator[tuple[str, Iterable[str]]]
 
 TIMEOUT_SECONDS = 60
 SETTINGS = {
@@ -113,12 +118,17 @@ def unpack(archive, directory, without=None):
 
 
 @contextlib.contextmanager
-def running(archive=None, settings=None, without=None):
-    """Runs a node in a temporary directory, which is empty or unpacked from `archive` except for one file."""
+def running(archive=None, settings=None, without=None, prepare=None):
+    """Runs a node in a temporary directory, which is empty or unpacked from `archive` except for one file.
+
+    `prepare` gets the node before its start, for settings that depend on its ports.
+    """
     with tempfile.TemporaryDirectory(prefix="millstream-released-") as directory:
         node = Node(directory, {**SETTINGS, **(settings or {})})
         if archive:
             unpack(archive, node.data_directory, without)
+        if prepare:
+            prepare(node)
         try:
             yield node.start()
         except Exception as error:

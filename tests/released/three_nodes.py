@@ -32,7 +32,7 @@ class Clients(Node):
 
 
 @contextlib.contextmanager
-def running(archive=None, cluster_id=None):
+def running(archive=None, cluster_id=None, prepare=None):
     """Yields the cluster and the clients of one node. The nodes get free ports, not those of the recording."""
     with Cluster(CLUSTER_SETTINGS) as cluster:
         if archive:
@@ -40,6 +40,9 @@ def running(archive=None, cluster_id=None):
         members = cluster.define(combined=REPLICAS)
         if archive:
             unpack(archive, cluster.directory)
+        if prepare:
+            for member in members:
+                prepare(member)
         cluster.start()
         node = Clients(members[-1])
         try:
