@@ -20,6 +20,8 @@ CLUSTER_SETTINGS = {
     "broker.heartbeat.interval.ms": 200,
     "replica.fetch.backoff.ms": 50,
 }
+# Values of `--allow`. kinds.py changes the configuration of open windows, and joins records that are out of order.
+ALLOWED = ("mixed_state", "misordered")
 BATCH_PREFIX_BYTES = 12
 ATTRIBUTES, DELETE_HORIZON = slice(21, 23), 1 << 6
 
@@ -71,11 +73,11 @@ def _status(node):
     return node.get("cluster/status?partitions=true")
 
 
-def wait_until_healthy(node, allowed=()):
-    """Without a fault, all brokers and voters are up and all replicas are in sync. `allowed` are values of `--allow`."""
+def wait_until_healthy(node):
+    """Without a fault, all brokers and voters are up and all replicas are in sync."""
 
     def faults():
-        return [it for it in _status(node)["faults"] if not any(f"`--allow {name}`" in it["remedy"] for name in allowed)]
+        return [it for it in _status(node)["faults"] if not any(f"`--allow {name}`" in it["remedy"] for name in ALLOWED)]
 
     until_equal([], faults, "the list of faults")
 
