@@ -42,7 +42,6 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/test-tools
-      - run: tests/setup --install
       - run: make package
       - uses: actions/upload-artifact@v6
         with:

@@ -9,7 +9,7 @@ runs:
       shell: bash
     - run: |
         apt-get update -qq
-        apt-get install -qq --no-install-recommends maven openjdk-17-jdk-headless procps python3-venv sudo zstd
+        apt-get install -qq --no-install-recommends jq maven openjdk-17-jdk-headless procps python3-pip python3-venv sudo zstd
       shell: bash
     - run: rustup toolchain install && rustup target add wasm32-unknown-unknown
       shell: bash
