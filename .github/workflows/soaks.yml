@@ -63,10 +63,10 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The soak `cargo-install` clones this repository.
+          # The soak `cargo-install` clones this repository, and `upgrade` builds earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/test-tools
-      - run: tests/setup --install && tests/setup --install soak
+      - run: tests/setup --install packages soak
       - name: Install the tools for other platforms
         if: matrix.name == 'platforms'
         run: |

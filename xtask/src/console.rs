@@ -3,6 +3,11 @@
 use std::io::Write;
 
 pub(crate) fn line(text: &str) {
+    // The test harness hides only what the print macros write. A passing test must not show the failures that it provokes.
+    if cfg!(test) {
+        eprintln!("{text}");
+        return;
+    }
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 

@@ -63,6 +63,7 @@ const LONG: &[Stage] = &[
     Stage::new("workers", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "workers"]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
     Stage::new("cluster", 4 * HOUR, &["tests/cluster/run"]).with_defaults(&["--all", "--kafka-tools"]),
+    Stage::new("released", HOUR, &["tests/released/run"]).with_defaults(&["--only", "sdk-python"]),
     Stage::new("upgrade", 3 * HOUR, &["tests/released/rolling-upgrade"]),
     Stage::new("upstream", 3 * HOUR, &["tests/upstream/run"]),
     Stage::new("systemd", HOUR, &["tests/install/run", "systemd"]),
