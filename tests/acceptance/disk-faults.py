@@ -6,7 +6,7 @@ exit with the reason.
 
 The second directory is an ext4 file system in an image file. Errors come from strace injection, from ext4's shutdown
 call and error trigger, and from operator mistakes: an unmounted disk, another node's disk, a duplicated disk. Each case
-repairs the disk, restarts the node and reads everything. Needs root, and libfaketime for the clock cases.
+repairs the disk, restarts the node and reads everything. Needs root or sudo. The case clock-jumps needs libfaketime.
 
     disk-faults.py [--only CASE,CASE]
 """
@@ -18,10 +18,8 @@ import glob
 import os
 import pathlib
 import shutil
-import signal
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.request
 
@@ -36,9 +34,11 @@ from confluent_kafka import KafkaException, Producer, TopicPartition  # noqa: E4
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType  # noqa: E402
 
 import acknowledged  # noqa: E402
+import mounts  # noqa: E402
 
 PARTITIONS = 8
 IMAGE_BYTES = 64 << 20
+FOLDER_BYTES = 1 << 30
 RECORDS = 20
 # Enough for all partitions of their topic.
 GROUPS = 12
@@ -781,12 +781,12 @@ def main():
     if unknown:
         print(f"unknown case {', '.join(unknown)}; choose from {', '.join(CASES)}")
         return 2
-    if os.geteuid() != 0:
-        print("disk-faults needs root: it mounts file systems")
-        return 2
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="millstream-disk-faults-"))
-    call("mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", folder)
+    mounts.isolate()
+    with mounts.memory_folder("disk-faults", FOLDER_BYTES) as folder:
+        return run_in(folder, names)
+
+
+def run_in(folder: pathlib.Path, names: list[str]) -> int:
     run = Run(folder)
     try:
         for name in names:
@@ -804,8 +804,6 @@ def main():
             run.clean()
     finally:
         run.clean()
-        subprocess.run(["umount", "-l", folder], check=False)
-        shutil.rmtree(folder, ignore_errors=True)
     failed = sum(not good for good in run.checks)
     print(f"{len(run.checks) - failed} passed, {failed} failed")
     return 1 if failed else 0

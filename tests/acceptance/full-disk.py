@@ -4,19 +4,17 @@
 The data is on a small file system with filler files that are deleted to free space. Records are produced with acks=all
 to partitions with small segments until the disk is full. Each acknowledged record must be at its offset on the full
 disk, after space is freed without a restart, and after a kill -9 or a stop on the full disk. A start on a full disk
-either succeeds or reports the reason. Topics are also created while the metadata log cannot grow. Needs root.
+either succeeds or reports the reason. Topics are also created while the metadata log cannot grow.
+Needs root or sudo.
 
     full-disk.py [--set KEY=VALUE]
 """
 
 import argparse
 import collections
-import os
 import pathlib
-import shutil
 import subprocess
 import sys
-import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
 import server as harness  # noqa: E402
@@ -27,10 +25,13 @@ from confluent_kafka import KafkaError, KafkaException, Producer  # noqa: E402
 from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
 
 import acknowledged  # noqa: E402
+import mounts  # noqa: E402
 
 TOPIC = "full"
 PARTITIONS = 3
 DISK_BYTES = 48 << 20
+# For the server's own log, which is not on the full disk.
+FOLDER_BYTES = 256 << 20
 BALLAST_BYTES = 4 << 20
 # One for each time that the disk is filled.
 BALLASTS = 3
@@ -69,9 +70,6 @@ class Disk:
                         stuffing.write(bytes(size))
                 except OSError:
                     pass
-
-    def remove(self):
-        subprocess.run(["umount", "-l", self.folder], check=False)
 
 
 class Records:
@@ -267,12 +265,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE")
     options = parser.parse_args()
-    if os.geteuid() != 0:
-        print("full-disk needs root: it mounts a file system")
-        return 2
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="millstream-full-disk-"))
+    mounts.isolate()
+    with mounts.memory_folder("full-disk", FOLDER_BYTES) as directory:
+        return run_in(directory, dict(pair.split("=", 1) for pair in options.set))
+
+
+def run_in(directory: pathlib.Path, settings: dict[str, str]) -> int:
     disk = Disk(directory / "disk")
-    server = harness.make("millstream", directory / "node", dict(pair.split("=", 1) for pair in options.set))
+    server = harness.make("millstream", directory / "node", settings)
     server.data_directory = disk.folder / "data"
     server.log_directory = server.data_directory / "log"
     run = Run(disk, server)
@@ -286,8 +286,6 @@ def main():
         server.kill()
         if not all(run.checks):
             print(server.log_tail())
-        disk.remove()
-        shutil.rmtree(directory, ignore_errors=True)
     failed = sum(not good for good in run.checks)
     print(f"{len(run.checks) - failed} passed, {failed} failed")
     return 1 if failed else 0
