@@ -150,8 +150,10 @@ def rejected_record_that_compaction_has_removed_gets_a_dead_letter(cluster, admi
 def pruned_state_topic_keeps_busy_and_idle_queues_across_a_restart(cluster, admin):
     # The locks must outlast thousands of acknowledgements.
     hour_ms = 3_600_000
-    node, busy = local_queue(cluster, admin, {"group.share.max.record.lock.duration.ms": hour_ms}, {"share.record.lock.duration.ms": str(hour_ms)})
-    with Queue(admin.create("rare", [1])).surviving():
+    configs = {"share.record.lock.duration.ms": str(hour_ms)}
+    node, busy = local_queue(cluster, admin, {"group.share.max.record.lock.duration.ms": hour_ms}, configs)
+    # Both queues belong to one group, so the second must not set the default duration again.
+    with Queue(admin.create("rare", [1]), configs).surviving():
         busy.topic.append(wire.batch_of([(None, b"job")] * PRUNED_WRITES))
         last = PRUNED_WRITES - 1
         with busy.session() as session:
