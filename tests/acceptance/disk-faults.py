@@ -8,7 +8,7 @@ The second directory is an ext4 file system in an image file. Errors come from s
 call and error trigger, and from operator mistakes: an unmounted disk, another node's disk, a duplicated disk. Each case
 repairs the disk, restarts the node and reads everything. Needs root or sudo. The case clock-jumps needs libfaketime.
 
-    disk-faults.py [--only CASE,CASE]
+    disk-faults.py [--only CASE,CASE] [--skip CASE]
 """
 
 import argparse
@@ -451,7 +451,9 @@ def read_only(run):
     run.check("other partitions accept records", [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))])
     run.new_partitions_lie_in_the_first(node, "after")
     wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
-    run.check("the fault is reported", wrong + ([] if node.said("no longer accepts records") else ["the server log does not report it"]))
+    run.check("the fault is reported", wrong)
+    # A background task writes this line.
+    harness.wait_for(lambda: node.said("no longer accepts records"), "the server log reports the fault")
     run.restarts(node, disk)
 
 
@@ -775,8 +777,11 @@ def future_timestamps(run):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", default=",".join(CASES), help="names of cases, separated by commas")
+    parser.add_argument("--skip", action="append", default=[], choices=CASES, metavar="CASE", help="leave out a case")
     options = parser.parse_args()
-    names = options.only.split(",")
+    names = [name for name in options.only.split(",") if name not in options.skip]
+    if not names:
+        parser.error("--skip leaves no case")
     unknown = [name for name in names if name not in CASES]
     if unknown:
         print(f"unknown case {', '.join(unknown)}; choose from {', '.join(CASES)}")
