@@ -22,7 +22,7 @@ from members import ACCEPT, SHARE_KEY, ConsumerMember, ShareMember, share_key
 from messages import SCHEMAS, schema
 from steps import kafka_tools, share_group
 from steps.errors import Error, Refused, succeeds
-from steps.scenario import equal, extended_scenario
+from steps.scenario import equal, extended_scenario, java_scenario
 from workers import apache_kafka
 
 PASSWORD = "secret"
@@ -567,7 +567,7 @@ def api_key(api):
     return int(schema(f"{api}_request").options["key"])
 
 
-@extended_scenario
+@java_scenario
 def every_api_is_authorized_as_in_kafka(cluster, _admin):
     users = COMMON_USERS | {user: acls for row in ROWS for user, acls in row.users().items()}
     with both_brokers(cluster, users) as peers:

@@ -71,7 +71,7 @@ def queue_continues_when_each_coordinator_and_the_leader_die(cluster, admin):
         cluster.start()
 
 
-@extended_scenario
+@scenario
 def acknowledgement_waits_for_all_in_sync_replicas_of_the_state(cluster, admin):
     queue, _ = spread_queue(cluster, admin, (2, 2, 3), NO_TIMEOUTS)
     queue.topic.write("job")
@@ -85,7 +85,7 @@ def acknowledgement_waits_for_all_in_sync_replicas_of_the_state(cluster, admin):
     queue.expect_progress(1, lag=0)
 
 
-@extended_scenario
+@scenario
 def expired_lock_passes_a_record_on_until_the_delivery_limit(cluster, admin):
     configs = {"share.record.lock.duration.ms": "1000", "share.delivery.count.limit": "2"}
     _, queue = local_queue(cluster, admin, {"group.share.min.record.lock.duration.ms": 1000}, configs)
@@ -126,7 +126,7 @@ def unusable_dead_letter_topic_is_a_fault_and_loses_no_record(cluster, admin):
     until(lambda: not is_stalled(), "the fault is gone")
 
 
-@extended_scenario
+@scenario
 def rejected_record_that_compaction_has_removed_gets_a_dead_letter(cluster, admin):
     (node,) = cluster.form(combined=1, settings=SETTINGS | {"log.cleaner.backoff.ms": 100})
     topic, letters = admin.create("jobs", [1]), admin.create("dlq.jobs", [1])
@@ -167,7 +167,7 @@ def pruned_state_topic_keeps_busy_and_idle_queues_across_a_restart(cluster, admi
         equal({last: 2}, session.take_through(last, retried=TRANSIENT), "the deliveries")
 
 
-@extended_scenario
+@scenario
 def partition_that_is_added_to_a_queue_starts_at_its_first_record(cluster, admin):
     _, queue = local_queue(cluster, admin, configs={"share.auto.offset.reset": "latest"})
     with queue.session() as session:
@@ -180,7 +180,7 @@ def partition_that_is_added_to_a_queue_starts_at_its_first_record(cluster, admin
         equal({0: 1}, session.take_through(0, Topics=topics), "the deliveries")
 
 
-@extended_scenario
+@scenario
 def topic_that_is_created_again_starts_at_its_first_record(cluster, admin):
     _, queue = local_queue(cluster, admin, configs={"share.auto.offset.reset": "latest"})
     for _ in range(3):
@@ -192,7 +192,7 @@ def topic_that_is_created_again_starts_at_its_first_record(cluster, admin):
             equal({0: 1}, session.take_through(0), "the deliveries")
 
 
-@extended_scenario
+@scenario
 def heartbeat_on_a_members_older_connection_is_refused(cluster, admin):
     (node,) = cluster.form(combined=1)
     with Broker(node.bootstrap) as old:
@@ -204,7 +204,7 @@ def heartbeat_on_a_members_older_connection_is_refused(cluster, admin):
         equal(1, member.step(), "the member's partitions")
 
 
-@extended_scenario
+@scenario
 def offset_in_a_deleted_topic_is_not_committed_to_its_successor(cluster, admin):
     (node,) = cluster.form(combined=1)
     member = ConsumerMember(node, "readers", admin.create("input", [1]).name).join().await_partitions(1)
@@ -227,7 +227,7 @@ def set_acls(admin, *acls):
         until(lambda: admin.call("describe_acls", 3, **acl_filter(USER))["Resources"], "the ACLs apply")
 
 
-@extended_scenario
+@scenario
 def sessions_get_no_records_without_the_right_to_read(cluster, admin):
     node, queue = local_queue(cluster, admin, AUTHORIZER)
     denied, end = Error.TOPIC_AUTHORIZATION_FAILED, {0: {"FetchOffset": 1}}
@@ -255,7 +255,7 @@ def sessions_get_no_records_without_the_right_to_read(cluster, admin):
         assert share.result() in (Error.GROUP_AUTHORIZATION_FAILED, {}), share.response
 
 
-@extended_scenario
+@scenario
 def pattern_matches_only_topics_that_the_member_may_describe(cluster, admin):
     (node,) = cluster.form(combined=1, settings=AUTHORIZER)
     admin.create("log-public", [1])
@@ -273,7 +273,7 @@ def pattern_matches_only_topics_that_the_member_may_describe(cluster, admin):
     member.await_partitions(4)
 
 
-@extended_scenario
+@scenario
 def directing_dead_letters_needs_rights_to_the_cluster_and_the_topic(cluster, admin):
     (node,) = cluster.form(combined=1, settings=AUTHORIZER)
     changes = [("topic.name", "dlq.jobs"), ("copy.record.enable", "true"), ("copy.record.enable", "false")]
@@ -294,7 +294,7 @@ def directing_dead_letters_needs_rights_to_the_cluster_and_the_topic(cluster, ad
             equal(expected, [is_allowed(api, *change) for change in changes], f"what {api} allows with {rights}")
 
 
-@extended_scenario
+@scenario
 def share_fetch_counts_towards_the_consumer_byte_rate(cluster, admin):
     _, queue = local_queue(cluster, admin)
     with queue.session() as session:

@@ -9,7 +9,7 @@ from cluster import BROKER, until, until_equal
 from schemas import TOPIC, Subjects, delete_for_good, register, schema
 from steps.load import client_config
 from steps.pipelines import Pipelines, total
-from steps.scenario import contains, equal, extended_scenario
+from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.security import produce
 from steps.topic import NO_LEADER, Topic
 from workers import apache_kafka, avro_bytes, avro_record, committed, tasks
@@ -116,7 +116,7 @@ def an_alias_into_another_context_does_not_change_how_a_worker_decodes_other_top
         contains(answer, "subject refunds-value does not exist")
 
 
-@extended_scenario
+@scenario
 def steps_behind_dedupe_decode_by_the_context_of_the_input(cluster, admin):
     [node] = cluster.form(combined=1)
     schema_id = register_one_id_twice(node)
@@ -128,7 +128,7 @@ def steps_behind_dedupe_decode_by_the_context_of_the_input(cluster, admin):
     equal(2, len(node.api("GET", "pipelines/reasons/status")["processors"]), "the processors around the repartition topic")
 
 
-@extended_scenario
+@scenario
 def a_redeployment_that_keeps_the_output_subject_needs_the_right_to_it(cluster, _admin):
     ada, bob = Subjects(cluster).users(ada=[*RIGHTS_OF_COPY, RIGHT_TO_SUBJECT], bob=RIGHTS_OF_COPY)
     named = COPY | {"output_subject": "salaries-value"}

@@ -101,7 +101,7 @@ def a_change_is_visible_at_once_on_every_node(cluster, admin):
     equal(INVALID_RECORD, produce(orders, other, framed(1)), "the error for an id of another subject")
 
 
-@extended_scenario
+@scenario
 def deletions_and_the_highest_id_survive_compaction_and_a_restart(cluster, admin):
     """Confluent 4420: a key in an old spelling. Karapace 170: only the `deleted` record is left."""
     [node] = cluster.form(combined=1, settings={"log.cleaner.backoff.ms": 20})
@@ -131,7 +131,7 @@ def deletions_and_the_highest_id_survive_compaction_and_a_restart(cluster, admin
     equal(highest + 1, register(node, "next", "next"), "the next id")
 
 
-@extended_scenario
+@scenario
 def unreadable_records_at_the_end_of_the_topic_are_skipped(cluster, _admin):
     """Karapace 894."""
     [node] = cluster.form(combined=1)
@@ -147,7 +147,7 @@ def unreadable_records_at_the_end_of_the_topic_are_skipped(cluster, _admin):
         equal(version, register(node, "orders", f"field{version}"), "the next id")
 
 
-@extended_scenario
+@scenario
 def a_metadata_request_creates_the_topic_compacted(cluster, _admin):
     """Redpanda 31213."""
     [node] = cluster.form(combined=1, settings={"auto.create.topics.enable": "true", "num.partitions": 3})
@@ -206,7 +206,7 @@ def lost_schemas_stay_a_fault_and_keep_their_ids_through_restarts(cluster, admin
     until(lambda: first.api("GET", "cluster/health")["faults"], "the fault ends", lambda it: "lost_schemas" not in str(it))
 
 
-@extended_scenario
+@scenario
 def a_topic_with_another_layout_takes_no_writes(cluster, admin):
     [node] = cluster.form(combined=1)
     for assignment, configs, reason in [
@@ -223,7 +223,7 @@ def a_topic_with_another_layout_takes_no_writes(cluster, admin):
     until_equal(1, lambda: attempt(node, "orders", "first").get("id"), "the first id after the repair")
 
 
-@extended_scenario
+@scenario
 def writes_are_refused_while_another_registry_has_a_member(cluster, _admin):
     nodes = cluster.form(combined=1, brokers=1)
     first = register(nodes[0], "orders", "first")
@@ -239,7 +239,7 @@ def writes_are_refused_while_another_registry_has_a_member(cluster, _admin):
         register(node, "orders", f"of{node.id}")
 
 
-@extended_scenario
+@scenario
 def without_a_leader_known_ids_are_served_and_a_miss_is_not_404(cluster, admin):
     """Confluent 893: a node that starts without a leader must not start its ids again."""
     holder, other, _ = cluster.form(controllers=1, brokers=2, settings={"offsets.topic.replication.factor": 1})
@@ -348,7 +348,7 @@ def expect_hidden(api, method, path, body=None, status=403):
     return text
 
 
-@extended_scenario
+@scenario
 def a_schema_reaches_only_users_who_may_describe_its_topic(cluster, _admin):
     subjects = Subjects(cluster)
     root, hidden = subjects.root, subjects.hidden
@@ -394,7 +394,7 @@ def a_schema_reaches_only_users_who_may_describe_its_topic(cluster, _admin):
         expect_hidden(owner, "POST", "topics/orders/records?value_format=schema", body)
 
 
-@extended_scenario
+@scenario
 def another_spelling_of_a_subject_needs_the_same_right(cluster, _admin):
     subjects = Subjects(cluster)
     broad, owner = subjects.users(broad=["--operation All --topic *"], owner=["--operation All --topic orders"])
@@ -405,7 +405,7 @@ def another_spelling_of_a_subject_needs_the_same_right(cluster, _admin):
     owner.api("PUT", "/mode/:.::.:orders-value", {"mode": "READONLY"})
 
 
-@extended_scenario
+@scenario
 def each_change_of_a_subject_needs_its_own_right(cluster, _admin):
     subjects = Subjects(cluster)
     rights = {it: [f"--operation {it} --topic payments"] for it in ("Describe", "Write", "AlterConfigs", "Delete")}

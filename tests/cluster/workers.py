@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import json
+import os
 import random
 import re
 import shutil
@@ -23,7 +24,7 @@ from schemas import framed
 from steps import transaction
 from steps.load import client_config
 from steps.pipelines import Pipelines, total
-from steps.scenario import contains, equal, extended_scenario, scenario
+from steps.scenario import contains, equal, extended_scenario, java_scenario, scenario
 from steps.security import HTTP_PORT, Secured, User, produce
 from steps.topic import all_topics
 
@@ -55,6 +56,8 @@ pipelines:
 
 @contextlib.contextmanager
 def apache_kafka(cluster, settings=None):
+    # The broker is short-lived, so the optimizing compiler would only cost CPU time.
+    os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
     kafka = harness.Kafka(cluster.directory / "kafka", KAFKA_SETTINGS | (settings or {}))
     try:
         yield kafka.start()
@@ -185,7 +188,17 @@ def check_requests_across_workers(first, second):
         status, text = worker.request("POST", f"{consumer}/poll", poll)
         return [it["value"] for it in json.loads(text)["records"]] if status == 200 else text
 
-    until_equal(["plain", "atomic"], lambda: polled(first), "the first poll")
+    received = []
+
+    def receive() -> list[str] | str:
+        """Kafka writes a commit marker after its response, so the second record may come with a later poll."""
+        found = polled(first)
+        if isinstance(found, str):
+            return found
+        received.extend(found)
+        return received
+
+    until_equal(["plain", "atomic"], receive, "the polled records")
     equal(first.worker_id(), second.api("GET", consumer)["broker"], "the consumer's worker")
     second.api("POST", f"{consumer}/commit", {})
     equal([], polled(second), "the records after the commit")
@@ -320,7 +333,7 @@ def freeze_past_session(shop, worker):
     shop.expect_shared()
 
 
-@extended_scenario
+@java_scenario
 def results_are_exact_while_workers_die_freeze_and_join(cluster, _admin):
     with apache_kafka(cluster) as kafka:
         first, second = start_workers(cluster, kafka)

@@ -21,6 +21,7 @@ READS_IN_RACK = {"replica.selector.class": "org.apache.kafka.common.replica.Rack
 class Scenario:
     run: Callable
     is_extended: bool
+    needs_java: bool = False
 
     @property
     def name(self):
@@ -35,8 +36,14 @@ def scenario(function):
     return function
 
 
+def java_scenario(function: Callable) -> Callable:
+    """A scenario of the default set that starts a JVM, such as Apache Kafka. It gets the longer time limit."""
+    SCENARIOS.append(Scenario(function, is_extended=False, needs_java=True))
+    return function
+
+
 def extended_scenario(function):
-    """A scenario that runs only by name or with --all."""
+    """A scenario that runs only by name or with --all. It gets the longer time limit."""
     SCENARIOS.append(Scenario(function, is_extended=True))
     return function
 
