@@ -185,8 +185,8 @@ impl TestBroker {
         })]);
     }
 
-    /// Creates a topic with one partition, and deletes an earlier one of that name.
-    pub fn create_topic(&self, name: &str, topic_id: TopicId) {
+    /// Deletes a topic if it exists.
+    pub fn delete_topic(&self, name: &str) {
         let found = self.broker.view().image.topics.by_name(name).map(|topic| topic.id);
         if let Some(topic_id) = found {
             self.tell([MetadataRecord::RemoveTopic(RemoveTopicRecord {
@@ -194,6 +194,11 @@ impl TestBroker {
                 ..RemoveTopicRecord::default()
             })]);
         }
+    }
+
+    /// Creates a topic with one partition, and deletes an earlier one of that name.
+    pub fn create_topic(&self, name: &str, topic_id: TopicId) {
+        self.delete_topic(name);
         self.tell([
             MetadataRecord::Topic(TopicRecord {
                 name: name.into(),

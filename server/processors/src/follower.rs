@@ -113,12 +113,11 @@ pub(crate) async fn follow<F: Follower>(source: Source, follower: Arc<F>) {
     let mut begun: Option<TopicId> = None;
     let (mut position, mut start) = (Start::Earliest, Offset::ZERO);
     loop {
-        let led = |it: &dyn Layout| {
-            it.partition(source.topic, PARTITION)?
-                .leader
-                .and(it.topic(source.topic))
+        let Some(id) = source.await_leader(begun.is_some()).await else {
+            forget(&source, &*follower);
+            begun = None;
+            continue;
         };
-        let id = await_layout(&*source.placement, led).await.id;
         let gone = |it: &dyn Layout| it.topic(source.topic).is_none_or(|topic| topic.id != id).then_some(());
         let change = source.placement.next_change();
         if begun.is_some_and(|begun| begun != id) {
@@ -201,6 +200,19 @@ async fn take<F: Follower>(follower: &Arc<F>, topic: TopicId, start: Offset, fet
 }
 
 impl Source {
+    /// Returns the topic's id once it has a leader. If `has_state` is set, returns `None` as soon as the topic does not
+    /// exist, because a deletion can also arrive between two fetches.
+    async fn await_leader(&self, has_state: bool) -> Option<TopicId> {
+        let find = |layout: &dyn Layout| {
+            let Some(topic) = layout.topic(self.topic) else {
+                return has_state.then_some(None);
+            };
+            let is_led = layout.partition(self.topic, PARTITION)?.leader.is_some();
+            is_led.then_some(Some(topic.id))
+        };
+        await_layout(&*self.placement, find).await
+    }
+
     async fn fetch(&self, position: Start) -> Result<Fetched, Error> {
         let partition = TopicPartition {
             topic: TopicName::new(self.topic).expect("internal topic names are valid"),
@@ -321,6 +333,47 @@ mod tests {
             takes.wait_for(|taken| *taken == 2).await.unwrap();
             let_go_on.send(()).unwrap();
             progressed.wait_for(|()| reached.load(Ordering::Acquire)).await.unwrap();
+            follower.abort();
+            node.stop().await;
+        });
+    }
+
+    #[test]
+    fn a_topic_that_is_deleted_between_two_fetches_resets_its_follower() {
+        run(async {
+            let folder = tempfile::tempdir().unwrap();
+            let node = TestNode::start(folder.path());
+            node.topics(&[TOPIC]);
+            node.send(TOPIC, "k", None).await;
+
+            let reached = Arc::new(AtomicBool::new(false));
+            let (taken, mut takes) = watch::channel(0);
+            let (let_go_on, go_on) = mpsc::channel();
+            let (reached_at_reset, mut resets) = watch::channel(None);
+            let held = Arc::new(Held {
+                reached: reached.clone(),
+                taken,
+                go_on: Mutex::new(go_on),
+                reached_at_reset,
+            });
+            let source = Source {
+                placement: node.placement.clone(),
+                client: node.client.clone(),
+                context: CallContext::anonymous(),
+                topic: TOPIC,
+                progress: watch::Sender::new(()),
+                reached,
+            };
+            let follower = tokio::spawn(follow(source, held));
+
+            // The follower is blocked on the record, so no fetch is running when the topic is deleted.
+            takes.wait_for(|taken| *taken == 1).await.unwrap();
+            node.broker.delete_topic(TOPIC);
+            let_go_on.send(()).unwrap();
+
+            let at_reset = *resets.wait_for(Option::is_some).await.unwrap();
+            assert_eq!(at_reset, Some(false));
+
             follower.abort();
             node.stop().await;
         });
