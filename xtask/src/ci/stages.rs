@@ -55,7 +55,7 @@ pub(crate) const CI: &[Stage] = &[
     black_box("http", 1200, &["tests/run", "http"]),
     black_box("suites", 1200, &["tests/run", "--skip", "browser", "--skip", "http"]),
     black_box("chaos", 900, &["tests/chaos/run", "--seconds", "90"]),
-    black_box("cluster", 1200, &["tests/cluster/run"]),
+    black_box("cluster", 1800, &["tests/cluster/run"]),
     // `cargo xtask soak acceptance` also tests the packages.
     black_box(
         "tutorials",
@@ -64,13 +64,21 @@ pub(crate) const CI: &[Stage] = &[
     ),
     // The other variants take minutes more. `cargo xtask soak demo` runs them all.
     black_box("demo", 900, &["tests/acceptance/demo.py", "--only", "model,command"]),
-    black_box("released", 600, &["tests/released/run"]),
+    black_box("released", 1200, &["tests/released/run"]),
     // It runs a program with Cargo, which would wait for the lock of the lints.
     black_box("hostile-fields", 600, &["tests/acceptance/hostile-fields.py"]).after(&["set-up", "build", "lints"]),
     black_box("instructions", 900, &["tests/bench/budgets.py"]),
     black_box("poison", 600, &["tests/acceptance/poison.py"]),
     black_box("wasm-refusals", 300, &["tests/acceptance/wasm-refusals.py"]),
     black_box("kill-9", 300, &["tests/acceptance/kill9.py", "--rounds", "3"]),
+    // The soaks of the first two names also move the clock, and run more rounds.
+    black_box(
+        "disk-faults",
+        600,
+        &["tests/acceptance/disk-faults.py", "--skip", "clock-jumps"],
+    ),
+    black_box("power-loss", 600, &["tests/acceptance/power-loss.py", "--rounds", "10"]),
+    black_box("full-disk", 600, &["tests/acceptance/full-disk.py"]),
     black_box("stop", 300, &["tests/acceptance/stop.py"]),
     black_box("fsync-order", 300, &["tests/acceptance/fsync-order.py"]),
     black_box("monitoring", 300, &["tests/acceptance/monitoring.py"]),

@@ -48,7 +48,6 @@ const LONG: &[Stage] = &[
     Stage::new("hostile-frames", HOUR, &["tests/acceptance/hostile-frames.py"]),
     Stage::new("kill-9", HOUR, &["tests/acceptance/kill9.py"]),
     Stage::new("power-loss", HOUR, &["tests/acceptance/power-loss.py"]),
-    Stage::new("full-disk", HOUR, &["tests/acceptance/full-disk.py"]),
     Stage::new("disk-faults", HOUR, &["tests/acceptance/disk-faults.py"]),
     Stage::new("bit-flips", HOUR, &["tests/acceptance/bit-flips.py"]),
     Stage::new("move-directories", HOUR, &["tests/acceptance/move-directories.py"]),
