@@ -70,7 +70,6 @@ jobs:
       - name: Install the tools for other platforms
         if: matrix.name == 'platforms'
         run: |
-          apt-get install -qq --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
           rustup target add aarch64-apple-darwin aarch64-unknown-linux-gnu
           python3 -m pip install --target /opt/zig ziglang==0.17.1
           echo /opt/zig/ziglang >>"$GITHUB_PATH"

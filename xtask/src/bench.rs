@@ -16,6 +16,7 @@ mod tests {
 
     /// Tests how results are parsed, computed and checked, not the results themselves.
     #[test]
+    #[ignore = "needs Python; `make test-all` runs it"]
     fn the_checks_of_the_report_hold() {
         let output = Command::new("python3")
             .arg("tests/bench/checks.py")

@@ -12,6 +12,8 @@ const NOT_OURS: &[&str] = &[
     "target",
     "node_modules",
     "millstream-data",
+    "millstream-cluster",
+    "millstream-worker",
     "__pycache__",
 ];
 

@@ -17,7 +17,7 @@ pub(crate) const CI: &[Stage] = &[
     Stage::new("set-up", 900, &["tests/setup"]),
     // The Rust tests that `make test` ignores.
     Stage::new(
-        "guests",
+        "ignored-tests",
         1800,
         &["cargo", "test", "--locked", "--workspace", "--tests", "--", "--ignored"],
     )
@@ -36,7 +36,7 @@ pub(crate) const CI: &[Stage] = &[
             "warnings",
         ],
     )
-    .after(&["guests"]),
+    .after(&["ignored-tests"]),
     Stage::new("script-lints", 300, &["tests/lint"]).after(&["set-up"]),
     Stage::new("dependencies", 300, &["packaging/check_dependencies.py"]),
     Stage::new("demo-module", 120, &["plugins/demo-module", "--check"]).after(&["plugins"]),

@@ -1,6 +1,6 @@
 //! Tests the host with the guests in `plugins/`.
 //!
-//! The ignored tests need guests that are not committed. `cargo xtask ci plugins guests` builds those and runs them.
+//! The ignored tests need guests that are not committed. `cargo xtask ci plugins ignored-tests` builds those and runs them.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
