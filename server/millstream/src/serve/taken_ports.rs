@@ -4,7 +4,7 @@
 //! advice names its key instead.
 
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
 use cli::output::shell_word;
 use config::Configs;
@@ -55,7 +55,6 @@ impl DefaultListeners {
         let command_line: Vec<String> = std::env::args_os()
             .map(|word| word.to_string_lossy().into_owned())
             .collect();
-        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
         anyhow::anyhow!("{error:#}\n{}", self.advice(failed_key, &command_line, is_free))
     }
 
@@ -99,6 +98,14 @@ impl DefaultListeners {
         }
         options
     }
+}
+
+fn is_free(port: u16) -> bool {
+    let address = (Ipv4Addr::LOCALHOST, port);
+    let can_bind = TcpListener::bind(address).is_ok();
+
+    // macOS allows that bind while another program listens on all addresses.
+    can_bind && (cfg!(target_os = "linux") || TcpStream::connect(address).is_err())
 }
 
 #[cfg(test)]
