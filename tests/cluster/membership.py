@@ -62,6 +62,28 @@ def e23_second_broker_with_a_live_id_is_refused(cluster, admin):
 
 
 @scenario
+def crashed_broker_returns_while_another_has_its_old_address(cluster: Cluster, admin: Admin) -> None:
+    cluster.form(controllers=1, brokers=2)
+    (controller,), (mover, crashed) = cluster.controllers, cluster.brokers
+    topic = admin.create("kept", [crashed.id])
+    topic.write("before")
+
+    # The controller does not see the crash, so it keeps the broker's registration for one more session.
+    mover.stop()
+    controller.kill()
+    crashed.kill()
+    mover.port, crashed.port = crashed.port, mover.port
+    for broker in (mover, crashed):
+        broker.bootstrap = f"127.0.0.1:{broker.port}"
+        broker.settings["listeners"] = f"PLAINTEXT://{broker.bootstrap}"
+
+    for node in (controller, mover, crashed):
+        node.start()
+    topic.write("after")
+    topic.expect_stored([crashed], ["before", "after"])
+
+
+@scenario
 def clone_of_a_running_node_is_refused(cluster: Cluster, admin: Admin) -> None:
     cluster.form(combined=3, brokers=1, settings=NO_TIMEOUTS)
     topic = admin.create("undisturbed", [3, 4])
