@@ -128,8 +128,10 @@ class Shell:
         """Yields the process of a command that keeps running. It leads a process group, as in a second terminal."""
         if self.node:
             command = self._redirected(command)
+        # A test that was started in the background ignores SIGINT, and a script that inherits this cannot handle Ctrl-C.
+        words = ["env", "--default-signal=INT", "bash", "-c", command]
         with subprocess.Popen(
-            ["bash", "-c", command], cwd=self.directory, env=self.environment, start_new_session=True,
+            words, cwd=self.directory, env=self.environment, start_new_session=True,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
         ) as process:  # fmt: skip
             try:
