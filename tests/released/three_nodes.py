@@ -20,8 +20,9 @@ CLUSTER_SETTINGS = {
     "broker.heartbeat.interval.ms": 200,
     "replica.fetch.backoff.ms": 50,
 }
-# Values of `--allow`. kinds.py changes the configuration of open windows, and joins records that are out of order.
-ALLOWED = ("mixed_state", "misordered")
+# Values of `--allow`. kinds.py changes the configuration of open windows, and joins records that are out of order. Its open
+# windows have had no record since the recording, which is a fault after an hour.
+ALLOWED = ("mixed_state", "misordered", "idle")
 BATCH_PREFIX_BYTES = 12
 ATTRIBUTES, DELETE_HORIZON = slice(21, 23), 1 << 6
 
