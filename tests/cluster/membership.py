@@ -2,7 +2,9 @@
 
 import shutil
 
+from acl_matrix import acl
 from cluster import BROKER, COMBINED, Cluster, new_cluster_id, until_equal
+from group_protocols import AUTHORIZER, USER
 from steps import quorum
 from steps.admin import ALL_BROKERS, Admin, config_on
 from steps.errors import Error
@@ -64,6 +66,18 @@ def e23_second_broker_with_a_live_id_is_refused(cluster, admin):
 @scenario
 def crashed_broker_returns_while_another_has_its_old_address(cluster: Cluster, admin: Admin) -> None:
     cluster.form(controllers=1, brokers=2)
+    swap_addresses_after_a_crash(cluster, admin)
+
+
+@scenario
+def broker_that_refuses_to_describe_itself_is_not_taken_for_a_duplicate(cluster: Cluster, admin: Admin) -> None:
+    cluster.form(controllers=1, brokers=2, settings=AUTHORIZER)
+    # With an ACL on the cluster, the brokers are denied its other operations, such as DescribeConfigs.
+    admin.call("create_acls", 3, Creations=[acl(USER, "ClusterAction Cluster")])
+    swap_addresses_after_a_crash(cluster, admin)
+
+
+def swap_addresses_after_a_crash(cluster: Cluster, admin: Admin) -> None:
     (controller,), (mover, crashed) = cluster.controllers, cluster.brokers
     topic = admin.create("kept", [crashed.id])
     topic.write("before")

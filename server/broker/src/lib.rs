@@ -62,6 +62,7 @@ pub use handlers::loggers::{Loggers, ROOT_LOGGER};
 pub use lifecycle::{Advertised, Registration, RegistrationError};
 pub use node::{Broker, BrokerParts};
 pub use partitions::{DirectoryFigures, LogDirectories, LogDirectoriesError, LogDisk, TopicFigures};
+pub use peers::is_node_at;
 pub use placement::LeaderPlacement;
 pub use running::{MetadataUpdate, RunningBroker, StartError, start};
 pub use scrubber::DamageFigures;

@@ -7,13 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::image::{ConfigResourceType, TopicImage};
+use metadata::image::TopicImage;
 use metadata::{Image, mark_millstream_broker};
 use model::{ErrorCode, Uuid};
 use protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
-use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::{Request, Response, Text};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -142,7 +141,8 @@ async fn check_duplicate(broker: &Broker, waited: Duration) -> Result<(), Regist
     });
     let Some(endpoint) = endpoint else { return Ok(()) };
     let address = peers::address(endpoint);
-    let responds = timeout(DUPLICATE_WAIT_MAX, responds_with_own_id(broker, &address)).await == Ok(true);
+    let connector = broker.connector.named(&broker.id().to_string());
+    let responds = peers::is_node_at(&connector, &address, broker.id(), DUPLICATE_WAIT_MAX).await;
     // A new controller starts all sessions again, so one session timeout is not proof enough.
     if responds || waited > 3 * settings.heartbeat.session_timeout {
         return Err(RegistrationError::Duplicate {
@@ -151,32 +151,6 @@ async fn check_duplicate(broker: &Broker, waited: Duration) -> Result<(), Regist
         });
     }
     Ok(())
-}
-
-/// Whether a broker with this one's id responds at `address`. After a restart, another broker may have been given that address.
-async fn responds_with_own_id(broker: &Broker, address: &str) -> bool {
-    let id = broker.id().to_string();
-    let Ok(peer) = broker.connector.named(&id).peer(address).await else {
-        return false;
-    };
-
-    let resource = DescribeConfigsResource {
-        resource_type: ConfigResourceType::Broker.wire(),
-        resource_name: id.into(),
-        configuration_keys: Some(vec!["node.id".into()]),
-        ..Default::default()
-    };
-    let request = DescribeConfigsRequest {
-        resources: vec![resource],
-        ..Default::default()
-    };
-    let Ok(Response::DescribeConfigs(response)) = peer.call(request.into(), i16::MAX, DUPLICATE_WAIT_MAX).await else {
-        return false;
-    };
-
-    // Like Kafka, a broker answers INVALID_REQUEST when it is asked for the configuration of another.
-    let result = response.results.first();
-    result.is_some_and(|result| result.error_code != ErrorCode::InvalidRequest.code())
 }
 
 fn unserved_features(registration: &Registration, image: &Image) -> String {

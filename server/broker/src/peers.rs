@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::Address;
-use metadata::image::Endpoint;
+use metadata::image::{ConfigResourceType, Endpoint};
 use model::{BrokerId, ErrorCode};
 use network::{CallError, Connector, Lane, Peer, Pool, RequestContext};
+use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::FetchResponse;
 use protocol::{ApiKey, Request, Response};
@@ -51,6 +52,35 @@ impl Peers {
             .call(&address, Lane::Exclusive, request, i16::MAX, wait)
             .await?)
     }
+}
+
+/// Whether the node with this id responds at `address`. After a restart, another node may have been given that address.
+///
+/// A node describes no configuration but its own, so only a description is proof. An authorization error could come from any node.
+pub async fn is_node_at(connector: &Connector, address: &str, id: BrokerId, wait: Duration) -> bool {
+    let resource = DescribeConfigsResource {
+        resource_type: ConfigResourceType::Broker.wire(),
+        resource_name: id.to_string().into(),
+        configuration_keys: Some(vec!["node.id".into()]),
+        ..Default::default()
+    };
+    let request = DescribeConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    };
+
+    let call = async {
+        connector
+            .peer(address)
+            .await?
+            .call(request.into(), i16::MAX, wait)
+            .await
+    };
+    let Ok(Ok(Response::DescribeConfigs(response))) = timeout(wait, call).await else {
+        return false;
+    };
+    let result = response.results.first();
+    result.is_some_and(|result| result.error_code == ErrorCode::None.code())
 }
 
 /// For a request that this broker makes to itself.

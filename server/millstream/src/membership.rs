@@ -4,15 +4,12 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use broker::Advertised;
+use broker::{Advertised, is_node_at};
 use config::{Address, BrokerSettings};
-use metadata::image::ConfigResourceType;
-use model::BrokerId;
 use network::{Connector, Lane, Listener, Pool};
+use protocol::Response;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use protocol::messages::describe_cluster_response::DescribeClusterResponse;
-use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
-use protocol::{Request, Response};
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -22,6 +19,7 @@ use crate::directories::draw;
 /// The maximum wait for other controllers to say which cluster they belong to.
 const PROBE_WAIT_MAX: Duration = Duration::from_millis(500);
 const ENDPOINT_TYPE_CONTROLLER: i8 = 2;
+const CLIENT_ID: &str = "millstream-startup";
 
 /// What the configuration says about the rest of the cluster.
 pub(crate) struct Membership {
@@ -139,34 +137,17 @@ pub(crate) async fn check_not_running(
     let mut addresses = Vec::from_iter(own.into_iter().chain(listed.map(|voter| voter.address.clone())));
     addresses.dedup();
     let bound: Vec<SocketAddr> = bound.iter().filter_map(|it| it.local_address().ok()).collect();
+    let connector = connector.named(CLIENT_ID);
     for address in addresses {
         // This node does not answer yet, so a probe of its own listener would take the whole wait.
         let is_elsewhere = timeout(PROBE_WAIT_MAX, reaches(&address, &bound)).await == Ok(false);
         ensure!(
-            !(is_elsewhere && has_id(connector, &address, id).await),
+            !(is_elsewhere && is_node_at(&connector, &address.to_string(), id, PROBE_WAIT_MAX).await),
             "duplicate node.id: controller {id} is already running at {address}; stop that one, or give this node its own id \
              and empty log directories"
         );
     }
     Ok(())
-}
-
-/// A controller describes the configuration of no node but itself.
-async fn has_id(connector: &Connector, address: &Address, id: BrokerId) -> bool {
-    let resource = DescribeConfigsResource {
-        resource_type: ConfigResourceType::Broker.wire(),
-        resource_name: id.to_string().into(),
-        configuration_keys: Some(vec!["node.id".into()]),
-        ..Default::default()
-    };
-    let request = DescribeConfigsRequest {
-        resources: vec![resource],
-        ..Default::default()
-    };
-    matches!(
-        ask(connector, address, request.into()).await,
-        Some(Response::DescribeConfigs(it)) if it.results.first().is_some_and(|it| it.error_code == 0)
-    )
 }
 
 /// Whether a connection to `address` arrives at one of the sockets in `bound`.
@@ -222,17 +203,14 @@ async fn describe(connector: &Connector, address: &Address) -> Option<DescribeCl
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()
     };
-    match ask(connector, address, request.into()).await? {
+    let pool = Pool::eager(connector.named(CLIENT_ID));
+    let address = address.to_string();
+    let response = pool.call(&address, Lane::Exclusive, request.into(), i16::MAX, PROBE_WAIT_MAX);
+
+    match response.await.ok()? {
         Response::DescribeCluster(it) if it.error_code == 0 && it.controller_id >= 0 => Some(it),
         _ => None,
     }
-}
-
-async fn ask(connector: &Connector, address: &Address, request: Request) -> Option<Response> {
-    let pool = Pool::eager(connector.named("millstream-startup"));
-    pool.call(&address.to_string(), Lane::Exclusive, request, i16::MAX, PROBE_WAIT_MAX)
-        .await
-        .ok()
 }
 
 #[cfg(test)]
