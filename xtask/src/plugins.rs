@@ -3,7 +3,6 @@
 //! The build is skipped if the sources are unchanged. Tests that need plugins may run this command concurrently.
 
 use std::fs::{self, File};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::process::Command;
 
@@ -70,12 +69,9 @@ fn component(core: &[u8]) -> anyhow::Result<Vec<u8>> {
 
 /// A digest of everything that the components are made of.
 fn sources(root: &Path) -> anyhow::Result<String> {
-    let mut hasher = DefaultHasher::new();
-    for file in root::files(root)? {
-        if file.starts_with("plugins") || file.starts_with("wit") || file == Path::new("xtask/src/plugins.rs") {
-            let bytes = fs::read(root.join(&file)).with_context(|| format!("read {}", file.display()))?;
-            (&file, bytes).hash(&mut hasher);
-        }
-    }
-    Ok(format!("{:016x}\n", hasher.finish()))
+    let mut files = root::files(root)?;
+    files.retain(|file| {
+        file.starts_with("plugins") || file.starts_with("wit") || file == Path::new("xtask/src/plugins.rs")
+    });
+    root::digest(root, files)
 }

@@ -1,5 +1,6 @@
 //! Finds the workspace root, lists its files and runs commands in it.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -57,6 +58,16 @@ pub(crate) fn files_with_extension(folder: &Path, extension: &str) -> anyhow::Re
     found.retain(|path| path.extension().is_some_and(|it| it == extension));
     found.sort();
     Ok(found)
+}
+
+/// A digest of the names and contents of these files, which are relative to `root` or absolute.
+pub(crate) fn digest(root: &Path, files: impl IntoIterator<Item = PathBuf>) -> anyhow::Result<String> {
+    let mut hasher = DefaultHasher::new();
+    for file in files {
+        let bytes = std::fs::read(root.join(&file)).with_context(|| format!("read {}", file.display()))?;
+        (file, bytes).hash(&mut hasher);
+    }
+    Ok(format!("{:016x}", hasher.finish()))
 }
 
 /// Runs a command in the workspace root. The error for a failed command begins with `name`.

@@ -4,7 +4,6 @@
 //! what was tested. A pass says nothing about other sources, so any change starts the run from the beginning.
 
 use std::fs;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
@@ -105,12 +104,7 @@ impl Progress {
 
 /// A digest of the checkout's files, and of the binary if it is not built from them.
 fn digest(root: &Path, binary: Option<PathBuf>) -> anyhow::Result<String> {
-    let mut hasher = DefaultHasher::new();
-    for file in root::files(root)?.into_iter().chain(binary) {
-        let bytes = fs::read(root.join(&file)).with_context(|| format!("read {}", file.display()))?;
-        (file, bytes).hash(&mut hasher);
-    }
-    Ok(format!("{:016x}", hasher.finish()))
+    root::digest(root, root::files(root)?.into_iter().chain(binary))
 }
 
 #[cfg(test)]
