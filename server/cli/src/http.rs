@@ -376,10 +376,44 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
     use super::*;
 
     fn shown(status: u16, body: &str) -> String {
         refusal(StatusCode::from_u16(status).unwrap(), body.as_bytes())
+    }
+
+    /// A node that responds to one request, with a body of `body_bytes`, after `delay`.
+    async fn slow_node(body_bytes: usize, delay: Duration) -> Uri {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = base_url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+
+        tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            socket.read_exact(&mut vec![0; body_bytes]).await.unwrap();
+            tokio::time::sleep(delay).await;
+            socket.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+            let _ = socket.read_to_end(&mut Vec::new()).await;
+        });
+        url
+    }
+
+    #[tokio::test]
+    async fn only_a_module_gets_more_time_than_the_timeout() {
+        const BODY_BYTES: usize = 1 << 20;
+        let timeout = Duration::from_millis(10);
+
+        let client = HttpClient::new(slow_node(BODY_BYTES, 20 * timeout).await, timeout);
+        let module = Payload::Module(vec![0; BODY_BYTES].into());
+        let (status, _) = client.send_unparsed(Method::PUT, "/", module).await.unwrap();
+        assert_eq!(status, StatusCode::NO_CONTENT);
+
+        let client = HttpClient::new(slow_node(BODY_BYTES, Duration::from_secs(3600)).await, timeout);
+        let pipeline = Payload::Yaml(" ".repeat(BODY_BYTES));
+        let error = client.send_unparsed(Method::PUT, "/", pipeline).await.unwrap_err();
+        assert!(matches!(error.downcast(), Ok(HttpError::Timeout { limit, .. }) if limit == timeout));
     }
 
     #[test]
