@@ -185,6 +185,10 @@ pub enum ModuleError {
     Start(String),
 }
 
+/// A call's CPU time includes the host's work for it, such as copying records and reading stores. The quick build of `make run` does
+/// that up to 20 times slower, and must still accept the records that a release build accepts.
+const BUILD_SLOWDOWN: u64 = if cfg!(debug_assertions) { 20 } else { 1 };
+
 /// Resource limits of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceLimits {
@@ -198,12 +202,12 @@ impl InstanceLimits {
     /// Limits for processors.
     pub const PROCESSOR: InstanceLimits = InstanceLimits {
         memory_bytes: 64 << 20,
-        call_time: Duration::from_millis(100),
+        call_time: Duration::from_millis(100 * BUILD_SLOWDOWN),
     };
     /// Limits for plugins on the request path: partitioners, serdes and validators.
     pub const REQUEST: InstanceLimits = InstanceLimits {
         memory_bytes: 64 << 20,
-        call_time: Duration::from_millis(10),
+        call_time: Duration::from_millis(10 * BUILD_SLOWDOWN),
     };
 }
 

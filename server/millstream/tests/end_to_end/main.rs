@@ -110,6 +110,27 @@ fn a_pipeline_with_a_wasm_step_gives_exact_results_after_a_kill_in_mid_window() 
 }
 
 #[test]
+fn a_validator_has_enough_time_for_a_record_of_a_megabyte() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::start(directory.path(), "serve");
+    node.post("/api/v1/topics", &json!({"name": "orders", "partitions": 1}));
+    node.run_client(&[
+        "wasm",
+        "bind",
+        "orders",
+        "--validator",
+        "required-fields",
+        "--config",
+        "fields=id",
+    ]);
+
+    let order = json!({"id": 1, "note": "a".repeat(1_000_000)});
+    node.post("/api/v1/topics/orders/records", &json!({"records": [{"value": order}]}));
+
+    assert!(node.consume("orders") == [order]);
+}
+
+#[test]
 fn the_demo_shows_results_and_a_quick_build_says_once_what_it_is() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::start(directory.path(), "demo");

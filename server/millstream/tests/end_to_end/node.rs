@@ -131,7 +131,7 @@ impl Node {
     }
 
     /// Runs a command that must succeed, and returns its output.
-    fn run_client(&self, arguments: &[&str]) -> String {
+    pub(crate) fn run_client(&self, arguments: &[&str]) -> String {
         let mut client = command(BINARY);
         client.env("MILLSTREAM_BOOTSTRAP", self.address("Kafka clients: "));
         client.env("MILLSTREAM_URL", self.address("HTTP: "));

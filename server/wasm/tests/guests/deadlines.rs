@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use model::Timestamp;
-use plugin::host::InstanceLimits;
 use plugin::{Accumulated, CallError, Pane, TrapKind, Window, WindowAggregator};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -60,8 +59,9 @@ fn thread_time() -> Duration {
 #[test]
 #[ignore = "needs built plugins; `make test-all` runs it"]
 fn a_guest_that_lost_the_processor_for_long_is_not_interrupted() {
-    let mut guest = module("evil").window_aggregator(prompt_settings(&[])).unwrap();
-    let limit = InstanceLimits::PROCESSOR.call_time;
+    let settings = prompt_settings(&[]);
+    let limit = settings.limits.call_time;
+    let mut guest = module("evil").window_aggregator(settings).unwrap();
     // Spins and returns the round count for 20 ms of CPU time. That is far below the limit, because a busy hypervisor
     // can make calls several times slower.
     let mut measured = |rounds: u64| {

@@ -72,12 +72,11 @@ pub(crate) fn aggregator(name: &str, config: &[(&str, &str)]) -> Box<dyn WindowA
         .expect("the instance starts")
 }
 
-/// Uses the production deadline.
+/// Uses the deadline of a release build.
 pub(crate) fn prompt_settings(config: &[(&str, &str)]) -> InstanceSettings {
-    InstanceSettings {
-        limits: InstanceLimits::PROCESSOR,
-        ..settings(config)
-    }
+    let mut settings = settings(config);
+    settings.limits.call_time = Duration::from_millis(100);
+    settings
 }
 
 pub(crate) struct Event<'a> {
