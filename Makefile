@@ -14,13 +14,13 @@ BINARY := $(or $(MILLSTREAM),$(CARGO_TARGET_DIR)/debug/millstream)
 .PHONY: run cluster build release package plugins web-ui test test-all test-tools check fmt suites
 .NOTPARALLEL:
 
-# Start a node with the live demo.
+# Start a node with the live demo. Without `exec`, a SIGTERM to make would end only the shell.
 run: $(BUILD)
-	"$(BINARY)" demo $(ARGS)
+	exec "$(BINARY)" demo $(ARGS)
 
 # Start three nodes on loopback, with the demo at three replicas.
 cluster: $(BUILD)
-	demo/cluster "$(BINARY)"
+	exec demo/cluster "$(BINARY)"
 
 # The quick build. With a test among the targets, Cargo picks the library features that tests need, so `make test` reuses it.
 build:

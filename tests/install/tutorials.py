@@ -30,15 +30,15 @@ def new_shell(name):
 
 
 @contextlib.contextmanager
-def foreground(shell, command):
-    """Runs a node for the duration of the block. Ctrl-C must stop it."""
+def foreground(shell, command, stop=lambda process: os.killpg(process.pid, signal.SIGINT)):
+    """Runs a node for the duration of the block. `stop` must stop it, and is Ctrl-C by default."""
     log = shell.directory / "terminal.log"
     with shell.terminal(f"{{ {command}\n}} >{log} 2>&1") as process:
         try:
             wait_for(command, lambda: process.poll() is not None or shell.attempt("millstream health")[0] == 0)
             assert process.poll() is None, f"{command} exited with {process.returncode}"
             yield
-            os.killpg(process.pid, signal.SIGINT)
+            stop(process)
             process.wait(usage.WAIT_SECONDS_MAX)
             wait_for("the nodes to stop", lambda: not usage.listening())
         except Exception as error:
@@ -79,6 +79,10 @@ def readme(_):
                 assert {len(it) for it in replicas("flights")} == {copies}
             run("rm", "-rf", shell.directory / "millstream-data")
         passed("`millstream demo`, `make run` and `make cluster` produce results and stop on Ctrl-C")
+        for target in ("run", "cluster"):
+            with foreground(shell, f"exec make {target}", stop=lambda process: process.terminate()):
+                assert usage.listening()
+        passed("SIGTERM to make stops its nodes")
         assert shell.run(f"MAKEFLAGS=ns CARGO=cargo {page.take('make test')}").startswith("cargo test ")
         passed("`make test` would run the Rust tests")
 
