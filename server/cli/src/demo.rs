@@ -25,6 +25,8 @@ const BROKERS_WAIT_MAX: Duration = Duration::from_secs(5);
 const BROKERS_PAUSE: Duration = Duration::from_millis(100);
 const PARTITIONS: u32 = 3;
 const SEGMENT_BYTES: u64 = 16 << 20;
+/// A thousand years.
+const SEGMENT_MS: u64 = 1000 * 365 * 86_400_000;
 const INPUT_RETENTION_BYTES: u64 = 64 << 20;
 const OUTPUT_RETENTION_BYTES: u64 = 256 << 20;
 
@@ -97,7 +99,13 @@ async fn create_topic(api: &HttpClient, name: &str, retention_bytes: u64) -> any
         return Ok(());
     }
     // Results carry the time of their windows, which can be years ago. Retention by time would delete them at once.
-    let configs = json!({"retention.ms": -1, "retention.bytes": retention_bytes, "segment.bytes": SEGMENT_BYTES});
+    // That time also advances by weeks in a second, so an age limit would give each batch its own segment.
+    let configs = json!({
+        "retention.ms": -1,
+        "retention.bytes": retention_bytes,
+        "segment.ms": SEGMENT_MS,
+        "segment.bytes": SEGMENT_BYTES,
+    });
     let topic = json!({"name": name, "partitions": PARTITIONS, "configs": configs});
     api.send(Method::POST, "/api/v1/topics", Payload::Json(topic)).await?;
     Ok(())

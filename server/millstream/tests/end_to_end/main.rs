@@ -151,6 +151,31 @@ fn the_demo_shows_results_and_a_quick_build_says_once_what_it_is() {
 }
 
 #[test]
+fn the_fast_event_time_of_the_demo_starts_no_new_segments() {
+    const TOPIC: &str = "stock-prices-by-symbol";
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::start(directory.path(), "demo");
+    wait_for(TOPIC, || node.get(&format!("/api/v1/topics/{TOPIC}/records")));
+
+    // The first count is that of the backlog. Each later month of prices adds results.
+    let mut count = 0;
+    for _ in 0..3 {
+        count = wait_for("more results", || {
+            Some(node.consume(TOPIC).len()).filter(|found| *found > count)
+        });
+    }
+
+    for partition in 0..3 {
+        let folder = directory
+            .path()
+            .join(format!("millstream-data/log/{TOPIC}-{partition}"));
+        let files = folder.read_dir().unwrap().map(|entry| entry.unwrap().path());
+        let segments = files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
+        assert!(segments.count() <= 1, "partition {partition}");
+    }
+}
+
+#[test]
 fn the_error_for_a_taken_default_port_gives_a_command_that_works() {
     let directory = tempfile::tempdir().unwrap();
     // If a bind fails, another program has taken the port already.
