@@ -328,8 +328,9 @@ impl ProcessorStatus {
             count => format!(" The same holds for {count} more."),
         };
         let detail = format!(
-            "Partition {} has had no record for {}, and its last results wait for a later event time.{others}",
+            "Partition {} of {} has had no record for {}, and its last results wait for a later event time.{others}",
             first.partition,
+            self.deployed.deployment.input,
             rounded_up(quiet_ms(first)?.unsigned_abs())
         );
         let remedy = "Deploy it with `--idle-after`, so that the clock closes what is open. That takes up to the length of a \

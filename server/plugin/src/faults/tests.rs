@@ -495,6 +495,11 @@ fn a_stage_warns_only_of_what_its_windows_wait_for() {
     };
     status.tasks[0].stage = Some(progress.clone());
     assert_eq!(warning_codes(&status, 60_000), ["overdue_results"]);
+    let detail = &status.warnings(Timestamp::from_millis(60_000))[0].detail;
+    assert!(
+        detail.starts_with("Partition 0 of orders has had no record"),
+        "{detail}"
+    );
 
     progress.waits_for = Some(Laggard {
         writer: 0,
