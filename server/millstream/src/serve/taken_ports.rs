@@ -62,7 +62,7 @@ impl DefaultListeners {
         let is_default = if failed_key == KAFKA_KEY { self.kafka } else { self.http };
         let options = self.options(is_free).join(" ");
         if !is_default || options.is_empty() {
-            return format!("Stop the program that uses this port, or choose another port with the key {failed_key}.");
+            return format!("Stop the program that uses this port, or change the port in the setting `{failed_key}`.");
         }
 
         // A value of --set can be a password, which must not reach a log.
@@ -155,6 +155,6 @@ mod tests {
             &[9092, 8080],
         );
 
-        assert!(text.ends_with("choose another port with the key listeners."), "{text}");
+        assert!(text.ends_with("change the port in the setting `listeners`."), "{text}");
     }
 }
