@@ -1,0 +1,1 @@
+//! Turns files and request bodies into records.
