@@ -17,11 +17,12 @@ use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 
 const SUFFIX: &str = "-shadow";
-/// The keys that decide which results a topic accepts.
-const COPIED_KEYS: [&str; 3] = [
+/// The keys that decide which results a topic accepts, and how many segments old ones take.
+const COPIED_KEYS: [&str; 4] = [
     "max.message.bytes",
     "message.timestamp.after.max.ms",
     "message.timestamp.before.max.ms",
+    topics::SEGMENT_MS_KEY,
 ];
 
 /// A shadow's name and deployment.

@@ -42,6 +42,11 @@ const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
 const ADDED_HEADER_BYTES: i32 = 64 << 10;
 /// Trimming frees only whole segments, so about this much of each partition stays on disk.
 const REPARTITION_SEGMENT_BYTES: i32 = 16 << 20;
+pub(super) const RETENTION_KEY: &str = "retention.ms";
+pub(super) const SEGMENT_MS_KEY: &str = "segment.ms";
+const SEGMENT_MS_DEFAULT: i64 = 7 * 86_400_000;
+/// A thousand years. Segments roll by the timestamps of their records, so years of events would otherwise give hundreds of small ones.
+const SEGMENT_MS_UNLIMITED: i64 = 1000 * 365 * 86_400_000;
 pub(super) const CLEANUP_KEY: &str = "cleanup.policy";
 pub(super) const COMPACTED: &str = "compact";
 const TIMESTAMP_TYPE_KEY: &str = "message.timestamp.type";
@@ -174,7 +179,9 @@ pub(crate) async fn prepare_topics(
         }
         None => create(writer, &changelog).await?,
     }
-    let configs = output_configs(largest_batch(writer, deployment).await?);
+    let segment_ms = setting(&writer.plugins.client, writer.context, &input.name, SEGMENT_MS_KEY).await?;
+    let may_get_history = has_long_segments(&segment_ms) || matches!(deployment.operation.time, TimeSource::Field(_));
+    let configs = output_configs(largest_batch(writer, deployment).await?, may_get_history);
     ensure_partitions(writer, &new(name.dead_letter_topic(), configs.clone())).await?;
     for (_, output) in deployment.written_topics() {
         if find(writer, output).await?.is_none() {
@@ -201,14 +208,23 @@ async fn largest_batch(writer: &Writer<'_>, deployment: &Deployment) -> Result<i
     Ok(largest)
 }
 
-/// If an input accepts unusually large records, so do the topics that may receive their copies.
-pub(super) fn output_configs(largest_input: i32) -> BTreeMap<String, String> {
+/// If an input accepts unusually large records, so do the topics that may receive their copies. With `may_get_history`, their timestamps
+/// can span years.
+pub(super) fn output_configs(largest_input: i32, may_get_history: bool) -> BTreeMap<String, String> {
     let mut configs = unlimited_retention();
+    if may_get_history {
+        configs.insert(SEGMENT_MS_KEY.to_owned(), SEGMENT_MS_UNLIMITED.to_string());
+    }
     if largest_input > MESSAGE_BYTES_DEFAULT {
         let limit = largest_input.saturating_add(ADDED_HEADER_BYTES);
         configs.insert(MESSAGE_BYTES_KEY.to_owned(), limit.to_string());
     }
     configs
+}
+
+/// Whether a topic with this `segment.ms` is set up for old events, as that of a loaded file is.
+pub(super) fn has_long_segments(segment_ms: &str) -> bool {
+    segment_ms.parse().is_ok_and(|millis: i64| millis > SEGMENT_MS_DEFAULT)
 }
 
 /// Overrides each default of the brokers that could lose a record, change its time or refuse it.
@@ -219,13 +235,14 @@ pub(super) fn repartition_configs(largest_input: i32) -> BTreeMap<String, String
     let segment_bytes = REPARTITION_SEGMENT_BYTES.max(message_bytes.saturating_mul(2));
     let configs = [
         (CLEANUP_KEY, "delete".to_owned()),
-        ("retention.ms", "-1".to_owned()),
+        (RETENTION_KEY, "-1".to_owned()),
         ("retention.bytes", "-1".to_owned()),
         (TIMESTAMP_TYPE_KEY, "CreateTime".to_owned()),
         ("message.timestamp.before.max.ms", i64::MAX.to_string()),
         ("message.timestamp.after.max.ms", i64::MAX.to_string()),
         (MESSAGE_BYTES_KEY, message_bytes.to_string()),
         ("segment.bytes", segment_bytes.to_string()),
+        (SEGMENT_MS_KEY, SEGMENT_MS_UNLIMITED.to_string()),
     ];
     configs.map(|(key, value)| (key.to_owned(), value)).into()
 }
@@ -510,7 +527,7 @@ async fn controller_has(plugins: &Plugins, name: &TopicName) -> Result<bool, Err
 /// Turns off time-based retention. Results and dead letters carry event timestamps, which may be old enough to expire
 /// at once. The user chooses the retention.
 pub(super) fn unlimited_retention() -> BTreeMap<String, String> {
-    [("retention.ms".to_owned(), "-1".to_owned())].into()
+    [(RETENTION_KEY.to_owned(), "-1".to_owned())].into()
 }
 
 fn compacted(message_bytes_max: usize) -> BTreeMap<String, String> {

@@ -65,6 +65,7 @@ impl Plugins {
             plan.topics.extend(change);
         }
         for candidate in in_order(candidates) {
+            planner.keep_results(&candidate, &mut plan.topics).await?;
             plan.pipelines.push(planner.plan(candidate, false).await?.plan);
         }
         for topic in &plan.topics {

@@ -247,6 +247,9 @@ impl Change {
             change.succeed(current, shapes, is_replay);
         }
         let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
+        if starts_over {
+            change.plan.warnings.extend(shapes.retention_warnings(candidate));
+        }
         change.plan.create_topics = shapes.topics_to_create(candidate, starts_over);
         if change.plan.action == PlanAction::None && !change.plan.create_topics.is_empty() {
             change.plan.action = PlanAction::Update;

@@ -7,12 +7,14 @@ use client::admin::{ConfigResource, NewTopic};
 use model::{Gather, TopicId, TopicName};
 use plugin::Deployment;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
+use plugin::stage::Source;
 
 use super::candidate::Candidate;
+use super::file_plan::TopicChange;
 use super::plan::Planner;
 use crate::changes::topics::{
-    CLEANUP_KEY, COMPACTED, MESSAGE_BYTES_KEY, changelog_configs, check_not_changelog, find_topic, output_configs,
-    repartition_configs,
+    CLEANUP_KEY, COMPACTED, MESSAGE_BYTES_KEY, RETENTION_KEY, SEGMENT_MS_KEY, changelog_configs, check_not_changelog,
+    find_topic, has_long_segments, output_configs, repartition_configs,
 };
 use crate::error::{Error, Refusal};
 
@@ -25,6 +27,22 @@ pub(super) struct Shape {
     pub(super) replication_factor: Option<u16>,
     /// The effective values.
     pub(super) configs: BTreeMap<String, String>,
+}
+
+impl Shape {
+    fn has_long_segments(&self) -> bool {
+        self.configs
+            .get(SEGMENT_MS_KEY)
+            .is_some_and(|value| has_long_segments(value))
+    }
+
+    fn has_time_limit(&self) -> bool {
+        self.configs.get(RETENTION_KEY).is_none_or(|value| value != "-1")
+    }
+
+    fn deletes_old_records(&self) -> bool {
+        self.has_time_limit() && self.configs.get(CLEANUP_KEY).is_none_or(|policy| policy != COMPACTED)
+    }
 }
 
 /// The shapes of those of a pipeline's topics that exist.
@@ -100,6 +118,37 @@ impl Planner<'_> {
         Ok(shapes)
     }
 
+    /// Results have the times of their records. If the input keeps those, so does each new output that the file declares without
+    /// a retention or a cleanup policy.
+    pub(super) async fn keep_results(
+        &mut self,
+        candidate: &Candidate,
+        declared: &mut [TopicChange],
+    ) -> Result<(), Error> {
+        let input = self.shape(&candidate.record.from).await?;
+        let Some(input) = input.filter(|input| !input.has_time_limit()) else {
+            return Ok(());
+        };
+
+        for topic in declared {
+            let is_new_output = topic.current_partitions.is_none() && candidate.compiled.outputs.contains(&topic.name);
+            let has_own_rule = [RETENTION_KEY, CLEANUP_KEY]
+                .iter()
+                .any(|key| topic.configs.contains_key(*key));
+            if !is_new_output || has_own_rule {
+                continue;
+            }
+
+            for (key, value) in output_configs(0, may_write_history(candidate, &input)) {
+                topic.configs.entry(key).or_insert(value);
+            }
+            if let Some(shape) = self.planned_topics.get_mut(&topic.name) {
+                shape.configs.extend(topic.configs.clone());
+            }
+        }
+        Ok(())
+    }
+
     /// The pipeline whose internal topic it is or will be.
     pub(super) fn owner_of(&self, topic: &TopicName) -> Option<PipelineName> {
         let planned = self.planned_owners.get(topic).cloned();
@@ -149,6 +198,28 @@ impl Shapes {
         }
     }
 
+    /// Names the outputs that would delete the results of a loaded file at once.
+    pub(super) fn retention_warnings(&self, candidate: &Candidate) -> Vec<String> {
+        let from = &candidate.record.from;
+        if self
+            .0
+            .get(from)
+            .is_none_or(|input| input.has_time_limit() || !input.has_long_segments())
+        {
+            return Vec::new();
+        }
+
+        let outputs = candidate.compiled.outputs.iter();
+        let limited = outputs.filter(|topic| self.0.get(*topic).is_some_and(Shape::deletes_old_records));
+        let warning = |topic| {
+            format!(
+                "topic {from} keeps old events, but {topic} deletes results whose event time is older than its {RETENTION_KEY}; \
+                 to keep them, run `millstream topic alter {topic} --set {RETENTION_KEY}=-1`"
+            )
+        };
+        limited.map(warning).collect()
+    }
+
     pub(super) fn tasks_of(&self, candidate: &Candidate, stage: &Deployment) -> Option<u32> {
         match candidate.compiled.needs_one_task(stage) {
             true => Some(1),
@@ -173,6 +244,8 @@ impl Shapes {
             .iter()
             .filter_map(|topic| self.setting(topic, MESSAGE_BYTES_KEY));
         let largest = limits.filter_map(|limit| limit.parse::<i32>().ok()).max().unwrap_or(0);
+        let input = self.0.get(&candidate.record.from);
+        let may_get_history = input.is_some_and(|input| may_write_history(candidate, input));
         let mut topics: Vec<NewTopic> = Vec::new();
         for (name, stage) in &compiled.stages {
             let mut wanted = Vec::new();
@@ -186,7 +259,7 @@ impl Shapes {
             let written = stage.written_topics().map(|(_, topic)| topic.clone());
             for topic in written.chain([name.dead_letter_topic()]) {
                 if !self.has(&topic) && !compiled.repartition_topics.contains(&topic) {
-                    wanted.push((topic, output_configs(largest)));
+                    wanted.push((topic, output_configs(largest, may_get_history)));
                 }
             }
             let model = self.model_for(candidate, stage);
@@ -210,6 +283,16 @@ impl Shapes {
     fn setting(&self, topic: &TopicName, key: &str) -> Option<&str> {
         self.0.get(topic)?.configs.get(key).map(String::as_str)
     }
+}
+
+/// Whether the results can have timestamps that span years.
+fn may_write_history(candidate: &Candidate, input: &Shape) -> bool {
+    let mut stages = candidate
+        .compiled
+        .stages
+        .iter()
+        .filter_map(|(_, deployment)| deployment.stage.as_ref());
+    input.has_long_segments() || stages.any(|stage| matches!(stage.source, Source::Topic { time: Some(_) }))
 }
 
 pub(super) fn internal(topic: &TopicName, owner: &PipelineName) -> Error {
