@@ -249,6 +249,9 @@ def only_a_super_user_names_another_owner(cluster, _admin):
     contains(secured.run(f"apply {file} --owner team"), "it runs as User:team instead of User:admin")
     contains(secured.run("pipeline status team"), "runs as User:team")
     equal("none", json.loads(secured.run(f"plan {file} --owner team -o json"))["pipelines"][0]["action"], "the next plan")
+    viewer = secured.add_user("viewer", "--operation Describe --topic team.*")
+    statuses = [node.https(user).status("POST", "pipelines/team/close-windows", {}) for user in (viewer, team)]
+    equal([403, 200], statuses, "the statuses of close-windows")
     # A lookup table is an input too.
     secured.run("topic create salaries --partitions 1")
     lookup = {"from": "team.in", "steps": [{"lookup": {"topic": "salaries", "key": "key", "as": "a"}}], "to": "team.copies"}

@@ -20,6 +20,8 @@ pub(crate) use self::apply::{apply, plan};
 
 /// In addition to `--timeout`, for a request that waits for tasks to end and replaces topics.
 const CHANGE_WAIT: Duration = Duration::from_secs(60);
+/// Likewise, for a request that waits for a backlog. The node ends it when the pipeline makes no progress.
+const BACKLOG_WAIT: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Args, Debug)]
 pub struct PipelineArgs {
@@ -56,6 +58,14 @@ enum Verb {
     },
     /// Resume a paused or failed pipeline.
     Resume {
+        #[command(flatten)]
+        pipeline: Named,
+    },
+    /// Close all open windows and write their results, as at the end of a file.
+    ///
+    /// The pipeline first processes what its inputs hold. The command returns when the results are committed. Later records for
+    /// those windows are late, and newer windows work as before.
+    CloseWindows {
         #[command(flatten)]
         pipeline: Named,
     },
@@ -114,6 +124,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
         }
         Verb::Pause { pipeline } => switch(&api, &pipeline.name, "/pause", "paused").await,
         Verb::Resume { pipeline } => switch(&api, &pipeline.name, "/resume", "resumed").await,
+        Verb::CloseWindows { pipeline } => close_windows(api, &pipeline.name).await,
         Verb::Replay {
             pipeline: Named { name },
             confirm,
@@ -146,6 +157,16 @@ async fn switch(api: &HttpClient, name: &PipelineName, route: &str, done: &str) 
     api.send(Method::POST, &path(name.as_str(), route), Payload::Nothing)
         .await?;
     tell(&format!("{name} {done}"));
+    Ok(())
+}
+
+async fn close_windows(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {
+    let api = api.waiting_longer(BACKLOG_WAIT);
+    let target = path(name.as_str(), "/close-windows");
+    let (_, closed) = api.send(Method::POST, &target, Payload::Nothing).await?;
+
+    show::warn(&closed);
+    tell(&format!("{name} has closed its windows"));
     Ok(())
 }
 

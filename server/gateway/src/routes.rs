@@ -219,6 +219,7 @@ fn management_routes() -> Vec<Route> {
         post "/api/v1/pipelines/{name}/pause" => pipelines::pause, Pipeline(Alter);
         post "/api/v1/pipelines/{name}/resume" => pipelines::resume, Pipeline(Alter);
         post "/api/v1/pipelines/{name}/replay" => pipelines::replay, Pipeline(Alter);
+        post "/api/v1/pipelines/{name}/close-windows" => pipelines::close_windows, Pipeline(Alter);
         post "/api/v1/pipeline-plan" => pipelines::plan::plan_file, InBody;
         post "/api/v1/pipeline-preview" => pipelines::preview::preview, InBody;
         get "/api/v1/pipeline-schema" => pipelines::schema, Open;

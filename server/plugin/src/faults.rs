@@ -162,6 +162,22 @@ impl ProcessorStatus {
         counts.fold(RecordCounts::default(), RecordCounts::plus)
     }
 
+    /// Whether a task does not read, and probably will not until somebody acts.
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.tasks.iter().any(|task| match &task.phase {
+            TaskPhase::Stopped { .. } => true,
+            TaskPhase::BackingOff { reason } => task.is_stuck || is_denial(&self.deployed.deployment, reason),
+            _ => false,
+        })
+    }
+
+    /// Whether results wait for a later event time.
+    #[must_use]
+    pub fn has_waiting_results(&self) -> bool {
+        held_ms(self.operation()).is_some() && self.tasks.iter().any(|task| self.holds_results(task))
+    }
+
     fn unless_allowed(&self, (allowance, fault): (Allowance, Option<Fault>)) -> Option<Fault> {
         let fault = fault.filter(|_| !self.deployed.deployment.allow.contains(&allowance))?;
         let (mut fault, name) = (self.adapted_to_pipeline(fault), allowance.name());
@@ -295,10 +311,13 @@ impl ProcessorStatus {
         if self.operation().idle_after_ms.is_none() {
             return self.quiet_for(QUIET_MS_MIN..i64::MAX, now);
         }
-        let remedy = format!(
-            "The clock closes what is open after up to {} without a record, which includes the grace period.",
-            rounded_up(held_ms.unsigned_abs())
-        );
+        let remedy = match self.next_release_ms(now) {
+            Some(wait_ms) => format!("The clock releases the next results within {}.", rounded_up(wait_ms)),
+            None => format!(
+                "The clock closes what is open after up to {} without a record, which includes the grace period.",
+                rounded_up(held_ms.unsigned_abs())
+            ),
+        };
         let fault = self.quiet_for(QUIET_MS_MIN..held_ms, now)?;
         Some(Fault { remedy, ..fault })
     }

@@ -10,6 +10,7 @@ pub mod builtin;
 // One source file for the SDK and the server, so that plugins and the HTTP API accept the same times.
 #[path = "../../../plugins/sdk/rust/src/calendar.rs"]
 pub mod calendar;
+pub mod closing;
 pub mod columns;
 pub mod dead_letter;
 pub mod deployment;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use model::TopicName;
 use serde::{Deserialize, Serialize};
 
+use crate::closing::ClosingRequest;
 use crate::deployment::{Guarantee, ProcessorName};
 use crate::running::Deployed;
 use crate::stage::{Action, Source, Stage, Step};
@@ -85,6 +86,16 @@ pub struct StoredPipeline {
     /// While this is set, the stages are paused or absent, and their state counts as lost.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub unfinished: Option<Intent>,
+    /// The latest request to close the windows. An edit, a replay or a pause withdraws it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub closing: Option<ClosingRequest>,
+}
+
+impl StoredPipeline {
+    #[must_use]
+    pub fn unfinished_closing(&self) -> Option<&ClosingRequest> {
+        self.closing.as_ref().filter(|request| !request.is_finished)
+    }
 }
 
 /// A change that takes several writes.

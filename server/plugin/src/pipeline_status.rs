@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
 
+use crate::closing::ClosingProgress;
 use crate::deployment::ProcessorName;
 use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
@@ -122,7 +123,23 @@ impl PipelineStatus {
             warnings.retain(|(_, warning)| warning.code != "unused_time_field");
         }
         warnings.extend(self.current_stages().iter().filter_map(StageStatus::incomplete_counts));
+        warnings.extend(self.closing_windows());
         warnings
+    }
+
+    fn closing_windows(&self) -> Option<Finding<'_>> {
+        let survey = self.record.unfinished_closing()?.survey(|name| {
+            let stage = self.stages.iter().find(|stage| stage.processor.deployed.name == *name);
+            stage.map_or_else(Vec::new, |stage| ClosingProgress::of_tasks(&stage.processor.tasks))
+        });
+        let warning = Fault {
+            code: "closing_windows",
+            impact: Impact::Delayed,
+            condition: "is closing its windows",
+            detail: "Newer records wait until all its tasks have done that.".to_owned(),
+            remedy: "It continues by itself. To withdraw the request, pause and resume the pipeline.".to_owned(),
+        };
+        (!survey.is_complete()).then_some((None, warning))
     }
 
     /// The stages that are left during an unfinished change belong to another text.
@@ -284,7 +301,8 @@ impl StageStatus {
         // What a task knows of its input is out of date while it does not read.
         let running = self.processor.tasks.iter().filter(|it| it.phase == TaskPhase::Running);
         let open = running.filter_map(|task| {
-            let progress = task.stage.as_ref()?;
+            // The timers that are left then only delete what a join or a sliding window has kept.
+            let progress = task.stage.as_ref().filter(|_| !task.tally.has_closed_all)?;
             Some((progress.closes_at_ms?, task, progress.waits_for))
         });
         let (needs_time_ms, task, laggard) = open.min_by_key(|(closes_at_ms, ..)| *closes_at_ms)?;

@@ -332,6 +332,8 @@ pub struct StageProgress {
     pub is_held: bool,
     /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.
     pub withheld_time_ms: Option<i64>,
+    /// False in the reports of release 0.3.0, which ignores a [request](crate::closing) for that.
+    pub can_close_windows: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

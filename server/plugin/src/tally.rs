@@ -11,7 +11,8 @@
 //! | count, the worst shares: loss, count, total, time … | behind | may have split sessions | skew |
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
 //! | module | module changed at + 1, or 0 | has closed all | has found a partner | has changed a value |
-//! | has seen all offsets | emitted panes | only if there is one: the withheld time |
+//! | has seen all offsets | emitted panes | only if there is one, or more follows: the withheld time, or -1 |
+//! | only after a request to close the windows: its id, the phase, the needed time or -1 |
 //! ```
 
 mod keys;
@@ -20,6 +21,7 @@ pub use keys::{KeySample, Partitioner, SampledKey, TaskPartition, rank};
 
 use model::Timestamp;
 
+use crate::closing::ClosingProgress;
 use crate::time_fields::TimeField;
 
 /// A period of recent records ends after this many, or after this long.
@@ -92,7 +94,7 @@ pub struct Tally {
     pub skew_ms: i64,
     /// By input: a time that a record had in its value while the task went by timestamps.
     pub unused_times: [Option<TimeField>; 2],
-    /// The clock has closed everything that was open after the last record.
+    /// The clock or a request has closed everything that was open after the last record.
     pub has_closed_all: bool,
     /// A key of a table-table join has been in both tables, or may have been.
     pub has_found_partner: bool,
@@ -111,6 +113,8 @@ pub struct Tally {
     pub is_flushed: bool,
     /// By input: where the task first resumed after a run that ended without a flush. Empty if it never has.
     pub repeated_from: Vec<i64>,
+    /// With the latest request to close the windows of its pipeline.
+    pub closing: Option<ClosingProgress>,
 }
 
 /// A way in which results become wrong, and stay so until a replay. The numbers are stored.
@@ -298,7 +302,10 @@ impl Tally {
         numbers.extend([self.settings[MODULE], upgraded_at]);
         numbers.extend([self.has_closed_all, self.has_found_partner, self.has_changed_value].map(u64::from));
         numbers.extend([u64::from(self.has_seen_all_offsets), self.emitted_panes]);
-        numbers.extend(self.withheld_time.map(|it| it.millis().cast_unsigned()));
+        if self.withheld_time.is_some() || self.closing.is_some() {
+            numbers.push(self.withheld_time.map_or(-1, Timestamp::millis).cast_unsigned());
+        }
+        numbers.extend(self.closing.into_iter().flat_map(ClosingProgress::numbers));
         numbers
     }
 
@@ -377,6 +384,7 @@ impl Tally {
         tally.has_seen_all_offsets = numbers.next() == Some(1);
         tally.emitted_panes = numbers.next().unwrap_or(0);
         tally.withheld_time = numbers.next().and_then(|it| Timestamp::from_wire(it.cast_signed()));
+        tally.closing = ClosingProgress::from_numbers(numbers);
         Some(tally)
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use model::record_batch::Record;
 use model::{Offset, TopicId, TopicName};
+use plugin::closing::{ClosingProgress, ClosingRequest, ClosingSurvey};
 use plugin::dead_letter::RedriveProgress;
 use plugin::deployment::{
     CHANGELOG_SUFFIX, DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins,
@@ -163,6 +164,13 @@ impl Deployments {
     pub(crate) fn tasks(&self, deployed: &Deployed) -> Vec<TaskStatus> {
         let (layout, local) = (self.placement.layout(), self.board.of(&deployed.name));
         self.reports.all_tasks(&*layout, deployed, self.placement.node(), local)
+    }
+
+    pub(crate) fn survey_closing(&self, request: &ClosingRequest) -> ClosingSurvey {
+        request.survey(|name| {
+            let tasks = self.processor(name).map(|processor| self.tasks(&processor.deployed));
+            ClosingProgress::of_tasks(&tasks.unwrap_or_default())
+        })
     }
 
     /// Lists each use of a module. Topic plugins are included only if `is_bound` returns true.

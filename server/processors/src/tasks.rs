@@ -15,6 +15,7 @@
 
 mod board;
 mod changelog;
+mod closing;
 mod commit;
 mod conversion;
 mod dead_letters;
@@ -40,5 +41,7 @@ mod upstream;
 
 pub(crate) use board::TaskBoard;
 pub(crate) use changelog::{check_kept, input_id};
+pub(crate) use ends::high_watermarks;
 pub(crate) use local_store::{Stores, StoresSettings};
 pub(crate) use supervisor::{Supervisor, TaskParts};
+pub(crate) use upstream::{await_results, processors_upstream};

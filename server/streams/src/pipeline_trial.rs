@@ -4,6 +4,7 @@
 //! [`take`](PipelineTrial::take) the output. A test of pace can instead [`step`](PipelineTrial::step) and [`crash`](PipelineTrial::crash)
 //! single tasks in any order.
 
+mod closing;
 mod topics;
 
 pub use topics::TopicRecord;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::causes::describe;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::closing::ClosingRequest;
 use plugin::stage::{Source, StageSteps, StepCounts};
 use plugin::{Deployment, ProcessorName};
 
@@ -67,6 +69,7 @@ pub struct PipelineTrial<'a> {
     /// The number and the size of the records that were written since the output was taken.
     written: (usize, usize),
     is_overdue: Box<dyn Fn() -> bool + 'a>,
+    closing: Option<ClosingRequest>,
 }
 
 /// A task, and what would outlive its crash.
@@ -101,6 +104,7 @@ impl<'a> PipelineTrial<'a> {
             output: TrialOutput::default(),
             written: (0, 0),
             is_overdue: Box::new(|| false),
+            closing: None,
         };
         for (stage, (_, deployment)) in stages.iter().enumerate() {
             let count = trial.settings.partitions.get(&deployment.input).map_or(1, |it| *it);
@@ -144,7 +148,8 @@ impl<'a> PipelineTrial<'a> {
     /// # Errors
     /// If a task would stop or back off, or the output is too large.
     pub fn run(&mut self) -> Result<(), TrialError> {
-        // One round is enough, unless a route leads to a join. Each further one has new records, whose number is bounded.
+        // One round is enough, unless a route leads to a join. Each further one has new records or a new phase of closing, whose
+        // number is bounded.
         loop {
             let mut has_read = false;
             for index in 0..self.runs.len() {
@@ -240,6 +245,13 @@ impl<'a> PipelineTrial<'a> {
     /// # Panics
     /// If there is no such task.
     pub fn step(&mut self, index: usize, rows_max: usize) -> Result<bool, TrialError> {
+        if self.follow_closing(index)? {
+            return Ok(true);
+        }
+        if self.runs[index].task.awaits_closing() {
+            return self.call(index, Task::on_idle);
+        }
+
         let (run, input) = (&self.runs[index], self.input_of(index));
         let (from, log) = (run.task.read_position(), self.topics.log(&input, run.partition)?);
         let end = log.end();

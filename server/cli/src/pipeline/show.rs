@@ -13,7 +13,7 @@ pub(super) fn plan(plan: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prints the warnings of a file's plan, or of one pipeline's.
+/// Prints the warnings of a response, such as the plan of a file or of one pipeline.
 pub(super) fn warn(plan: &Value) {
     let subject = plan["name"]
         .as_str()
@@ -119,7 +119,12 @@ pub(super) fn status(status: &Value) -> anyhow::Result<()> {
         .column("LATE", |step| cell(step, "late"))
         .column("PROCESSOR", |step| cell(step, "processor"))
         .print()?;
-    let notes = Vec::from_iter(steps.iter().flat_map(step_notes));
+    let mut notes = Vec::from_iter(steps.iter().flat_map(step_notes));
+    if steps.iter().any(|step| step["waiting"].is_object()) {
+        notes.push(format!(
+            "if the input is complete, run `millstream pipeline close-windows {name}`"
+        ));
+    }
     if !notes.is_empty() {
         print_line(&format!("\n{}", joined(notes, "\n")))?;
     }

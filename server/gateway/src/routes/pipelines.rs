@@ -1,4 +1,4 @@
-//! Routes to apply, read, pause, resume, replay and delete pipelines.
+//! Routes to apply, read, pause, resume, replay and delete pipelines, and to close their windows.
 
 pub(super) mod plan;
 pub(super) mod preview;
@@ -15,7 +15,8 @@ use axum::response::{IntoResponse, Response};
 use plugin::Digest;
 use plugin::pipeline::PipelineName;
 use processors::{PipelineText, PlanAction};
-use utoipa::IntoParams;
+use serde::Serialize;
+use utoipa::{IntoParams, ToSchema};
 
 use self::plan::{InvalidPipeline, PipelinePlan};
 use self::status::PipelineSummary;
@@ -263,6 +264,42 @@ pub(crate) async fn replay(
     expect_nothing(&body)?;
     let plan = gateway.plugins.replay_pipeline(context, name).await?;
     Ok(Json(PipelinePlan::show(plan)))
+}
+
+/// The windows of a pipeline are closed.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ClosedWindows {
+    /// Names the processors and pipelines upstream that still hold back results.
+    warnings: Vec<String>,
+}
+
+/// Close a pipeline's windows
+///
+/// The pipeline processes what its inputs hold, and then moves event time just far enough to release all results that wait. The
+/// response comes when they are committed, however long a backlog takes. Later records for those windows are late. The work goes
+/// on after a crash or a lost connection. After an error, repeat the request.
+#[schema_attributes::operation(
+    tag = "pipelines",
+    operation_id = "close_pipeline_windows",
+    params(PipelinePath),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
+    responses(
+        (status = 200, description = "The results are committed", body = ClosedWindows),
+        (status = 409, description = "The pipeline, or one that it waits for, is paused or has failed", body = Document),
+        (status = 504, description = "No task has made progress for a minute", body = Document),
+    )
+)]
+pub(crate) async fn close_windows(
+    State(gateway): State<Gateway>,
+    NamedPipeline(name): NamedPipeline,
+    body: SmallBody,
+) -> Result<Json<ClosedWindows>, Problem> {
+    expect_nothing(&body)?;
+    // The wait can be long, and a body counts against the node's memory for all of them.
+    drop(body);
+
+    let warnings = gateway.plugins.close_pipeline_windows(&name).await?;
+    Ok(Json(ClosedWindows { warnings }))
 }
 
 /// Get the JSON Schema of a pipeline file

@@ -221,7 +221,7 @@ pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
             Body::Aggregate { operation, .. } if never_idles && operation.emit == Some(EmitSpec::Final) => {
                 warnings.push(format!(
                     "step {name} has `emit: final` and the pipeline has no `idle_after`, so the last window waits for a \
-                     later record"
+                     later record or for `millstream pipeline close-windows {}`", pipeline.name
                 ));
             }
             Body::Join(join) => warnings.extend(join_warnings(pipeline, name, join)),
@@ -252,7 +252,8 @@ fn join_warnings(pipeline: &Pipeline, name: &str, join: &Join) -> Vec<String> {
     };
     if waits && pipeline.idle_after_ms.is_none() {
         warnings.push(format!(
-            "step {name} holds results back and the pipeline has no `idle_after`, so the last ones wait for a later record"
+            "step {name} holds results back and the pipeline has no `idle_after`, so the last ones wait for a later record \
+             or for `millstream pipeline close-windows {}`", pipeline.name
         ));
     }
     if join.time.is_none() && pipeline.time.is_some() {

@@ -60,11 +60,33 @@ impl ProcessorStatus {
         })
     }
 
+    /// The longest that `idle_after` takes to close the next window. Only the tasks of a stage report when that is due.
+    pub(super) fn next_release_ms(&self, now: Timestamp) -> Option<u64> {
+        let waiting = self.tasks.iter().filter(|task| self.holds_results(task));
+        let lacking_ms = waiting.filter_map(|task| {
+            // Stream time does not follow the clock beyond the present.
+            let reached = task.stream_time?.min(now);
+            u64::try_from(task.stage.as_ref()?.closes_at_ms?.saturating_sub(reached.millis())).ok()
+        });
+        Some(lacking_ms.min()?.max(self.operation().idle_after_ms?))
+    }
+
     pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
         let pipeline = self.deployed.deployment.pipeline();
-        let follows_clock = fault.code == "overdue_results" && self.operation().idle_after_ms.is_some();
+        if let Some(pipeline) = pipeline.filter(|_| fault.code == "overdue_results") {
+            let otherwise = match self.operation().idle_after_ms {
+                Some(_) => &fault.remedy,
+                None => {
+                    "With `idle_after`, the clock closes what is open. With `emit: update`, windows give their results at once."
+                }
+            };
+            let remedy =
+                format!("If the input is complete, run `millstream pipeline close-windows {pipeline}`. {otherwise}");
+            return Fault { remedy, ..fault };
+        }
+
         match pipeline
-            .filter(|_| !follows_clock && fault.condition != super::LACKS_RIGHT)
+            .filter(|_| fault.condition != super::LACKS_RIGHT)
             .and_then(|pipeline| remedy(fault.code, pipeline))
         {
             Some(remedy) => Fault { remedy, ..fault },
@@ -85,11 +107,6 @@ fn remedy(code: &str, pipeline: &str) -> Option<String> {
         "processor_retrying" => {
             let remedy =
                 "It continues by itself when the cause is gone. If one of its topics is missing, apply its file again.";
-            return Some(remedy.to_owned());
-        }
-        "overdue_results" => {
-            let remedy = "Set `idle_after`, so that the clock closes what is open. That takes up to the length of a window plus the \
-                          grace period. With `emit: update`, windows give their results at once.";
             return Some(remedy.to_owned());
         }
         "processor_rejecting" | "rejected_records" | "rejected_results" | "keyless_records" => {

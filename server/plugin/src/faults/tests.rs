@@ -483,6 +483,31 @@ fn a_stage_warns_of_dates_as_digits() {
 }
 
 #[test]
+fn waiting_results_name_the_command_and_the_time_that_is_left() {
+    let window = r#""window":{"type":"tumbling","size_ms":86400000,"grace_ms":0},"emit":"final""#;
+    for (more, advice) in [("", "With `idle_after`"), (r#","idle_after_ms":5"#, "within 60m.")] {
+        let mut status = stage(&format!("{window}{more}"));
+        read(&mut status, 0, 100, "{}");
+        status.tasks[0].stream_time = Some(Timestamp::from_millis(23 * 3_600_000));
+        status.tasks[0].stage = Some(StageProgress {
+            closes_at_ms: Some(DAY_MS),
+            ..StageProgress::default()
+        });
+
+        let warnings = status.warnings(Timestamp::from_millis(DAY_MS - 1));
+        let remedy = &warnings
+            .iter()
+            .find(|warning| warning.code == "overdue_results")
+            .unwrap()
+            .remedy;
+        assert!(
+            remedy.contains("`millstream pipeline close-windows ") && remedy.contains(advice),
+            "{remedy}"
+        );
+    }
+}
+
+#[test]
 fn a_stage_warns_only_of_what_its_windows_wait_for() {
     let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
     status.upstream.push(processor(2, r#""config":{}"#));

@@ -104,6 +104,7 @@ fn status() -> PipelineStatus {
         paused: false,
         topics: vec![topic("p.count.repartition")],
         unfinished: None,
+        closing: None,
     };
     PipelineStatus {
         name: PipelineName::new("p").unwrap(),

@@ -13,6 +13,7 @@
 //! intent and starts over.
 
 mod candidate;
+mod closing;
 mod file_plan;
 mod plan;
 mod schema_plan;
@@ -123,6 +124,7 @@ impl Plugins {
             let mut writer = Writer::begin(&plugins).await?;
             let intent = StoredPipeline {
                 unfinished: Some(Intent::Delete),
+                closing: None,
                 ..StoredPipeline::clone(&plugins.find_pipeline(&name)?.record)
             };
             topics::check_deletion_enabled(&plugins).await?;
@@ -137,17 +139,14 @@ impl Plugins {
     pub async fn set_pipeline_paused(&self, name: &PipelineName, paused: bool) -> Result<(), Error> {
         let mut writer = Writer::begin(self).await?;
         let current = self.find_pipeline(name)?;
-        if let Some(intent) = current.record.unfinished {
-            let fault = intent.fault(name);
-            let detail = format!("pipeline {name} {}. {} {}", fault.condition, fault.detail, fault.remedy);
-            return Err(Error::new(Refusal::UnfinishedChange, detail));
-        }
+        check_finished(&current)?;
         // Resume always writes the records, because that restarts stopped tasks.
         if paused && current.record.paused {
             return Ok(());
         }
         let record = StoredPipeline {
             paused,
+            closing: current.record.closing.clone().filter(|_| !paused),
             ..StoredPipeline::clone(&current.record)
         };
         let stages = changed_stages(&current, |stage| stage.paused = paused);
@@ -289,6 +288,16 @@ impl Writer<'_> {
         self.write_pipeline(&change.plan.name, Some(&change.record), &stages)
             .await
     }
+}
+
+fn check_finished(pipeline: &DeployedPipeline) -> Result<(), Error> {
+    let Some(intent) = pipeline.record.unfinished else {
+        return Ok(());
+    };
+    let name = &pipeline.name;
+    let fault = intent.fault(name);
+    let detail = format!("pipeline {name} {}. {} {}", fault.condition, fault.detail, fault.remedy);
+    Err(Error::new(Refusal::UnfinishedChange, detail))
 }
 
 fn changed_stages(pipeline: &DeployedPipeline, change: impl Fn(&mut Deployment)) -> Vec<ProcessorChange> {

@@ -191,9 +191,16 @@ impl TaskEntry {
         (status.is_rejecting, status.last_rejection) = rejecting;
         status.guest_calls = calls.guest_calls;
         status.traps = calls.traps;
+        let has_new_phase = status.tally.closing != task.tally().closing;
         status.tally.clone_from(task.tally());
         let is_held = status.stage.as_ref().is_some_and(|stage| stage.is_held);
         status.stage = task.stage_progress().map(|stage| StageProgress { is_held, ..stage });
+        drop(status);
+
+        // The other tasks of the pipeline wait for this report.
+        if has_new_phase {
+            self.changes.send_modify(|changes| *changes += 1);
+        }
     }
 }
 

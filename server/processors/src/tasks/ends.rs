@@ -6,9 +6,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::Isolation;
 use client::admin::OffsetSpec;
+use client::{CallContext, Client, Isolation};
 use model::{Gather, PartitionIndex, TopicName, TopicPartition};
+use plugin::placement::Placement;
 use streams::TopicEnds;
 
 use super::board::TaskEntry;
@@ -24,10 +25,10 @@ pub(super) async fn keep_ends_current(parts: &TaskParts) -> Infallible {
 }
 
 /// A topic that does not exist has no partitions.
-pub(super) async fn high_watermarks(parts: &TaskParts, topics: Vec<TopicName>) -> TopicEnds {
+pub(crate) async fn high_watermarks(client: &Client, placement: &dyn Placement, topics: Vec<TopicName>) -> TopicEnds {
     let mut partitions: BTreeMap<TopicName, Vec<TopicPartition>> = BTreeMap::new();
     for topic in topics {
-        let count = parts.placement.layout().topic(topic.as_str());
+        let count = placement.layout().topic(topic.as_str());
         let indexes = (0..).take(count.map_or(0, |it| it.partitions));
         let all = Vec::from_iter(indexes.map(|index| topic.partition(PartitionIndex::new(index))));
         partitions.insert(topic, all);
@@ -36,9 +37,8 @@ pub(super) async fn high_watermarks(parts: &TaskParts, topics: Vec<TopicName>) -
     for partition in partitions.values().flatten() {
         specs.insert(partition.clone(), OffsetSpec::Latest);
     }
-    let listed = parts
-        .client
-        .list_available_offsets(&parts.context, &specs, Isolation::ReadUncommitted)
+    let listed = client
+        .list_available_offsets(&CallContext::node(), &specs, Isolation::ReadUncommitted)
         .await;
     let end = |partition: &TopicPartition| Some(listed.get(partition)?.as_ref().ok()?.as_ref()?.offset);
     let mut ends = TopicEnds::new();

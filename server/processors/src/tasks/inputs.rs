@@ -76,7 +76,7 @@ pub(super) enum Read {
     /// An input has reached a corrupt batch.
     Corrupt(String),
     Query(Query),
-    /// A command has arrived.
+    /// A command or a request to close the windows has arrived.
     Interrupted,
 }
 
@@ -147,6 +147,7 @@ impl Job {
             biased;
             read = self.fill(&mut inputs.0, deadline, size) => read,
             query = self.entry.queries.next() => Ok(Read::Query(query)),
+            () = self.next_closing_request(), if self.deployment.stage.is_some() => Ok(Read::Interrupted),
             changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
         }
     }

@@ -25,6 +25,7 @@ use tracing::{error, info, warn};
 
 use super::board::TaskEntry;
 use super::changelog::{Epochs, Ids};
+use super::closing::ClosingWatch;
 use super::ends::refresh_ends;
 use super::inputs::{Inputs, Read};
 use super::local_store::ChangelogEpoch;
@@ -119,6 +120,7 @@ pub(super) struct Job {
     pub(super) catalog: Arc<registry::NodeCatalog>,
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
+    pub(super) closing: ClosingWatch,
 }
 
 impl Job {
@@ -236,6 +238,7 @@ impl Job {
         self.entry.show(&task, self.refused);
         let mut task = self.wait_while_paused(task).await?;
         self.upstream = UpstreamWatch::default();
+        self.closing = ClosingWatch::default();
         self.follow_upstream(&mut task);
         self.learn_epochs(task.positions().to_vec()).await;
         let mut size = StepSize::new(&task.options().definition, self.deployment.stage.as_ref());
@@ -252,12 +255,19 @@ impl Job {
                 // A paused task holds no records.
                 inputs = Inputs::at(&task, self.input_epochs);
                 task = self.wait_while_paused(task).await?;
+                // The pause has withdrawn any request to close the windows.
+                self.follow_closing(&mut task).await;
                 task = self.advance(task, Call::Resume, &mut size).await?;
                 continue;
             }
-            let held = self.is_ahead().then_some(HOLD_INTERVAL).or_else(|| self.throttle());
+            task = self.act_on_closing(task, &mut size).await?;
+            let held = self
+                .is_ahead(&task)
+                .then_some(HOLD_INTERVAL)
+                .or_else(|| self.throttle());
             task = match held {
                 Some(wait) => self.hold(task, wait.min(HOLD_INTERVAL), &mut size).await?,
+                None if task.awaits_closing() => self.await_closing(task, &mut size).await?,
                 None => self.read_and_process(task, &mut inputs, &mut size).await?,
             };
             // With a backlog, a read never waits. Steps and queries then take turns.
@@ -291,7 +301,8 @@ impl Job {
             inputs.follow(&task);
         }
         let again_at = self.follow_upstream(&mut task);
-        let deadline = again_at.into_iter().chain(task.deadline()).min();
+        let surveys_at = task.is_closing().then_some(self.closing.surveys_at);
+        let deadline = [again_at, surveys_at, task.deadline()].into_iter().flatten().min();
         let read = self.read(inputs, deadline, size).await;
         // A fetch may have waited since before the owner lost a right, and its error names neither.
         if matches!(read, Ok(_) | Err(Halt::Again(_))) {
@@ -300,6 +311,8 @@ impl Job {
         let read = read?;
         // A processor that was deployed meanwhile may have written these rows.
         self.follow_upstream(&mut task);
+        // They may also have come after a request to close the windows.
+        task = self.act_on_closing(task, size).await?;
         self.input_epochs = inputs.epochs();
         inputs.report_gaps(&mut task);
         let checked = match &read {
@@ -332,6 +345,26 @@ impl Job {
             Some(call) => self.advance(task, call, size).await,
             None => Ok(task),
         }
+    }
+
+    async fn act_on_closing(&mut self, mut task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+        if self.follow_closing(&mut task).await {
+            return self.advance(task, Call::Resume, size).await;
+        }
+        Ok(task)
+    }
+
+    /// Waits a little for the other tasks of the pipeline to close their windows.
+    async fn await_closing(&mut self, task: Task, size: &mut StepSize) -> Result<Task, Halt> {
+        sleep(
+            self.closing
+                .surveys_at
+                .since(client::clock::monotonic())
+                .min(HOLD_INTERVAL),
+        )
+        .await;
+        self.check_rights()?;
+        self.advance(task, Call::Idle, size).await
     }
 
     /// Commits when the next rows are corrupt or cannot be decoded. Otherwise each retry would repeat the results since the last commit.

@@ -168,7 +168,7 @@ impl Job {
         if topics.is_empty() {
             return false;
         }
-        let ends = high_watermarks(&self.parts, topics).await;
+        let ends = high_watermarks(&self.parts.client, &*self.parts.placement, topics).await;
         task.note_ends(&ends);
         true
     }
@@ -201,8 +201,8 @@ impl Job {
         self.stage.trims_at = client::clock::monotonic().plus(TRIM_INTERVAL);
     }
 
-    /// Whether the task must wait for the other writers of its repartition topic.
-    pub(super) fn is_ahead(&mut self) -> bool {
+    /// Whether the task must wait for the other writers of its repartition topic. While the pipeline closes its windows, they wait for it.
+    pub(super) fn is_ahead(&mut self, task: &Task) -> bool {
         let Some(writer) = self.deployment.stage.as_ref().and_then(|stage| stage.writes_as) else {
             return false;
         };
@@ -219,7 +219,8 @@ impl Job {
             let readers = reader.map(|it| deployments.tasks(&it)).unwrap_or_default();
             let (count, size_bytes) = self.stage.sampled;
             let record_bytes = RECORD_OVERHEAD_BYTES + size_bytes.checked_div(count).unwrap_or(0);
-            self.stage.is_held = is_held(&readers, (writer, self.partition().get()), record_bytes);
+            self.stage.is_held =
+                !task.is_closing() && is_held(&readers, (writer, self.partition().get()), record_bytes);
             self.stage.judges_at = now.plus(HOLD_INTERVAL);
             self.entry.set_held(self.stage.is_held);
         }

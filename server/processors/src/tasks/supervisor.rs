@@ -20,6 +20,7 @@ use tracing::{error, warn};
 
 use super::board::{TaskBoard, TaskEntry};
 use super::changelog::{Ids, input_id};
+use super::closing::ClosingWatch;
 use super::ends::keep_ends_current;
 use super::local_store::{ChangelogEpoch, Stores};
 use super::pace::Pace;
@@ -345,6 +346,7 @@ impl Supervision {
             encoder: None,
             stage: StageRun::default(),
             upstream: UpstreamWatch::default(),
+            closing: ClosingWatch::default(),
         };
         let task = self.tasks.spawn(job.run());
         self.keys.insert(task.id(), key.clone());

@@ -14,9 +14,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Isolation, Start};
+use client::{Client, Isolation, Start};
 use model::{Monotonic, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::operation::{JoinSpec, WindowSpec};
+use plugin::placement::Placement;
 use plugin::running::{Deployed, TaskStatus};
 use plugin::stage::{Stage, StateAction};
 use plugin::{Deployment, ProcessorName};
@@ -28,6 +29,7 @@ use tokio::time::sleep;
 use super::ends::high_watermarks;
 use super::run::Job;
 use super::supervisor::TaskParts;
+use crate::deployments::Deployments;
 
 /// How often a task that waits takes a mark and looks at its round, and how often the round looks at the statuses.
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
@@ -189,6 +191,11 @@ impl Chain {
     }
 }
 
+/// The processors that a stage's pipeline gets its records from, the furthest first.
+pub(crate) fn processors_upstream(stage: &Deployed, deployed: &[Deployed]) -> Vec<Deployed> {
+    Chain::of(&stage.name, &stage.deployment, deployed).processors
+}
+
 /// A stream-table join has no processor upstream, because a deployment is refused for that.
 fn finds_records_late(deployment: &Deployment) -> bool {
     let (operation, stage) = (&deployment.operation, deployment.stage.as_ref());
@@ -201,7 +208,7 @@ fn finds_records_late(deployment: &Deployment) -> bool {
 /// Returns the ends of `inputs` once they have the results of all that is upstream now.
 async fn round(parts: Arc<TaskParts>, chain: Vec<Deployed>, inputs: Vec<TopicPartition>) -> Vec<Offset> {
     for deployed in &chain {
-        await_results(&parts, deployed).await;
+        await_results(&parts.client, &*parts.placement, &parts.deployments, deployed).await;
     }
     let mut ends = Vec::new();
     while let Some(input) = inputs.get(ends.len()) {
@@ -217,17 +224,22 @@ async fn round(parts: Arc<TaskParts>, chain: Vec<Deployed>, inputs: Vec<TopicPar
 }
 
 /// A status shows only what is committed, and a commit follows its results.
-async fn await_results(parts: &TaskParts, deployed: &Deployed) {
+pub(crate) async fn await_results(
+    client: &Client,
+    placement: &dyn Placement,
+    deployments: &Deployments,
+    deployed: &Deployed,
+) {
     let topics = Vec::from_iter(deployed.deployment.inputs().cloned());
-    let mut ends = high_watermarks(parts, topics.clone()).await;
+    let mut ends = high_watermarks(client, placement, topics.clone()).await;
     while ends.values().flatten().any(Option::is_none) {
         sleep(RETRY_PAUSE).await;
-        ends = high_watermarks(parts, topics.clone()).await;
+        ends = high_watermarks(client, placement, topics.clone()).await;
     }
-    let mut tasks = parts.deployments.tasks(deployed);
+    let mut tasks = deployments.tasks(deployed);
     while !have_read(&tasks, &topics, &ends) {
         sleep(POLL_INTERVAL).await;
-        tasks = parts.deployments.tasks(deployed);
+        tasks = deployments.tasks(deployed);
     }
     // A task may itself wait for its time, or still be closing windows.
     let mut latest = BTreeMap::new();
@@ -237,7 +249,7 @@ async fn await_results(parts: &TaskParts, deployed: &Deployed) {
     let is_closing = |task: &TaskStatus| latest.get(&task.partition).is_some_and(|time| task.closed_time < *time);
     while tasks.iter().any(is_closing) {
         sleep(POLL_INTERVAL).await;
-        tasks = parts.deployments.tasks(deployed);
+        tasks = deployments.tasks(deployed);
     }
 }
 

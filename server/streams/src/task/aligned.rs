@@ -25,6 +25,7 @@ use crate::definition::Aligned;
 use crate::emit::Emit;
 use crate::store::StoreError;
 use crate::watermark::Watermark;
+use crate::window::Windows;
 use fold::Folded;
 use updates::Emission;
 
@@ -62,6 +63,10 @@ impl Aggregation {
 
     fn watermark(&self) -> Watermark {
         Watermark::new(self.core.stream_time, self.rules.grace_ms)
+    }
+
+    fn closes_at(&self, start: Timestamp) -> Timestamp {
+        Timestamp::from_millis(self.rules.windows.starting_at(start).end.millis() + self.rules.grace_ms)
     }
 
     fn settle(&mut self, mut folded: Folded, rows: &Batch, end: Offset, step: &mut Step<'_>) {
@@ -123,8 +128,14 @@ impl Operator for Aggregation {
     }
 
     fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError> {
-        let window = self.first_start()?.map(|start| self.rules.windows.starting_at(start));
-        Ok(window.map(|window| Timestamp::from_millis(window.end.millis() + self.rules.grace_ms)))
+        Ok(self.first_start()?.map(|start| self.closes_at(start)))
+    }
+
+    fn needed_time(&self) -> Result<Option<Timestamp>, StoreError> {
+        if self.rules.windows == Windows::Global {
+            return Ok(None);
+        }
+        Ok(self.last_start()?.map(|start| self.closes_at(start)))
     }
 
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {

@@ -280,6 +280,26 @@ impl Entries {
         Ok(Some(read_timer_key(&key)?.0))
     }
 
+    /// The latest time that `time_of` gives for any event-time timer, from its due time and its entry.
+    pub(super) fn latest_of_event_timers(
+        &self,
+        time_of: impl Fn(i64, &[u8]) -> Result<Option<i64>, StoreError>,
+    ) -> Result<Option<Timestamp>, StoreError> {
+        let end = [timer_kind(Clock::EventTime) + 1];
+        let mut next = self.first_timers[Clock::EventTime as usize].clone();
+        let mut latest = None;
+
+        while let Some(from) = next {
+            let page = self.scan_bytes(Layers::All, &from, &end, TIMER_PAGE)?;
+            for (key, _) in &page {
+                let (due, entry) = read_timer_key(key)?;
+                latest = latest.max(time_of(due.millis(), &entry)?);
+            }
+            next = page.last().map(|(key, _)| successor(key));
+        }
+        Ok(latest.map(Timestamp::from_millis))
+    }
+
     /// No wall-clock timer is due before this time.
     pub(super) fn next_wall_timer(&self) -> Option<Timestamp> {
         let first = self.first_timers[Clock::WallClock as usize].as_ref()?;

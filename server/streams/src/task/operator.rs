@@ -93,6 +93,9 @@ pub(super) trait Operator: Send {
     /// The lowest stream time at which something closes.
     fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError>;
 
+    /// The lowest stream time at which all windows are closed and no result waits. Timers that only delete state do not count.
+    fn needed_time(&self) -> Result<Option<Timestamp>, StoreError>;
+
     /// A page of a store that the task has.
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError>;
 

@@ -11,6 +11,7 @@
 //!   then fire first. It therefore makes no difference whether a progress record has brought that time earlier.
 //! - Each commit holds the cursor of the front at the operator's position, and the counts of the steps.
 
+mod closing;
 mod counts;
 mod envelope;
 mod outlet;
@@ -23,6 +24,7 @@ mod source;
 mod steps;
 mod topic_front;
 
+pub use closing::ClosingOrder;
 pub(super) use counts::with_rejected_results;
 pub use envelope::{STAGE_HEADER, is_progress};
 pub(super) use results::ResultCounts;
@@ -69,6 +71,7 @@ pub(super) struct Staging {
     is_ending: bool,
     /// The stream time at which all is closed, once the input has ended.
     last_time: Option<Timestamp>,
+    closing_order: Option<ClosingOrder>,
 }
 
 enum Front {
@@ -119,6 +122,7 @@ impl Staging {
             closes_at: None,
             is_ending: false,
             last_time: None,
+            closing_order: None,
         };
         if let Some(cursor) = cursor {
             staging.read(cursor).ok_or(ChangelogError::Length(cursor.len()))?;
@@ -237,6 +241,7 @@ impl Staging {
             read_offset: sequencer.map_or(self.position, Sequencer::first_unread).get(),
             has_read_ahead: sequencer.is_some_and(|it| it.first_unread() < it.frontier),
             is_held: false,
+            can_close_windows: true,
             withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),
         }
     }

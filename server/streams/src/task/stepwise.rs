@@ -4,7 +4,7 @@
 //! plugin: keys, one accumulator for each row ──► pattern: state, row by row ──► plugin: results
 //! ```
 //!
-//! A [`Pattern`] holds the rules of one operator and keeps all its state in [`Entries`](super::entries::Entries). A
+//! A [`Pattern`] holds the rules of one operator and keeps all its state in [`Entries`]. A
 //! timer fires right after the row that makes it due, so results do not depend on where a call ends.
 
 mod call;
@@ -27,6 +27,7 @@ use plugin::state::{Clock, LEFT_STORE, StateEntry, StatePage, StateQuery, WINDOW
 use plugin::{Batch, CallError, Row, Window};
 
 use super::QueryError;
+use super::entries::Entries;
 use super::entry_format::{Key, Parts, Stored, Table};
 use super::operator::{Core, Operator, Plugin};
 use super::outcome::Outcome;
@@ -91,6 +92,14 @@ trait Pattern: Send + Sync {
     /// When the timer of an entry is due with the current grace period, if that can have been raised since the timer was set.
     fn due_at(&self, _entry: &[u8]) -> Result<Option<i64>, ChangelogError> {
         Ok(None)
+    }
+
+    /// When the timer of an entry closes a window or releases a row. `None` if it only deletes the entry.
+    fn releases_at(&self, _due: i64, entry: &[u8], _entries: &Entries) -> Result<Option<i64>, StoreError> {
+        if !Parts::of(entry)?.is_in(Table::Windows) {
+            return Ok(None);
+        }
+        Ok(self.due_at(entry)?)
     }
 
     /// Adds what the stored entries of a query's page lack. It must not write.
@@ -315,6 +324,11 @@ impl Operator for Stepwise {
 
     fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError> {
         self.core.entries.next_event_timer()
+    }
+
+    fn needed_time(&self) -> Result<Option<Timestamp>, StoreError> {
+        let entries = &self.core.entries;
+        entries.latest_of_event_timers(|due, entry| self.pattern.releases_at(due, entry, entries))
     }
 
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {

@@ -309,6 +309,19 @@ impl Operator for Transforming {
         self.core.entries.next_event_timer()
     }
 
+    fn needed_time(&self) -> Result<Option<Timestamp>, StoreError> {
+        // The timers of `dedupe` only forget ids.
+        if self.core.options.state_action() != Some(&StateAction::Module) {
+            return Ok(None);
+        }
+
+        // A timer at the end of all times would make every later record late.
+        let time_ms_max = self.core.time_ms_max();
+        self.core
+            .entries
+            .latest_of_event_timers(|due, _| Ok((due < time_ms_max).then_some(due)))
+    }
+
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         stores::page(&self.core, query)
     }

@@ -96,7 +96,7 @@ pub(crate) struct PipelineStatus {
 /// A reason why the results of a pipeline are missing or wrong.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PipelineFault {
-    /// As for a processor, or `unfinished_change` or `incomplete_counts`.
+    /// As for a processor, or `unfinished_change`, `closing_windows` or `incomplete_counts`.
     code: &'static str,
     title: String,
     detail: String,

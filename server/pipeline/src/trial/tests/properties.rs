@@ -45,6 +45,8 @@ struct Pace {
     before_edit: Vec<Move>,
     moves: Vec<Move>,
     ends_in_silence: bool,
+    /// If set, a request to close the windows ends the run, and these moves follow it.
+    closing: Option<Vec<Move>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +64,15 @@ proptest! {
     #[test]
     fn any_pipeline_gives_the_results_of_the_model_at_any_pace(case in any_case(), pace in any_pace()) {
         case.check(None, &pace)?;
+    }
+
+    #[test]
+    fn closing_the_windows_gives_all_results_at_any_pace(
+        case in any_case(),
+        pace in any_pace(),
+        moves in prop::collection::vec(any_move(), 0..400),
+    ) {
+        case.check(None, &Pace { closing: Some(moves), ..pace })?;
     }
 
     #[test]
@@ -144,7 +155,14 @@ impl Case {
         if pace.ends_in_silence {
             player.trial.wait(Duration::from_secs(5)).unwrap();
         }
-        player.trial.finish().unwrap();
+        match &pace.closing {
+            Some(moves) => {
+                player.trial.request_closing();
+                player.play(moves, true);
+                player.trial.run().unwrap();
+            }
+            None => player.trial.finish().unwrap(),
+        }
 
         let (output, mut records, mut updates) = (player.trial.take(), Vec::new(), BTreeMap::new());
         for (topic, record) in &output.records {
@@ -257,6 +275,7 @@ fn any_pace() -> impl Strategy<Value = Pace> {
         before_edit,
         moves,
         ends_in_silence,
+        closing: None,
     })
 }
 

@@ -106,6 +106,7 @@ impl Candidate {
             paused: false,
             topics,
             unfinished: None,
+            closing: None,
         };
         Ok(Candidate {
             name,

@@ -100,6 +100,17 @@ impl Aggregation {
         Ok(starts.into_iter().flatten().min())
     }
 
+    /// The start of the latest open window. It visits the whole cache.
+    pub(super) fn last_start(&self) -> Result<Option<Timestamp>, StoreError> {
+        let last = self.core.entries.store.last(&self.closed_below, &pane_end())?;
+        let stored = match last.map(|(key, _)| ChangelogKey::decode(key)).transpose()? {
+            Some(ChangelogKey::Pane { start, .. }) => Some(start),
+            _ => None,
+        };
+        let cached = self.core.cache.panes().map(|(start, _)| start).max();
+        Ok(stored.max(cached))
+    }
+
     /// The first stored panes with these keys, and whether there may be more.
     fn stored_in(&self, keys: &KeyRange, mut from: Bytes, limit: usize) -> Result<(Vec<StoredPane>, bool), StoreError> {
         let (mut found, mut bytes) = (Vec::new(), 0);

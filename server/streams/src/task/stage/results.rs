@@ -9,6 +9,7 @@ use plugin::stage::CountChange;
 use plugin::{Batch, BatchBuilder, CallError, TrapKind};
 
 use super::Staging;
+use super::closing::not_in_future;
 use super::outlet::Passed;
 use super::steps::StepList;
 use crate::definition::Definition;
@@ -66,6 +67,9 @@ impl Core {
             }
             if let Some(sealer) = &mut sealer {
                 sealer.seal(&mut result, passed[origin]);
+            }
+            if let Some(now) = self.wall_clock.filter(|_| self.tally.closing.is_some()) {
+                result.timestamp = not_in_future(result.timestamp, now);
             }
             outcome.result_bytes += size;
             outcome.results.push(result);

@@ -8,7 +8,7 @@ use plugin::stage::StageProgress;
 
 use super::released::Releasing;
 use super::sequencer::{Phase, Sequencer};
-use super::{Front, Staging};
+use super::{Front, Staging, closing};
 use crate::definition::Definition;
 use crate::task::idle::Idle;
 use crate::task::operator::{Core, Operator};
@@ -222,6 +222,12 @@ fn drain(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
 
 /// Ends a call in which all that was due has fired.
 fn conclude(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
+    note_time(operator, step)?;
+    closing::proceed(operator, step)
+}
+
+/// Notes what closes next, and passes stream time on.
+pub(super) fn note_time(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
     upstream::conclude(operator, step)?;
     // The global window ends beyond all times.
     let closes_at = operator.next_close()?.filter(|time| time.millis() <= TIME_MS_MAX);

@@ -43,6 +43,8 @@ pub(super) struct Sequencer {
     /// By released row: where a restore finds it again.
     lent: Vec<(SourceId, Offset, Option<Timestamp>)>,
     pub phase: Phase,
+    /// Set while the pipeline closes its windows: no source has a record from this offset on that the others must wait for.
+    pub closing_end: Option<Offset>,
 }
 
 /// Only a trial has an input that ends.
@@ -79,6 +81,7 @@ impl Sequencer {
             frontier: start,
             lent: Vec::new(),
             phase: Phase::Endless,
+            closing_end: None,
         }
     }
 
@@ -373,7 +376,10 @@ impl Sequencer {
 
     /// `None` if the source holds nobody back once its queue is empty.
     fn bound(&self, id: SourceId, source: &Source, trusts: bool) -> Option<Bound> {
-        let has_ended = self.phase == Phase::Ended && source.unread_from >= self.frontier;
+        let end = (self.phase == Phase::Ended)
+            .then_some(self.frontier)
+            .or(self.closing_end);
+        let has_ended = end.is_some_and(|end| source.unread_from >= end);
         match self.claim_of(source, trusts) {
             _ if has_ended || self.is_stray(id, source) => None,
             Some(claim) => Some(bound_of(source.time.max(Some(claim.hold?)))),

@@ -46,7 +46,7 @@ impl Task {
 impl Core {
     /// Whether `idle_after` may act while the input has no records.
     pub(in crate::task) fn may_follow_clock(&self) -> bool {
-        self.is_upstream_caught_up() && self.are_sources_silent()
+        self.is_upstream_caught_up() && self.are_sources_silent() && !self.is_closing()
     }
 
     /// Whether the writers of its repartition topic owe nothing. True for a task that reads none.

@@ -186,9 +186,14 @@ impl Core {
     pub(super) fn prepare_rows(&mut self, batch: &Batch, next: Offset, step: &mut Step<'_>) -> Result<bool, Halt> {
         let most = self.options.limits.rows_per_call.max(1);
         let (columns, position) = (batch.columns(), self.topic_front().position);
-        let is_passed = |delta: &u32| columns.base_offset + i64::from(*delta) < position.get();
-        let start = columns.offset_deltas.partition_point(is_passed);
-        if start == batch.len() {
+        let rows_below = |offset: Offset| {
+            let is_below = |delta: &u32| columns.base_offset + i64::from(*delta) < offset.get();
+            columns.offset_deltas.partition_point(is_below)
+        };
+        let next = self.read_limit().map_or(next, |limit| limit.min(next));
+        let start = rows_below(position);
+        let length = rows_below(next);
+        if start >= length {
             if position < next {
                 let front = self.topic_front();
                 (front.position, front.taken) = (next, 0);
@@ -204,7 +209,7 @@ impl Core {
         let (rows, reply) = loop {
             self.calls.guest_calls += 1;
             let front = self.topic_front();
-            let count = (batch.len() - start).min(front.rows_per_call).min(most);
+            let count = (length - start).min(front.rows_per_call).min(most);
             let rows = batch.slice(start..start + count);
             let setback = match front.steps.run(&rows) {
                 Ok(reply) => {
@@ -221,7 +226,7 @@ impl Core {
             }
         };
         let end = match start + rows.len() {
-            end if end < batch.len() => batch.row(end).offset(),
+            end if end < length => batch.row(end).offset(),
             _ => next,
         };
         let front = self.topic_front();

@@ -20,6 +20,8 @@ use super::call::Call;
 use super::results::{Match, Side};
 use super::{Event, Pattern};
 use crate::definition::StreamStream;
+use crate::store::StoreError;
+use crate::task::entries::Entries;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::outcome::headers;
 use crate::task::setback::Setback;
@@ -133,6 +135,10 @@ impl Pattern for StreamStream {
         let expires_at = self.expires_at(time) + i64::from(is_alone);
         call.set_timer(if is_marked { closes_at } else { expires_at }, &entry);
         Ok(())
+    }
+
+    fn releases_at(&self, due: i64, entry: &[u8], entries: &Entries) -> Result<Option<i64>, StoreError> {
+        Ok(entries.get(entry)?.is_some_and(|row| row.is_marked).then_some(due))
     }
 
     fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {

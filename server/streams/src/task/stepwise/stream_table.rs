@@ -20,9 +20,10 @@ use super::versions::Versions;
 use super::{Event, Pattern};
 use crate::changelog::ChangelogError;
 use crate::definition::StreamTable;
+use crate::store::StoreError;
 use crate::task::DeadLetterSource;
 use crate::task::delay::DELAY_ERROR_MS;
-use crate::task::entries::{Layers, successor};
+use crate::task::entries::{Entries, Layers, successor};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
 use crate::task::outcome::headers;
 use crate::task::setback::Setback;
@@ -148,6 +149,10 @@ impl Pattern for StreamTable {
         call.set_timer(due, &entry);
         call.outcome.unused.waiting += 1;
         Ok(())
+    }
+
+    fn releases_at(&self, due: i64, entry: &[u8], _entries: &Entries) -> Result<Option<i64>, StoreError> {
+        Ok(Parts::of(entry)?.is_in(Table::Waiting).then_some(due))
     }
 
     fn on_timer(&self, entry: &[u8], call: &mut Call<'_>) -> Result<(), Setback> {
