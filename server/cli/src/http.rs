@@ -242,6 +242,34 @@ impl HttpClient {
         Ok(self.within(self.timeout, begin).await?.into_body())
     }
 
+    /// Requests a file. The node may read a whole topic before it responds.
+    pub(crate) async fn download(&self, path: &str) -> anyhow::Result<Response<Incoming>> {
+        self.while_responsive(self.exchange(Method::GET, path, Payload::Nothing, "*/*"))
+            .await?
+    }
+
+    /// Waits for work that can take any time, for as long as the node responds to other requests.
+    pub(crate) async fn while_responsive<T>(&self, work: impl Future<Output = T>) -> anyhow::Result<T> {
+        let unresponsive = async {
+            loop {
+                tokio::time::sleep(self.timeout).await;
+                if let Err(error) = self.send_unparsed(Method::GET, "/health/live", Payload::Nothing).await
+                    && matches!(
+                        error.downcast_ref(),
+                        Some(HttpError::Timeout { .. } | HttpError::Connect { .. })
+                    )
+                {
+                    return error;
+                }
+            }
+        };
+
+        tokio::select! {
+            outcome = work => Ok(outcome),
+            error = unresponsive => Err(error),
+        }
+    }
+
     async fn within<T>(&self, limit: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
         let url = self.url.to_string();
         let outcome = tokio::time::timeout(limit, work).await;

@@ -1,6 +1,7 @@
 //! `topic`: topic administration.
 
 mod compaction;
+mod export;
 mod search;
 
 use std::collections::BTreeMap;
@@ -42,6 +43,7 @@ pub enum Verb {
     Create(CreateArgs),
     Describe(DescribeArgs),
     Search(search::SearchArgs),
+    Export(export::ExportArgs),
     /// Change a topic's configuration.
     Alter {
         /// Topic name.
@@ -151,6 +153,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::Create(args) => create(&cluster.connect().await?, args).await,
         Verb::Describe(args) => describe(cluster, args).await,
         Verb::Search(args) => search::run(cluster, args).await,
+        Verb::Export(args) => export::run(cluster, args).await,
         Verb::Alter {
             topic,
             set,

@@ -1,11 +1,20 @@
 //! Writes CSV (RFC 4180) in which text stays text when a spreadsheet opens it.
+//!
+//! In many countries a spreadsheet splits at `;`. It then ignores our quotes, because they are not at the start of its cells.
+//! So a cell can also begin after each `;` and line break in a text.
 
 use std::borrow::Cow;
+
+use serde_json::value::RawValue;
+
+use crate::format::{plain_text, push_on_one_line};
 
 /// Without it, Excel reads the file in the system's code page.
 pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
 /// A spreadsheet rounds numbers with more digits.
 const DIGITS_MAX: usize = 15;
+const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+const CELL_BREAKS: [char; 3] = [';', '\n', '\r'];
 
 #[derive(Clone)]
 pub(crate) enum Cell<'a> {
@@ -14,7 +23,27 @@ pub(crate) enum Cell<'a> {
     Text(Cow<'a, str>),
 }
 
+impl<'a> Cell<'a> {
+    pub(crate) fn of_json(json: &'a RawValue) -> Self {
+        let text = json.get();
+
+        match text.as_bytes() {
+            b"null" => Cell::Empty,
+            [b'-' | b'0'..=b'9', ..] => Cell::Number(text.into()),
+            // A mark would change the JSON, which can do without these characters.
+            [b'{' | b'[', ..] if text.split(CELL_BREAKS).any(needs_inner_mark) => {
+                let mut line = String::new();
+                push_on_one_line(&mut line, &text.replace(';', r"\u003b"));
+                Cell::Text(line.into())
+            }
+            _ => Cell::Text(plain_text(json)),
+        }
+    }
+}
+
 pub(crate) fn write_row<'a>(out: &mut String, cells: impl IntoIterator<Item = Cell<'a>>) {
+    let start = out.len();
+
     for (at, cell) in cells.into_iter().enumerate() {
         out.extend((at > 0).then_some(','));
         match &cell {
@@ -22,13 +51,37 @@ pub(crate) fn write_row<'a>(out: &mut String, cells: impl IntoIterator<Item = Ce
             Cell::Number(number) if number.contains(['.', 'e', 'E']) || digits(number) <= DIGITS_MAX => {
                 out.push_str(number)
             }
-            Cell::Number(text) | Cell::Text(text) => {
-                let mark = if is_converted(text) { "'" } else { "" };
-                out.extend(["\"", mark, &text.replace('"', "\"\""), "\""]);
-            }
+            Cell::Number(text) | Cell::Text(text) => write_text(out, text),
         }
     }
+
+    // Readers skip a blank line.
+    if out.len() == start {
+        out.push_str("\"\"");
+    }
     out.push_str("\r\n");
+}
+
+fn write_text(out: &mut String, text: &str) {
+    out.push('"');
+    for (at, piece) in text.split_inclusive(CELL_BREAKS).enumerate() {
+        let needs_mark = if at == 0 {
+            is_converted(text)
+        } else {
+            needs_inner_mark(piece)
+        };
+        if needs_mark {
+            out.push('\'');
+        }
+        out.push_str(&piece.replace('"', "\"\""));
+    }
+    out.push('"');
+}
+
+/// Whether the text after a `;` or a line break would be taken for a formula, or for a mark.
+fn needs_inner_mark(piece: &str) -> bool {
+    let content = piece.trim_start_matches(|letter: char| letter == '"' || letter.is_whitespace());
+    piece.starts_with('\'') || content.starts_with(FORMULA_STARTS)
 }
 
 /// Whether a spreadsheet would run the text as a formula, or change it by reading it as a number. Text that starts with
@@ -38,7 +91,7 @@ fn is_converted(text: &str) -> bool {
     let is_plain_integer =
         trimmed == "0" || (!trimmed.starts_with('0') && digits(trimmed) == text.len() && text.len() < 12);
     text.starts_with(['\t', '\r', '\n', '\''])
-        || trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
+        || trimmed.starts_with(FORMULA_STARTS)
         || (digits(trimmed) > 0 && trimmed.parse::<f64>().is_ok() && !is_plain_integer)
 }
 
@@ -76,6 +129,24 @@ mod tests {
             row(&[Cell::Number("9223372036854775807".into())]),
             "\"'9223372036854775807\"\r\n"
         );
+    }
+
+    #[test]
+    fn no_formula_follows_a_semicolon_or_a_line_break() {
+        for (text, written) in [
+            ("x;=1+1;y", "x;'=1+1;y"),
+            ("x; \"@a", "x;' \"\"@a"),
+            ("x\r\n+1;'y", "x\r\n'+1;''y"),
+            ("a; b=1;007", "a; b=1;007"),
+        ] {
+            assert_eq!(row(&[Cell::Text(text.into())]), format!("\"{written}\"\r\n"));
+        }
+    }
+
+    #[test]
+    fn json_keeps_its_meaning_without_marks() {
+        let json = serde_json::from_str("[\"x;=1\",\n-2]").unwrap();
+        assert_eq!(row(&[Cell::of_json(json)]), "\"[\"\"x\\u003b=1\"\",-2]\"\r\n");
     }
 
     #[test]

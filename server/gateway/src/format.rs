@@ -178,6 +178,11 @@ pub(crate) fn plain_text(json: &RawValue) -> Cow<'_, str> {
     string.flatten().map_or(Cow::Borrowed(json.get()), Cow::Owned)
 }
 
+/// In JSON, a line break can only be whitespace.
+pub(crate) fn push_on_one_line(out: &mut String, json: &str) {
+    out.extend(json.split(['\n', '\r']));
+}
+
 fn raw(text: &str) -> Box<RawValue> {
     to_raw_value(text).expect("a string is JSON")
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use model::record_batch::Record;
 use model::{Timestamp, TopicPartition};
 
-const WINDOW_HEADERS: [&str; 2] = ["window.start", "window.end"];
+pub(crate) const WINDOW_HEADERS: [&str; 2] = ["window.start", "window.end"];
 
 /// A result and where it was read.
 #[derive(Debug)]
@@ -65,10 +65,14 @@ pub(crate) fn pair<'a>(primary: &'a [OutputRecord], shadow: &'a [OutputRecord], 
     }
 }
 
+/// The values of the headers `window.start` and `window.end`.
+pub(crate) fn window_of(record: &Record) -> [Option<&Bytes>; 2] {
+    WINDOW_HEADERS.map(|name| record.headers.iter().find(|header| header.key == name)?.value.as_ref())
+}
+
 impl OutputRecord {
-    /// The values of the headers `window.start` and `window.end`.
     pub(crate) fn window(&self) -> [Option<&Bytes>; 2] {
-        WINDOW_HEADERS.map(|name| self.record.headers.iter().find(|it| it.key == name)?.value.as_ref())
+        window_of(&self.record)
     }
 
     /// The names of the headers whose values differ from those of `other`, sorted.

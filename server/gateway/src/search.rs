@@ -36,6 +36,8 @@ const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Pages that are searched at the same time. Further requests wait.
 const PAGES_MAX: usize = 8;
+/// The keys that all exports with `latest` hold at the same time. Each takes about 55 bytes.
+pub(crate) const EXPORTED_KEYS_MAX: usize = 3_000_000;
 
 /// Which records come first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, ToSchema)]
@@ -52,6 +54,7 @@ pub(crate) struct Searches {
     /// Threads that evaluate conditions. Half of the cores stay free for producers and consumers.
     threads: Arc<Semaphore>,
     coders: Arc<Coders>,
+    pub(crate) exported_keys: Arc<Semaphore>,
 }
 
 pub(crate) struct Search {
@@ -63,6 +66,7 @@ pub(crate) struct Search {
 #[derive(Default)]
 pub(crate) struct Page {
     pub(crate) records: Vec<(PartitionIndex, Record)>,
+    pub(crate) matches: u64,
     /// `None` if every partition has been searched to its end.
     pub(crate) next: Option<Cursor>,
     pub(crate) tally: Tally,
@@ -72,7 +76,7 @@ pub(crate) struct Page {
 }
 
 /// Counts the records that the cursor has passed.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Tally {
     pub(crate) records: u64,
     pub(crate) bytes: u64,
@@ -83,6 +87,7 @@ pub(crate) struct Tally {
 }
 
 /// The partitions of a search, each with the offsets that are left.
+#[derive(Clone)]
 pub(crate) struct Remaining {
     topic_id: TopicId,
     is_whole_topic: bool,
@@ -173,6 +178,28 @@ impl Search {
         limit: usize,
         wait: Duration,
     ) -> Result<Page, Error> {
+        self.advance(reader, remaining, Some(limit), wait).await
+    }
+
+    /// Counts matches until it has used up `wait`. The page has no records.
+    pub(crate) async fn count(
+        &self,
+        reader: &Reader<'_>,
+        remaining: &mut Remaining,
+        wait: Duration,
+    ) -> Result<Page, Error> {
+        self.advance(reader, remaining, None, wait).await
+    }
+
+    /// Without `records_max`, the matches are only counted.
+    async fn advance(
+        &self,
+        reader: &Reader<'_>,
+        remaining: &mut Remaining,
+        records_max: Option<usize>,
+        wait: Duration,
+    ) -> Result<Page, Error> {
+        let limit = records_max.unwrap_or(usize::MAX);
         let _turn = self.matcher.searches.pages.acquire().await;
         let (deadline, offsets_before) = (Instant::now() + wait, remaining.offsets());
         let rank = |(at, scan): (usize, &PartitionScan)| Some((scan.rank()?, at));
@@ -184,8 +211,11 @@ impl Search {
                 break;
             }
             if let Some(record) = remaining.scans[at].take(&mut page.tally) {
-                bytes += crate::read::size_bytes(&record);
-                page.records.push((remaining.scans[at].index(), record));
+                page.matches += 1;
+                if records_max.is_some() {
+                    bytes += crate::read::size_bytes(&record);
+                    page.records.push((remaining.scans[at].index(), record));
+                }
             } else {
                 let is_late = Instant::now() >= deadline || *reader.reads.stop.borrow();
                 if is_late && remaining.offsets() < offsets_before {
@@ -200,7 +230,7 @@ impl Search {
                     .await
                 {
                     // The next page reports the error.
-                    Err(_) if !page.records.is_empty() => break,
+                    Err(_) if page.matches > 0 => break,
                     read => read?,
                 }
             }
@@ -239,6 +269,7 @@ impl Searches {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         Searches {
             coders,
+            exported_keys: Arc::new(Semaphore::new(EXPORTED_KEYS_MAX)),
             pages: Semaphore::new(PAGES_MAX),
             threads: Arc::new(Semaphore::new(cores.div_ceil(2))),
         }

@@ -87,7 +87,7 @@ def records_that_a_filter_fails_on_are_not_left_out_silently():
 @case
 def text_in_a_csv_file_stays_text():
     name = topic()
-    formulas = ["=1+1", "+1+1", "-1+1", "@SUM(A1)", "\t=1", "\r=1", " =1"]
+    formulas = ["=1+1", "+1+1", "-1+1", "@SUM(A1)", "\t=1", "\rx", " =1"]
     harmless = ['a "b", c', "two\r\nlines", "é", 'a",=1']
     write(name, [{"key": text, "value": {"a": {"b": text}, "n": -1.5, "id": 2**63 - 1}} for text in formulas + harmless])
     text = export(name, "?format=csv&columns=a.b,n,id,=1").body.decode("utf-8-sig")
@@ -97,6 +97,27 @@ def text_in_a_csv_file_stays_text():
     assert [json.loads(row["value"])["a"]["b"] for row in rows] == formulas + harmless, text
     # A spreadsheet keeps only 15 digits of a number.
     assert (rows[0]["value.n"], rows[0]["value.id"], rows[0]["value.=1"]) == ("-1.5", f"'{2**63 - 1}", ""), rows[0]
+
+
+@case
+def a_csv_file_has_no_formula_with_either_separator():
+    name = topic()
+    texts = ["x;=1+1;y", 'x;"=1";y', "x; @a", "x\n+1", "\r=1"]
+    write(name, [{"key": text, "value": {text: text}, "headers": [{"name": text, "value": text}]} for text in texts])
+
+    for query in ("?format=csv", "?format=csv&values=true&with=key"):
+        text = export(name, query).body.decode("utf-8-sig")
+        for separator in ",;":
+            cells = [cell for row in csv.reader(io.StringIO(text, newline=""), delimiter=separator) for cell in row]
+            assert not any(cell.strip().startswith(tuple("=+-@")) for cell in cells), cells
+
+
+@case
+def a_column_can_be_named_as_in_a_filter():
+    name = topic()
+    write(name, [{"value": {"flights": 3, "value": {"nested": 4}}}])
+    (row,) = csv.DictReader(export(name, "?format=csv&columns=value.flights,value.nested").text.splitlines())
+    assert (row["value.flights"], row["value.value.nested"]) == ("3", "4"), row
 
 
 @case

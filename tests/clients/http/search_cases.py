@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 
 from api import KEEPS, Events, call, case, own_node, read, records, topic, values, write
 from confluent_kafka import Producer
+from pipeline_api_cases import millstream
 from plugin_files import upload
 from server import wait_for
 
@@ -266,3 +267,16 @@ def filters_follow_the_specification_of_cel():
     name = topic()
     write(name, [{"value": {"id": "a" * 32, "at": "2026-01-01T01:00:00+02:00"}}])
     assert finds(name, filter="timestamp(value.at).getHours() == 23") and finds(name, filter=r"value.id.matches(r'^\w{32}$')")
+
+
+@case
+def a_search_counts_its_matches_across_pages():
+    name = topic(PARTITIONS, **KEEPS)
+    model = fill(name, new_rows())
+    for (query, holds), paging in itertools.product(QUERIES, [{"wait": 0}, {"order": "oldest", "limit": 1}]):
+        found = list(pages(name, count="true", **query, **paging))
+        assert not any(page["records"] for page in found), found
+        assert sum(page["matches"] for page in found) == len(list(filter(holds, model))), (query, paging)
+
+    assert millstream("topic", "search", name, "needle", "--count")[0] == f"{sum(map(has_text('needle'), model))}\n"
+    assert len(millstream("topic", "search", name, "needle", "--count", "2")[0].splitlines()) == 2

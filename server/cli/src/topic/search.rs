@@ -22,7 +22,8 @@ use crate::time::time_argument;
 const SEARCH_EXAMPLES: &str = "\
 Examples:
   millstream topic search logs timeout --since -2h
-  millstream topic search orders --filter value.amount==100 -n 10 -o json";
+  millstream topic search orders --filter value.amount==100 -n 10 -o json
+  millstream topic search logs timeout --count";
 
 const PAGE_RECORDS_MAX: u64 = 1000;
 /// A page must arrive within the shortest `--timeout`.
@@ -39,7 +40,7 @@ pub struct SearchArgs {
     #[arg(value_parser = topic_name)]
     topic: TopicName,
     /// Text that the key, the value or a header must contain, in any case.
-    #[arg(required_unless_present = "filter")]
+    #[arg(required_unless_present_any = ["filter", "count"])]
     text: Option<String>,
     /// CEL condition that a record must meet, such as 'value.amount > 100'.
     #[arg(long, value_name = "CONDITION")]
@@ -56,9 +57,9 @@ pub struct SearchArgs {
     /// Print the oldest records first.
     #[arg(long)]
     oldest_first: bool,
-    /// Exit after this many matches.
+    /// Exit after this many matches. Without a number, print only how many records match.
     #[arg(short = 'n', long, value_parser = clap::value_parser!(u64).range(1..))]
-    count: Option<u64>,
+    count: Option<Option<u64>>,
     #[command(flatten)]
     isolation: IsolationArgs,
     #[command(flatten)]
@@ -111,13 +112,17 @@ pub(super) async fn run(cluster: &ClusterArgs, args: SearchArgs) -> anyhow::Resu
         summary.offline.join(", "),
         if summary.offline.len() == 1 { "is" } else { "are" }
     );
+
+    if args.only_counts() {
+        print_line(&summary.matches.to_string())?;
+    }
     Ok(())
 }
 
 async fn print_pages(api: &HttpClient, args: &SearchArgs, summary: &mut Summary) -> anyhow::Result<()> {
     let mut cursor = None;
     loop {
-        let wanted = args.count.unwrap_or(u64::MAX).saturating_sub(summary.matches);
+        let wanted = args.count.flatten().unwrap_or(u64::MAX).saturating_sub(summary.matches);
         if wanted == 0 {
             return Ok(());
         }
@@ -134,7 +139,7 @@ async fn print_pages(api: &HttpClient, args: &SearchArgs, summary: &mut Summary)
             print_line(&line)?;
         }
         let progress = parsed(&page, "progress");
-        summary.matches += records.len() as u64;
+        summary.matches += parsed(&page, "matches").as_u64().unwrap_or(records.len() as u64);
         summary.add(&progress, &args.topic, &parsed(&page, "offline_partitions"));
         let held_back = parsed(&page, "held_back_partitions");
         summary
@@ -149,6 +154,10 @@ async fn print_pages(api: &HttpClient, args: &SearchArgs, summary: &mut Summary)
 }
 
 impl SearchArgs {
+    fn only_counts(&self) -> bool {
+        self.count == Some(None)
+    }
+
     fn path(&self, limit: u64, cursor: Option<String>) -> String {
         // Nodes of earlier releases refuse this parameter, so the default is not sent.
         let is_uncommitted = self.isolation.isolation() == Isolation::ReadUncommitted;
@@ -162,6 +171,7 @@ impl SearchArgs {
             ("isolation_level", is_uncommitted.then(|| "read_uncommitted".to_owned())),
             ("key_format", Some("schema".to_owned())),
             ("value_format", Some("schema".to_owned())),
+            ("count", self.only_counts().then(|| "true".to_owned())),
             ("cursor", cursor),
         ];
         let mut path = format!("/api/v1/topics/{}/search?limit={limit}&wait={PAGE_WAIT_MS}", self.topic);

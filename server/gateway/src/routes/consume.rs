@@ -22,7 +22,7 @@ use super::produce::Header;
 use super::{positions, stream};
 use crate::bodies::{JSON, NDJSON};
 use crate::decoded::Renderer;
-use crate::format::{Format, ReadFormat, Rendered};
+use crate::format::{Format, ReadFormat, Rendered, push_on_one_line};
 use crate::gateway::Gateway;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
@@ -119,7 +119,7 @@ pub(crate) struct ReadRecord {
     value_schema: Option<Box<RecordSchema>>,
     /// The reason the value could not be decoded. If present, `value` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value_error: Option<String>,
+    pub(super) value_error: Option<String>,
     /// The value in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value_base64: Option<String>,
@@ -138,40 +138,25 @@ impl Formats {
         Formats { key, value }
     }
 
-    /// Renders records as NDJSON.
-    pub(super) async fn lines(
+    /// Renders records so that they can be written again with the same bytes.
+    pub(super) async fn show_exactly(
         self,
         gateway: &Gateway,
         caller: &CallContext,
         topic: &TopicName,
         records: &[(PartitionIndex, Record)],
-    ) -> Result<String, Problem> {
-        let mut lines = String::new();
+    ) -> Result<Vec<ReadRecord>, Problem> {
         let decoding = Decoding {
             style: Style::Plain,
             is_exact: true,
         };
-        for record in self
-            .render(
-                Renderer {
-                    gateway,
-                    caller,
-                    topic,
-                    decoding,
-                },
-                records,
-            )
-            .await?
-        {
-            // In JSON, a line break can only be whitespace.
-            lines.extend(
-                serde_json::to_string(&record)
-                    .expect("a record is plain data")
-                    .split(['\n', '\r']),
-            );
-            lines.push('\n');
-        }
-        Ok(lines)
+        let renderer = Renderer {
+            gateway,
+            caller,
+            topic,
+            decoding,
+        };
+        self.render(renderer, records).await
     }
 
     /// Renders records, passing them through the topic's serdes as one batch.
@@ -214,6 +199,10 @@ impl Formats {
 }
 
 impl ReadRecord {
+    pub(super) fn write_on_one_line(&self, out: &mut String) {
+        push_on_one_line(out, &serde_json::to_string(self).expect("a record is plain data"));
+    }
+
     fn new(partition: PartitionIndex, record: &Record, key: Rendered, value: Rendered) -> Self {
         ReadRecord {
             partition: partition.get(),
@@ -312,7 +301,14 @@ pub(crate) async fn consume(
             (CONTENT_TYPE, NDJSON.to_owned()),
             (NEXT_CURSOR, gathered.next.text(gateway.monitor.all_read_full_cursors())),
         ];
-        let lines = formats.lines(&gateway, &context, &topic, &gathered.records).await?;
+        let mut lines = String::new();
+        for record in formats
+            .show_exactly(&gateway, &context, &topic, &gathered.records)
+            .await?
+        {
+            record.write_on_one_line(&mut lines);
+            lines.push('\n');
+        }
         return Ok((headers, held_back_header(&gathered.held_back), lines).into_response());
     }
     let answer = Records {

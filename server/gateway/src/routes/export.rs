@@ -1,4 +1,16 @@
 //! `GET /api/v1/topics/{topic}/export`: streams all matches of a search as a file.
+//!
+//! ```text
+//!   find the last record of each key ──► find the fields ──► respond, and write the rows
+//!   (only with `latest`)                 (only if the layout needs them)
+//! ```
+//! Each pass reads the same offsets, so no pass keeps records in memory.
+
+mod columns;
+mod last_records;
+mod layout;
+mod matches;
+mod row;
 
 use std::io;
 
@@ -6,46 +18,39 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use chrono::{DateTime, SecondsFormat};
-use client::{CallContext, Isolation};
 use futures_util::stream::{StreamExt, iter, try_unfold};
-use model::TopicName;
-use plugin::json_field::JsonFields;
 use serde::Deserialize;
-use serde_json::value::RawValue;
+use tokio::task::coop::consume_budget;
 use utoipa::{IntoParams, ToSchema};
 
-use super::consume::{Formats, ReadRecord, held_back_header};
+use super::consume::held_back_header;
 use super::parameters::{Caller, NamedTopic, ParameterPair};
-use super::search::{Selection, WAIT_DEFAULT};
-use crate::bodies::NDJSON;
-use crate::csv::{self, Cell};
-use crate::format::{Format, plain_text};
+use super::search::Selection;
+use crate::bodies::{JSON, NDJSON};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
-use crate::read::Reader;
-use crate::search::{Order, Remaining, Search};
-use crate::stream_permit::StreamPermit;
+use layout::{Layout, Survey};
+use matches::{Matches, PAGE_RECORDS_MAX, Pass};
 
-const PAGE_RECORDS_MAX: usize = 10_000;
-const COLUMNS_MAX: usize = 64;
-const FIXED_COLUMNS: [&str; 8] = [
-    "partition",
-    "offset",
-    "timestamp",
-    "key",
-    "value",
-    "headers",
-    "key_format",
-    "value_format",
-];
+/// Small records with many different fields make wide rows, so a page is also limited in cells.
+const PAGE_CELLS_MAX: usize = 2_000_000;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct FileOptions {
-    /// The file format (default `ndjson`).
+    /// The file format (default `ndjson`). `json` is one array.
     format: Option<ExportFormat>,
-    /// Fields of JSON values that become additional CSV columns, such as `id,customer.name`.
+    /// Write plain values instead of records, and leave out tombstones. CSV gets a column for each field. `key_format` and
+    /// `value_format` then default to `schema`.
+    #[serde(default)]
+    values: bool,
+    /// What to add to plain values: any of `key`, `time` and `window`, separated by commas.
+    with: Option<String>,
+    /// Keep only the last record of each key and window. `text` and `filter` then choose among those.
+    #[serde(default)]
+    latest: bool,
+    /// Fields of JSON values that become additional CSV columns, such as `id,customer.name`. With `values`, the other
+    /// fields are left out.
     columns: Option<String>,
     /// Maximum number of records. By default, all matches are exported.
     #[param(minimum = 1)]
@@ -62,22 +67,15 @@ pub(crate) struct FileOptions {
 pub(crate) enum ExportFormat {
     Ndjson,
     Csv,
+    Json,
 }
 
 struct Export {
-    permit: StreamPermit,
-    context: CallContext,
-    topic: TopicName,
-    isolation: Isolation,
-    search: Search,
-    remaining: Remaining,
-    formats: Formats,
+    matches: Matches,
+    pass: Pass,
     format: ExportFormat,
-    columns: Vec<String>,
-    records_left: usize,
-    /// Whether the filter has returned true or false for any record.
-    has_verdict: bool,
-    skips_errors: bool,
+    layout: Layout,
+    has_rows: bool,
 }
 
 /// Export records
@@ -90,7 +88,11 @@ struct Export {
     operation_id = "export_records",
     params(Selection, FileOptions),
     responses(
-        (status = 200, description = "The file", content((String = "application/x-ndjson"), (String = "text/csv"))),
+        (status = 200, description = "The file", content(
+            (String = "application/x-ndjson"),
+            (String = "text/csv"),
+            (Vec<serde_json::Value> = "application/json"),
+        )),
     )
 )]
 pub(crate) async fn export(
@@ -99,166 +101,101 @@ pub(crate) async fn export(
     NamedTopic(topic): NamedTopic,
     ParameterPair(selection, file): ParameterPair<Selection, FileOptions>,
 ) -> Result<Response, Problem> {
-    let (format, columns) = (file.format.unwrap_or(ExportFormat::Ndjson), file.check()?);
-    let isolation = selection.isolation();
-    let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(isolation);
-    let (search, remaining, formats) = selection.start(&gateway, &reader, Order::Oldest).await?;
-    reader.check_none_offline(&remaining.offline)?;
-    let (mut first, content_type, extension) = match format {
-        ExportFormat::Ndjson => (String::new(), NDJSON, "ndjson"),
-        ExportFormat::Csv => (csv_head(&columns), "text/csv; charset=utf-8", "csv"),
+    let survey = Survey::new(&file)?;
+    let matches = Matches::open(gateway, context, topic, selection, &file).await?;
+
+    let (content_type, extension) = match file.format() {
+        ExportFormat::Ndjson => (NDJSON, "ndjson"),
+        ExportFormat::Csv => ("text/csv; charset=utf-8", "csv"),
+        ExportFormat::Json => (JSON, "json"),
     };
-    let disposition = format!("attachment; filename=\"{topic}.{extension}\"");
-    let held_back = held_back_header(&remaining.held_back);
-    let mut export = Export {
-        permit: StreamPermit::new(gateway)?,
-        context,
-        topic,
-        isolation,
-        search,
-        remaining,
-        formats,
-        format,
-        columns,
-        has_verdict: false,
-        skips_errors: file.skip_errors,
-        records_left: file.limit.unwrap_or(usize::MAX),
-    };
-    first += &export.next_page().await?;
-    let rest = try_unfold(export, |mut export| async move {
-        if export.records_left == 0 {
-            return Ok(None);
-        }
-        match export.next_page().await {
-            Ok(page) => Ok(Some((page, export))),
-            Err(problem) => {
-                tracing::warn!(topic = %export.topic, error = problem.detail(), "export failed");
-                Err(io::Error::other(problem.detail()))
-            }
-        }
-    });
+    let disposition = format!("attachment; filename=\"{}.{extension}\"", matches.topic);
     let headers = [
         (CONTENT_TYPE, content_type.to_owned()),
         (CONTENT_DISPOSITION, disposition),
     ];
-    Ok((headers, held_back, Body::from_stream(iter([Ok(first)]).chain(rest))).into_response())
+    let held_back = held_back_header(matches.held_back());
+
+    let mut export = Export {
+        layout: find_layout(&matches, survey).await?,
+        pass: matches.begin_pass(),
+        matches,
+        format: file.format(),
+        has_rows: false,
+    };
+    // The first page precedes the status, so that the usual mistakes get a problem document.
+    let first = export.head() + &export.next_page().await?;
+    let pieces = iter([Ok(first)]).chain(try_unfold(export, Export::next_piece));
+
+    Ok((headers, held_back, Body::from_stream(pieces)).into_response())
+}
+
+async fn find_layout(matches: &Matches, mut survey: Survey) -> Result<Layout, Problem> {
+    let mut pass = matches.begin_pass();
+
+    while survey.needs_records() && !pass.is_over() {
+        matches.check_running()?;
+        for record in matches.next_page(&mut pass, PAGE_RECORDS_MAX).await? {
+            survey.observe(&record)?;
+            consume_budget().await;
+        }
+    }
+
+    Ok(survey.finish())
 }
 
 impl FileOptions {
-    /// Returns the columns.
-    fn check(&self) -> Result<Vec<String>, Problem> {
-        let mut columns = Vec::new();
-        for name in self.columns.iter().flat_map(|it| it.split(',')).map(str::to_owned) {
-            if !name.is_empty() && !columns.contains(&name) {
-                columns.push(name);
-            }
-        }
-        match (self.limit, columns.len()) {
-            (Some(0), _) => Err(Problem::invalid("`limit` must be at least 1")),
-            (_, 1..) if self.format != Some(ExportFormat::Csv) => {
-                Err(Problem::invalid("`columns` requires `format=csv`"))
-            }
-            (_, ..=COLUMNS_MAX) => Ok(columns),
-            _ => Err(Problem::invalid(format!(
-                "`columns` must have at most {COLUMNS_MAX} entries"
-            ))),
-        }
+    fn format(&self) -> ExportFormat {
+        self.format.unwrap_or(ExportFormat::Ndjson)
     }
 }
 
 impl Export {
+    fn head(&self) -> String {
+        match self.format {
+            ExportFormat::Ndjson => String::new(),
+            ExportFormat::Csv => self.layout.csv_head(),
+            ExportFormat::Json => "[".to_owned(),
+        }
+    }
+
+    async fn next_piece(mut self) -> io::Result<Option<(String, Self)>> {
+        if self.pass.is_over() {
+            return Ok(None);
+        }
+
+        match self.next_page().await {
+            Ok(page) => Ok(Some((page, self))),
+            Err(problem) => {
+                tracing::warn!(topic = %self.matches.topic, error = problem.detail(), "export failed");
+                Err(io::Error::other(problem.detail()))
+            }
+        }
+    }
+
     async fn next_page(&mut self) -> Result<String, Problem> {
-        let (gateway, limit) = (&self.permit.gateway, self.records_left.min(PAGE_RECORDS_MAX));
-        let reader = Reader::new(&gateway.reads, &self.context, &self.topic).with_isolation(self.isolation);
-        let page = self
-            .search
-            .page(&reader, &mut self.remaining, limit, WAIT_DEFAULT)
-            .await?;
-        self.records_left = page.next.map_or(0, |_| self.records_left - page.records.len());
-        self.has_verdict |= page.tally.errors < page.tally.records;
-        if let (0, false, Some(error)) = (self.records_left, self.has_verdict, page.tally.first_error) {
-            return Err(crate::read::Error::InvalidFilter(format!("the filter fails on every record: {error}")).into());
-        }
-        if let Some(error) = page.tally.first_doubt.filter(|_| !self.skips_errors) {
-            return Err(crate::read::Error::InvalidFilter(format!(
-                "the conditions cannot be checked on some records: {error}; correct them, or leave those records out with \
-                 `skip_errors=true`"
-            )).into());
-        }
-        if self.format == ExportFormat::Ndjson {
-            return self
-                .formats
-                .lines(gateway, &self.context, &self.topic, &page.records)
-                .await;
-        }
+        let limit = PAGE_RECORDS_MAX.min(PAGE_CELLS_MAX / self.layout.width().max(1));
         let mut out = String::new();
-        for record in self
-            .formats
-            .show(gateway, &self.context, &self.topic, &page.records)
-            .await?
-        {
-            write_csv(&mut out, &record, &self.columns);
-            tokio::task::coop::consume_budget().await;
+
+        for record in self.matches.next_page(&mut self.pass, limit).await? {
+            match self.format {
+                ExportFormat::Csv => self.layout.write_csv(&mut out, &record)?,
+                ExportFormat::Ndjson => {
+                    self.layout.write_json(&mut out, &record);
+                    out.push('\n');
+                }
+                ExportFormat::Json => {
+                    out.push_str(if self.has_rows { ",\n" } else { "\n" });
+                    self.layout.write_json(&mut out, &record);
+                }
+            }
+            self.has_rows = true;
+            consume_budget().await;
+        }
+
+        if self.format == ExportFormat::Json && self.pass.is_over() {
+            out.push_str("\n]\n");
         }
         Ok(out)
-    }
-}
-
-fn csv_head(columns: &[String]) -> String {
-    let mut head = csv::BYTE_ORDER_MARK.to_owned();
-    let fields: Vec<String> = columns.iter().map(|name| format!("value.{name}")).collect();
-    csv::write_row(
-        &mut head,
-        FIXED_COLUMNS
-            .into_iter()
-            .chain(fields.iter().map(String::as_str))
-            .map(|it| Cell::Text(it.into())),
-    );
-    head
-}
-
-fn write_csv(out: &mut String, record: &ReadRecord, columns: &[String]) {
-    let time = DateTime::from_timestamp_millis(record.timestamp).filter(|_| record.timestamp >= 0);
-    let time = time.map(|it| it.to_rfc3339_opts(SecondsFormat::Millis, true));
-    let headers = serde_json::to_string(&record.headers).expect("headers are plain data");
-    let [(key, key_format), (value, value_format)] = [
-        (&record.key, &record.key_base64, record.key_format),
-        (&record.value, &record.value_base64, record.value_format),
-    ]
-    .map(|(shown, undecoded, format)| match undecoded {
-        Some(base64) => (Cell::Text(base64.into()), Some(Format::Base64)),
-        None => (cell_of(shown.as_deref()), format),
-    });
-    let name = |format: Option<Format>| format.map_or(Cell::Empty, |it| Cell::Text(it.name().into()));
-    let number = |number: i64| Cell::Number(number.to_string().into());
-    let fixed = [
-        number(record.partition.into()),
-        number(record.offset),
-        time.map_or_else(|| number(record.timestamp), |it| Cell::Text(it.into())),
-        key,
-        value,
-        Cell::Text(headers.into()),
-        name(key_format),
-        name(value_format),
-    ];
-    let object = record
-        .value
-        .as_deref()
-        .filter(|_| !columns.is_empty())
-        .and_then(|json| JsonFields::parse(json.get().as_bytes()).ok())
-        .unwrap_or_default();
-    csv::write_row(
-        out,
-        fixed
-            .into_iter()
-            .chain(columns.iter().map(|path| cell_of(object.get(path)))),
-    );
-}
-
-fn cell_of(json: Option<&RawValue>) -> Cell<'_> {
-    match json.filter(|it| it.get() != "null") {
-        Some(json) if matches!(json.get().as_bytes(), [b'-' | b'0'..=b'9', ..]) => Cell::Number(json.get().into()),
-        Some(json) => Cell::Text(plain_text(json)),
-        None => Cell::Empty,
     }
 }

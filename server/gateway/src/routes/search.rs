@@ -60,12 +60,18 @@ pub(crate) struct PageSize {
     /// Milliseconds after which the search returns what it has found so far.
     #[param(minimum = 0, maximum = 30_000, default = 1000)]
     wait: Option<u64>,
+    /// Count the matches instead of returning them. `limit` then has no effect.
+    #[serde(default)]
+    count: bool,
 }
 
 /// A page of matching records.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SearchPage {
     records: Vec<ReadRecord>,
+    /// Only with `count`: the number of matches that this request has found. Add up those of all pages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    matches: Option<u64>,
     /// The cursor for the next request, or null if the search is complete. A page can be empty before that.
     #[schema(required)]
     next: Option<String>,
@@ -100,6 +106,12 @@ pub(crate) struct SearchProgress {
 impl Selection {
     pub(super) fn isolation(&self) -> Isolation {
         isolation(self.isolation_level)
+    }
+
+    /// Sets the formats that the request has left open.
+    pub(super) fn default_to(&mut self, format: ReadFormat) {
+        self.key_format.get_or_insert(format);
+        self.value_format.get_or_insert(format);
     }
 
     pub(super) async fn start(
@@ -149,8 +161,14 @@ pub(crate) async fn search(
     let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(selection.isolation());
     let (limit, wait) = page_bounds(size.limit, size.wait.map_or(WAIT_DEFAULT, Duration::from_millis))?;
     let (search, mut remaining, formats) = selection.start(&gateway, &reader, Order::Newest).await?;
-    let page = search.page(&reader, &mut remaining, limit, wait).await?;
+    let page = if size.count {
+        search.count(&reader, &mut remaining, wait).await?
+    } else {
+        search.page(&reader, &mut remaining, limit, wait).await?
+    };
+
     Ok(Json(SearchPage {
+        matches: size.count.then_some(page.matches),
         records: formats.show(&gateway, &context, &topic, &page.records).await?,
         next: page
             .next

@@ -82,6 +82,16 @@ impl Matcher {
         tokio::task::spawn_blocking(compile).await.map_err(interpreter_failed)?
     }
 
+    /// A matcher for the same period, without the text and the filter.
+    pub(crate) async fn by_time_only(&self, gateway: &Shared, caller: &CallContext) -> Result<Arc<Self>, Error> {
+        let conditions = Conditions {
+            since: self.conditions.since,
+            until: self.conditions.until,
+            ..Conditions::default()
+        };
+        Matcher::new(gateway, caller, conditions).await
+    }
+
     pub(super) fn since(&self) -> Option<Timestamp> {
         self.conditions.since
     }

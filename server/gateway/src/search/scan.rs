@@ -31,6 +31,7 @@ pub(super) struct Room {
     pub(super) bytes: usize,
 }
 
+#[derive(Clone)]
 pub(super) struct PartitionScan {
     partition: TopicPartition,
     order: Order,
@@ -44,6 +45,7 @@ pub(super) struct PartitionScan {
 }
 
 /// A match, and what the cursor passes with it: everything up to the next match.
+#[derive(Clone)]
 struct Found {
     record: Record,
     tally: Tally,
