@@ -11,6 +11,7 @@ mod caught_up;
 pub(crate) mod decode;
 mod fetch;
 mod last_records;
+mod marker_scan;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use fetch::{PartitionAnswer, PartitionFetch};
 
 pub use caught_up::CaughtUp;
 pub(crate) use caught_up::Findings;
+pub use marker_scan::MarkerScan;
 pub use tail::{Chunk, OutOfRange, Tail, TailOptions};
 
 /// The maximum decompressed size of one batch.

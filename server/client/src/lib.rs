@@ -24,7 +24,7 @@ mod fake_node;
 
 pub use call::{Client, Options, Target};
 pub use error::Error;
-pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, OutOfRange, Start, Tail, TailOptions};
+pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, MarkerScan, OutOfRange, Start, Tail, TailOptions};
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use network::quotas::Budget;
 pub use network::{CallError, Connector};

@@ -6,6 +6,7 @@ extern crate schema_attributes as utoipa;
 pub mod cluster_documents;
 mod history_file;
 pub mod lookups;
+mod marker_search;
 pub mod queue_documents;
 mod sampler;
 pub mod stats;

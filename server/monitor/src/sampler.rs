@@ -18,8 +18,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::history_file::HistoryFile;
-use crate::lookups;
 use crate::stats::Stats;
+use crate::{lookups, marker_search};
 
 /// The most partitions, groups and committed offsets of a small cluster.
 const SMALL_SIZE_MAX: usize = 2000;
@@ -164,7 +164,7 @@ impl Monitor {
         loop {
             let (start, ticket) = (Instant::now(), *tickets.borrow_and_update());
             is_watched |= ticket > self.outcome.borrow().ticket;
-            let size = self.sample(&mut groups).await;
+            let size = self.sample(&mut groups, is_watched).await;
             if size.is_ok() {
                 // These read logs, which an unwatched node should leave alone.
                 if is_watched {
@@ -191,7 +191,7 @@ impl Monitor {
     }
 
     /// Replaces `groups` with those of the new sample.
-    async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>) -> Result<usize, Error> {
+    async fn sample(&self, groups: &mut BTreeMap<GroupId, GroupSample>, is_watched: bool) -> Result<usize, Error> {
         let mut sample = self
             .client
             .sample_cluster(&CallContext::node(), groups)
@@ -207,6 +207,8 @@ impl Monitor {
         let processors = (self.processors)();
         let now = client::clock::now().millis();
         let (stats, clock) = (self.stats.clone(), Monotonic::from_start(self.started.elapsed()));
+
+        marker_search::run(&self.client, &self.stats, &sample, is_watched).await;
         let observed = spawn_blocking(move || {
             stats
                 .blocking_write()

@@ -8,6 +8,7 @@ pub mod brokers;
 pub mod events;
 pub mod faults;
 pub mod groups;
+pub(crate) mod markers;
 pub mod meter;
 mod overtaken;
 pub mod processors;
@@ -70,12 +71,7 @@ impl Stats {
         now: i64,
         clock: Monotonic,
     ) {
-        if self.cluster_id != sample.state.id {
-            *self = Stats {
-                cluster_id: sample.state.id.clone(),
-                ..Stats::default()
-            };
-        }
+        self.keep_only_cluster(&sample.state.id);
         let elapsed = self.previous.replace(clock).map(|previous| clock.since(previous));
         let elapsed_ms = elapsed.and_then(|it| i64::try_from(it.as_millis()).ok());
         let tick = Tick {
@@ -103,6 +99,16 @@ impl Stats {
             &mut self.events,
             now,
         );
+    }
+
+    /// Starts again if the statistics are those of another cluster.
+    pub(crate) fn keep_only_cluster(&mut self, id: &str) {
+        if self.cluster_id != id {
+            *self = Stats {
+                cluster_id: id.to_owned(),
+                ..Stats::default()
+            };
+        }
     }
 
     /// The axis that ends at the last sample. `auto` becomes at most `longest`.

@@ -20,6 +20,9 @@ pub struct TransactionSummary {
     /// How long it has been open. Null if it is not open, or if its coordinator did not tell.
     #[schema(required)]
     pub age_ms: Option<i64>,
+    /// The pipeline whose task uses this id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<String>,
 }
 
 /// The latest transaction of a transactional id.
@@ -104,6 +107,7 @@ impl TransactionSummary {
             coordinator: it.coordinator.get(),
             transactional_id: it.transactional_id,
             state: it.state,
+            pipeline: None,
         });
         summaries.collect()
     }

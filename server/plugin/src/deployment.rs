@@ -105,6 +105,13 @@ impl ProcessorName {
         format!("{}.task-{partition}", self.0)
     }
 
+    /// The reverse of [`ProcessorName::transactional_id`].
+    #[must_use]
+    pub fn of_transactional_id(id: &str) -> Option<Self> {
+        let (name, partition) = id.rsplit_once(".task-")?;
+        partition.parse::<u32>().ok().and(ProcessorName::new(name).ok())
+    }
+
     fn topic(&self, suffix: &str) -> TopicName {
         TopicName::new(format!("{}{suffix}", self.0).as_str()).expect("the name leaves room for the suffix")
     }

@@ -8,7 +8,9 @@ import time
 import confluent_kafka
 from api import KEEPS, call, case, own_node, topic, wait_ready, write
 from cluster import until, until_equal
+from pipeline_api_cases import Totals
 from processors import Processor
+from raw_transactions import raw_producer
 
 HOUR_MS = 3_600_000
 
@@ -205,3 +207,42 @@ def a_reset_without_a_topic_covers_the_partitions_that_have_no_commit():
     group = new_group(topic(3), partitions=[2])
     assert [it["partition"] for it in reset(group, to="shift", shift=0).json["partitions"]] == [2]
     assert [(it["partition"], it["old"]) for it in reset(group, to="latest").json["partitions"]] == [(0, None), (1, None), (2, 0)]
+
+
+def messages(name):
+    return get(f"stats/topics/{name}?fresh=true")["topic"]["messages"]
+
+
+@case
+def transaction_markers_are_not_counted_as_messages():
+    with own_node() as node:
+        name = topic()
+        with raw_producer() as producer:
+            for count in (2, 4, 6):
+                producer.write(name, 1, 2).commit()
+                until(lambda: messages(name), f"{count} messages", lambda found: found == count)
+
+        node.kill()
+        node.start()
+        wait_ready()
+        until(lambda: messages(name), "the markers are found again", lambda found: found == 6)
+
+        call("DELETE", f"/api/v1/topics/{name}/records", {"partitions": [{"partition": 0, "before": 4}]}, ok=200)
+        until(lambda: messages(name), "the deleted marker is forgotten", lambda found: found == 3)
+
+
+@case
+def the_parts_of_a_pipeline_name_it():
+    with Totals() as totals:
+        totals.put(ok=201)
+        totals.pay(1)
+        totals.results()
+
+        topics = get(f"stats/topics?fresh=true&internal=true&search={totals.name}")["topics"]
+        assert any(row["name"].endswith(".repartition") for row in topics), topics
+        for row in topics:
+            expected = (False, None) if row["name"] == f"{totals.name}-out" else (True, totals.name)
+            assert (row["internal"], row.get("pipeline")) == expected, row
+
+        transactions = get(f"transactions?prefix={totals.name}")["transactions"]
+        assert {row.get("pipeline") for row in transactions} == {totals.name}, transactions

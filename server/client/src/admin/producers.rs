@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
+use model::{BrokerId, ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition};
 use protocol::ApiKey;
 use protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 use protocol::messages::describe_producers_response::ProducerState;
@@ -70,6 +70,35 @@ impl Client {
             // The leaders may have changed.
             let forget = |_: &Error| led.iter().for_each(|it| self.routing().forget_topic(&it.topic));
             found.extend(described.inspect_err(forget)?);
+        }
+        Ok(found)
+    }
+
+    /// Whether each partition has a producer that has ended a transaction there, as far as the caller may know. Leaves out the
+    /// partitions with other errors.
+    ///
+    /// # Errors
+    /// An error from [`Client::call`].
+    pub async fn have_transactions(
+        &self,
+        context: &CallContext,
+        leader: BrokerId,
+        led: &[TopicPartition],
+    ) -> Result<Vec<(TopicPartition, bool)>, Error> {
+        let response = self.call(context, Target::Broker(leader), producers_request(led).into());
+        let response = answer_of!(response.await?, DescribeProducers);
+
+        let mut found = Vec::new();
+        for topic in &response.topics {
+            for (partition, row) in with_partitions(&topic.name, &topic.partitions, |row| row.partition_index) {
+                if row.error_code == 0 || row.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+                    let has_marker = row
+                        .active_producers
+                        .iter()
+                        .any(|producer| producer.coordinator_epoch >= 0);
+                    found.push((partition, has_marker));
+                }
+            }
         }
         Ok(found)
     }

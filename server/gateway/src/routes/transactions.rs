@@ -9,6 +9,7 @@ use client::admin::TransactionAbort;
 use client::clock::now;
 use model::{Offset, PartitionIndex, TopicPartition};
 use monitor::transaction_documents::{PartitionProducers, TransactionDetail, TransactionSummary};
+use plugin::ProcessorName;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -84,11 +85,24 @@ pub(crate) async fn list(
         .and(page.get(limit - 1))
         .map(|last| last.transactional_id.clone());
     page.truncate(limit);
+
+    let mut transactions = TransactionSummary::of_all(&gateway.client, &context, page).await;
+    for transaction in &mut transactions {
+        transaction.pipeline = pipeline_of(&gateway, &transaction.transactional_id);
+    }
+
     Ok(Json(Transactions {
-        transactions: TransactionSummary::of_all(&gateway.client, &context, page).await,
+        transactions,
         next,
         complete: found.is_complete,
     }))
+}
+
+fn pipeline_of(gateway: &Gateway, transactional_id: &str) -> Option<String> {
+    let processor = gateway
+        .plugins
+        .processor(&ProcessorName::of_transactional_id(transactional_id)?)?;
+    processor.deployment.pipeline().map(str::to_owned)
 }
 
 /// Describe the latest transaction of a transactional id

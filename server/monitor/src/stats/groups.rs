@@ -349,6 +349,9 @@ impl GroupFigures {
             };
             for position in positions {
                 let count = position.advance.filter(|advance| is_reading || *advance == 0);
+                let count = topics
+                    .markers
+                    .records_before(&position.partition, position.committed, count);
                 position.rate_read.add(tick, count);
                 let Some(log) = topic.add_read(position.partition.partition, count) else {
                     continue;

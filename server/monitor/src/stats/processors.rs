@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::PartitionIndex;
-use plugin::running::{ProcessorStatus, TaskStatus};
+use plugin::pipeline::REPARTITION_SUFFIX;
+use plugin::running::{Deployed, ProcessorStatus, TaskStatus};
 use serde::{Deserialize, Serialize};
 
 use super::meter::{DAY_MS, HOUR_MS, Meter, Tick, known_sum};
@@ -41,11 +42,11 @@ impl Processors {
         let mut known = std::mem::take(&mut self.by_name);
         for status in statuses {
             let name = &status.deployed.name;
-            let [changelog_id, _] = [name.changelog_topic(), name.dead_letter_topic()].map(|own| {
-                let topic = topics.by_name.get_mut(own.as_str())?;
-                topic.current.is_internal = true;
-                Some(topic.id.clone())
-            });
+            mark_internal_topics(&status.deployed, topics);
+            let changelog_id = topics
+                .by_name
+                .get(name.changelog_topic().as_str())
+                .map(|topic| topic.id.clone());
             let processor = known.remove(name.as_str()).filter(|it| it.changelog_id == changelog_id);
             let mut processor = processor.unwrap_or_else(|| Processor {
                 changelog_id,
@@ -103,6 +104,22 @@ impl Processor {
                 rejected,
                 late,
             });
+        }
+    }
+}
+
+fn mark_internal_topics(Deployed { name, deployment, .. }: &Deployed, topics: &mut Topics) {
+    let mut own = vec![name.changelog_topic(), name.dead_letter_topic()];
+    if deployment.pipeline().is_some()
+        && deployment.input.as_str().strip_suffix(REPARTITION_SUFFIX) == Some(name.as_str())
+    {
+        own.push(deployment.input.clone());
+    }
+
+    for name in own {
+        if let Some(topic) = topics.by_name.get_mut(name.as_str()) {
+            topic.current.is_internal = true;
+            topic.current.pipeline = deployment.pipeline().map(str::to_owned);
         }
     }
 }

@@ -89,7 +89,9 @@ impl Queue {
             let previous = before.as_ref().map(|it| it.next.max(log_start));
             // The end was read before the lag, so their difference can be too low.
             let next = end.saturating_sub(lag).max(start).max(previous.unwrap_or(log_start));
-            let read = tick.growth(previous, Some(next));
+            let read = topics
+                .markers
+                .records_before(&row.partition, next, tick.growth(previous, Some(next)));
             let topic = topics.by_name.get_mut(row.partition.topic.as_str());
             let written = topic.and_then(|it| it.add_read(row.partition.partition, read)?.written);
             gain = known_sum([gain, read.zip(written).map(|(read, written)| read - written)]);

@@ -365,3 +365,39 @@ fn histories_and_events_are_bounded() {
         (1, 1)
     );
 }
+
+#[test]
+fn markers_count_neither_as_written_nor_as_read() {
+    let mut script = Script::new();
+    script.elapsed_ms += STEP_MS;
+    script.end = 150;
+    script.committed = 150;
+
+    let sample = script.sample();
+    let topics = &mut script.stats.topics;
+    assert_eq!(topics.markers.unchecked(&sample).len(), 1);
+    topics.markers.learn_producers(&sample, vec![(partition(), true)]);
+    topics.follow_markers(&sample);
+    topics.markers.learn(&client::MarkerScan {
+        partition: partition(),
+        markers: (20..150).map(Offset::new).collect(),
+        next: Offset::new(150),
+        size_bytes: 0,
+    });
+    script.observe(&sample);
+
+    assert_eq!(script.topic().current.messages, Some(20));
+    assert_eq!(
+        [script.topic().rate_in.rate(), script.group().rate_read.rate()],
+        [Some(2.0); 2]
+    );
+
+    // The topic is still known, but its old records are read only for someone who watches.
+    script.restart();
+    let topics = &mut script.stats.topics;
+    topics.follow_markers(&sample);
+    assert_eq!(
+        [false, true].map(|is_watched| topics.markers.unread(&sample, is_watched).len()),
+        [0, 1]
+    );
+}

@@ -1,6 +1,6 @@
 //! The statistics of topics and their partitions.
 //!
-//! Counts and rates are differences of offsets, so transaction markers and aborted records count as records.
+//! Counts and rates are differences of offsets without the transaction markers, so aborted records count as records.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,7 @@ use client::admin::{ClusterSample, PartitionState, Retention};
 use model::{BrokerId, Gather, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
+use super::markers::Markers;
 use super::meter::{Meter, Tick, complete_sum, known_sum};
 use super::series::{COARSE, Series};
 
@@ -17,6 +18,8 @@ pub(super) const HISTORIES_MAX: usize = 12_000;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Topics {
     pub by_name: BTreeMap<String, Topic>,
+    #[serde(default)]
+    pub(crate) markers: Markers,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -43,6 +46,8 @@ pub struct Topic {
 #[derive(Clone, Default)]
 pub struct TopicFigures {
     pub is_internal: bool,
+    /// The pipeline of which it is an internal topic.
+    pub pipeline: Option<String>,
     pub replication_factor: usize,
     pub under_replicated: usize,
     pub offline: usize,
@@ -60,6 +65,8 @@ pub struct Partition {
     pub start: Option<i64>,
     pub end: Option<i64>,
     pub rate_in: Meter,
+    /// The offsets from `start` to `end` that are no markers.
+    records: Option<i64>,
     /// The records written and read since the previous sample.
     pub(super) written: Option<i64>,
     pub(super) read: Option<i64>,
@@ -73,6 +80,18 @@ impl Topics {
             .get(name.partition.get() as usize)
     }
 
+    /// Tells the markers which offsets are new in `sample`, which has yet to be observed.
+    pub(crate) fn follow_markers(&mut self, sample: &ClusterSample) {
+        let mut markers = std::mem::take(&mut self.markers);
+        let has_sampled = self.by_name.values().any(|topic| !topic.partitions.is_empty());
+
+        markers.follow(sample, |name| match self.partition(name) {
+            Some(partition) => partition.end,
+            None => has_sampled.then_some(0),
+        });
+        self.markers = markers;
+    }
+
     /// Takes the offsets and sizes. Groups and processors then add what they have read, before [`Topics::record`].
     pub(super) fn observe(&mut self, sample: &ClusterSample, tick: Tick) {
         let mut known = std::mem::take(&mut self.by_name);
@@ -80,7 +99,7 @@ impl Topics {
             let id = id.to_string();
             let topic = known.remove(name.as_str()).filter(|topic| topic.id == id);
             let mut topic = topic.unwrap_or_else(|| Topic { id, ..Topic::default() });
-            topic.observe(name, sample, tick);
+            topic.observe(name, sample, &self.markers, tick);
             (name.to_string(), topic)
         });
         self.by_name = topics.gather();
@@ -135,7 +154,7 @@ impl Topic {
         complete_sum(self.partitions.iter().map(|it| it.end))
     }
 
-    fn observe(&mut self, name: &TopicName, sample: &ClusterSample, tick: Tick) {
+    fn observe(&mut self, name: &TopicName, sample: &ClusterSample, markers: &Markers, tick: Tick) {
         let states: Vec<&PartitionState> = of_topic(&sample.state.partitions, name).map(|(_, it)| it).collect();
         // A partition that the previous sample lacked has grown from zero.
         self.partitions.resize_with(states.len(), || Partition {
@@ -146,7 +165,10 @@ impl Topic {
         for (index, (partition, state)) in (0..).zip(self.partitions.iter_mut().zip(&states)) {
             let [start, end] =
                 [&mut starts, &mut ends].map(|it| it.next_if(|(of, _)| *of == index).map(|(_, it)| Offset::get(*it)));
-            partition.written = tick.growth(partition.end, end);
+            let records_in =
+                |offsets| markers.records_before(&name.partition(PartitionIndex::new(index)), end?, offsets);
+            partition.records = records_in(start.zip(end).map(|(start, end)| (end - start).max(0)));
+            partition.written = records_in(tick.growth(partition.end, end));
             partition.read = partition.written.map(|_| 0);
             partition.rate_in.add(tick, partition.written);
             (partition.leader, partition.start, partition.end) = (state.leader, start, end);
@@ -165,10 +187,11 @@ impl Topic {
                 .filter(|it| it.leader.is_some() && it.in_sync.len() < wanted(it))
                 .count(),
             offline: states.iter().filter(|it| it.leader.is_none()).count(),
-            messages: complete_sum(self.partitions.iter().map(|it| Some((it.end? - it.start?).max(0)))),
+            messages: complete_sum(self.partitions.iter().map(|partition| partition.records)),
             size_bytes: complete_sum(sizes().map(|replicas| replicas.max()?)),
             disk_bytes: known_sum(sizes().flatten()),
             retention: sample.retention.get(name).cloned().unwrap_or_default(),
+            pipeline: None,
             groups: 0,
             processors: 0,
         };

@@ -24,7 +24,7 @@ pub(crate) struct ListParameters {
     /// `written`: only topics written in the last 24 hours. `unread`: only topics that no group or processor reads.
     #[param(inline)]
     show: Option<Show>,
-    /// Include topics whose names start with `__`, and the changelog and dead-letter topics of processors.
+    /// Include topics whose names start with `__`, and the changelog, dead-letter and repartition topics of processors.
     #[serde(default)]
     internal: bool,
     /// The column to sort by. Defaults to `name`.
@@ -99,11 +99,14 @@ pub(crate) struct TopicStats {
     name: String,
     id: String,
     internal: bool,
+    /// The pipeline of which it is an internal topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pipeline: Option<String>,
     partitions: usize,
     replication_factor: usize,
     under_replicated_partitions: usize,
     offline_partitions: usize,
-    /// End offsets minus log start offsets. Compaction and transactions leave fewer records than offsets.
+    /// End offsets minus log start offsets, without transaction markers. Compaction and aborts leave fewer records.
     #[schema(required)]
     messages: Option<i64>,
     /// The size of one replica of each partition.
@@ -112,7 +115,7 @@ pub(crate) struct TopicStats {
     /// The size of all replicas on running brokers.
     #[schema(required)]
     disk_bytes: Option<i64>,
-    /// Records written a second, including transaction markers and aborted records.
+    /// Records written a second, including aborted records but no transaction markers.
     #[schema(required)]
     rate_in: Option<f64>,
     /// Records a second that groups commit and processors read.
@@ -282,6 +285,7 @@ impl TopicStats {
             name: name.to_owned(),
             id: topic.id.clone(),
             internal: current.is_internal,
+            pipeline: current.pipeline.clone(),
             partitions: topic.partitions.len(),
             replication_factor: current.replication_factor,
             under_replicated_partitions: current.under_replicated,
