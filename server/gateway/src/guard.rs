@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use crate::authentication::cookies::CSRF;
 use crate::authentication::forwarded::{self, CALLER};
 use crate::authentication::{LOGIN_PATH, unauthenticated};
-use crate::bodies::unsupported;
+use crate::bodies::{NDJSON, unsupported};
 use crate::cors;
 use crate::gateway::Shared;
 use crate::problem::{PROBLEM_JSON, Problem};
@@ -229,7 +229,7 @@ fn needs_plugins(route: &str) -> bool {
     .any(|prefix| route.starts_with(prefix))
 }
 
-/// Converts every 4xx and 5xx response to a problem document, including those from the framework.
+/// Converts every 4xx and 5xx response to a problem document, including those from the framework. A stream keeps its reports.
 fn as_problem(mut response: Response, id: &str, rest_proxy: Option<Version>) -> Response {
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
@@ -238,7 +238,7 @@ fn as_problem(mut response: Response, id: &str, rest_proxy: Option<Version>) -> 
     let is_document = response
         .headers()
         .get(CONTENT_TYPE)
-        .is_some_and(|kind| kind == PROBLEM_JSON || kind == V2_JSON);
+        .is_some_and(|kind| kind == PROBLEM_JSON || kind == V2_JSON || kind == NDJSON);
     if is_document {
         return response;
     }

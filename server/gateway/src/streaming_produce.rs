@@ -7,6 +7,8 @@
 //! One batch is in flight at a time and reports keep the order of the records. If the stream ends with an error, the
 //! records without a report were not written.
 
+mod status;
+
 use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
@@ -14,18 +16,21 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use client::{Acknowledged, CallContext, ProduceRecord, Producer};
 use futures_util::stream::{self, StreamExt};
 use model::TopicName;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
 
 use crate::bodies::StreamedBody;
 use crate::gateway::Gateway;
-use crate::problem::{Problem, RecordProblem};
+use crate::problem::{Problem, RecordProblem, retry_after};
 use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
+pub(crate) use status::Begin;
+use status::{PendingStatus, SILENCE_MAX};
 
 const BATCH_RECORDS_MAX: usize = 5_000;
 /// The number of batches whose reports wait for the connection.
@@ -57,20 +62,23 @@ pub(crate) trait Codec: Send + 'static {
     fn finish(&mut self, error: Option<Problem>, out: &mut Vec<u8>);
 }
 
-/// Starts the stream. Returns the response body once it has a first report, because some clients and proxies stop
-/// sending when a response begins.
+/// Starts the stream. Responds no earlier than with the first report, because some clients and proxies stop sending when a
+/// response begins.
 pub(crate) async fn respond(
     gateway: &Gateway,
     caller: &CallContext,
     topic: TopicName,
     request: Request,
     codec: impl Codec,
-) -> Result<Body, Problem> {
+    begin: Begin,
+) -> Result<Response, Problem> {
     let permit = StreamPermit::new(gateway.clone())?;
     let producer = gateway.producer.for_caller(caller);
     producer.partition_count(&topic).await?;
     let input = StreamedBody::open(request, gateway).await?;
     let (reports, mut receiver) = mpsc::channel(REPORTS_QUEUED_MAX);
+    let (head, begun) = oneshot::channel();
+
     let stream = Stream {
         permit,
         producer,
@@ -78,11 +86,16 @@ pub(crate) async fn respond(
         input,
         codec,
         reports,
+        status: PendingStatus::new(begin),
+        head: Some(head),
+        unsent: Vec::new(),
     };
     tokio::spawn(stream.run());
-    let first = receiver.recv().await;
-    let pieces = stream::iter(first).chain(stream::poll_fn(move |context| receiver.poll_recv(context)));
-    Ok(Body::from_stream(pieces.map(Ok::<_, Infallible>)))
+
+    let (status, first) = begun.await.map_err(|_| stopping())?;
+    let pieces = stream::iter([first]).chain(stream::poll_fn(move |context| receiver.poll_recv(context)));
+    let body = Body::from_stream(pieces.map(Ok::<_, Infallible>));
+    Ok((status, retry_after(status), [("x-accel-buffering", "no")], body).into_response())
 }
 
 /// Produces the valid records. Returns the outcomes of all, in order.
@@ -109,15 +122,21 @@ struct Stream<C> {
     input: StreamedBody,
     codec: C,
     reports: mpsc::Sender<Bytes>,
+    status: PendingStatus,
+    /// Takes the status and the first reports. `None` once the response has begun.
+    head: Option<oneshot::Sender<(StatusCode, Bytes)>>,
+    unsent: Vec<u8>,
 }
 
 impl<C: Codec> Stream<C> {
     async fn run(mut self) {
         let error = self.produce_all().await.err();
-        let mut out = Vec::new();
-        self.codec.finish(error, &mut out);
+        let status = self.status.at_end(error.as_ref());
+        self.codec.finish(error, &mut self.unsent);
+        self.begin_response(status);
+
         let (reports, wait_max) = (self.reports, self.permit.gateway.limits.body_wait_max);
-        let last = async move { reports.send(out.into()).await };
+        let last = async move { reports.send(self.unsent.into()).await };
         // The client may have to send the rest of its body before it reads the response.
         let _ = timeout(wait_max, async { tokio::join!(last, self.input.discard()) }).await;
     }
@@ -126,10 +145,15 @@ impl<C: Codec> Stream<C> {
         let (gateway, reports) = (self.permit.gateway.clone(), self.reports.clone());
         let mut stop = gateway.stop.clone();
         loop {
+            let may_be_awaited = !self.unsent.is_empty() && self.status.is_due_after_silence();
             let texts = tokio::select! {
                 biased;
-                () = stopped(&mut stop) => return Err(Problem::unavailable("not_ready", "the node is stopping")),
+                () = stopped(&mut stop) => return Err(stopping()),
                 texts = self.next_texts() => texts?,
+                () = sleep(SILENCE_MAX), if may_be_awaited => {
+                    self.begin_response(StatusCode::OK);
+                    continue;
+                }
             };
             if texts.is_empty() {
                 return Ok(());
@@ -139,26 +163,47 @@ impl<C: Codec> Stream<C> {
                     "the client does not read the reports; read the response while sending, or send fewer records";
                 return Err(Problem::new(StatusCode::BAD_REQUEST, "reports_not_read", detail));
             };
-            let (notes, drafts): (Vec<_>, Vec<_>) = self.codec.prepare(texts).await?.into_iter().unzip();
-            let mut sending = pin!(send(&self.producer, &self.topic, drafts));
-            let outcomes = tokio::select! {
-                biased;
-                outcomes = &mut sending => outcomes?,
-                () = self.input.read_ahead() => sending.await?,
-            };
-            let must_retry = outcomes.iter().any(|it| it.as_ref().is_err_and(|it| it.retryable));
-            let mut out = Vec::new();
-            for (note, outcome) in notes.into_iter().zip(outcomes) {
-                self.codec.report(note, outcome, &mut out);
+            self.produce_batch(texts).await?;
+
+            if self.head.is_some() {
+                if self.status.is_due(self.unsent.len())? {
+                    self.begin_response(StatusCode::OK);
+                }
+            } else if !self.unsent.is_empty() {
+                room.send(std::mem::take(&mut self.unsent).into());
             }
-            if !out.is_empty() {
-                room.send(out.into());
-            }
-            if must_retry {
-                let detail =
-                    "a partition is unavailable; the stream ends so that no later record overtakes a failed one";
-                return Err(Problem::unavailable("stream_interrupted", detail));
-            }
+        }
+    }
+
+    async fn produce_batch(&mut self, texts: Vec<Bytes>) -> Result<(), Problem> {
+        let (notes, drafts): (Vec<_>, Vec<_>) = self.codec.prepare(texts).await?.into_iter().unzip();
+        let mut sending = pin!(send(&self.producer, &self.topic, drafts));
+        let outcomes = tokio::select! {
+            biased;
+            outcomes = &mut sending => outcomes?,
+            () = self.input.read_ahead() => sending.await?,
+        };
+
+        let must_retry = outcomes
+            .iter()
+            .any(|outcome| outcome.as_ref().is_err_and(|problem| problem.retryable));
+        for (note, outcome) in notes.into_iter().zip(outcomes) {
+            self.status.note(&outcome);
+            self.codec.report(note, outcome, &mut self.unsent);
+        }
+
+        if must_retry {
+            let detail = "a partition is unavailable; the stream ends so that no later record overtakes a failed one";
+            return Err(Problem::unavailable("stream_interrupted", detail));
+        }
+        Ok(())
+    }
+
+    /// Does nothing if the response has begun.
+    fn begin_response(&mut self, status: StatusCode) {
+        if let Some(head) = self.head.take() {
+            // If the client has left, the next batch finds no room for its reports.
+            let _ = head.send((status, std::mem::take(&mut self.unsent).into()));
         }
     }
 
@@ -175,4 +220,8 @@ impl<C: Codec> Stream<C> {
             self.input.read_more().await?;
         }
     }
+}
+
+fn stopping() -> Problem {
+    Problem::unavailable("not_ready", "the node is stopping")
 }

@@ -91,8 +91,8 @@ def latin_1_body_is_named():
 @case
 def client_that_reads_no_reports_while_it_sends_does_not_hang():
     # Each invalid line gets a report, and both directions exceed the buffers of the connection.
-    body = (b"x" * 99 + b"\n") * 600_000
+    body = b'{"value":1}\n' + (b"x" * 99 + b"\n") * 600_000
     answer = call("POST", records(topic()), body, {"content-type": "application/x-ndjson"}, ok=200)
     *reports, summary = answer.text.splitlines()
     summary = json.loads(summary)
-    assert (summary["error"]["code"], summary["failed"]) == ("reports_not_read", len(reports)), summary
+    assert (summary["error"]["code"], summary["failed"]) == ("reports_not_read", len(reports) - 1), summary

@@ -17,9 +17,9 @@ def ndjson(rows):
     return "".join(json.dumps(row) + "\n" for row in rows).encode()
 
 
-def upload(name, body, query=""):
+def upload(name, body, query="", ok=200, headers=None):
     """Sends the whole body before it reads, as most HTTP libraries do. Returns the reports and the summary."""
-    *reports, summary = map(json.loads, call("POST", records(name, query), body, NDJSON, ok=200).body.splitlines())
+    *reports, summary = map(json.loads, call("POST", records(name, query), body, NDJSON | (headers or {}), ok).body.splitlines())
     return reports, summary
 
 
@@ -75,6 +75,30 @@ def a_bad_line_fails_alone():
         assert [(it["index"], "error" in it) for it in reports] == [(n, n % 2 == 0) for n in range(0, 2 * len(bad), step)], reports
         assert summary == {"done": True, "written": len(bad), "failed": len(bad)}, summary
         assert values(read(name)) == list(range(len(bad)))
+
+
+@case
+def a_stream_of_which_nothing_is_stored_has_an_error_status():
+    name = topic(**{"cleanup.policy": "compact"})
+    for row in ({"message": "no envelope"}, {"value": "no key"}):
+        body = ndjson([row] * 3)
+        chunked = b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
+        for reports, summary in (upload(name, body, ok=422), upload(name, chunked, ok=422, headers={"transfer-encoding": "chunked"})):
+            assert (len(reports), summary) == (3, {"done": True, "written": 0, "failed": 3}), summary
+
+    reports, summary = upload(name, b"x\n" * 100_000, ok=422)
+    assert (summary["done"], summary["failed"], summary["error"]["code"]) == (False, len(reports), "nothing_written"), summary
+
+
+@case
+def a_stream_may_begin_with_bad_lines():
+    name = topic()
+    assert upload(name, b"x\n" * 6000 + b'{"value":0}')[1] == {"done": True, "written": 1, "failed": 6000}
+
+    with Stream(name, b"no JSON\n") as stream:
+        assert "error" in next(stream.reports())
+        stream.send(b'{"value":1}\n')
+        assert next(stream.reports())["offset"] == 1
 
 
 @case

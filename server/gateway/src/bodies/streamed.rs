@@ -9,7 +9,7 @@ use http_body_util::BodyExt;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::encoding::{ContentEncoding, utf8_text};
-use super::{BodyMemory, timed_out, unsupported};
+use super::{BodyMemory, announced_bytes, timed_out, unsupported};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
 
@@ -55,6 +55,11 @@ impl StreamedBody {
         }
         streamed.bytes = utf8_text(streamed.bytes.freeze())?.into();
         Ok(streamed)
+    }
+
+    /// Whether the request announces a length that a whole body could have.
+    pub(crate) fn is_bounded(request: &Request, gateway: &Gateway) -> bool {
+        announced_bytes(request).is_some_and(|length| length <= gateway.limits.body_bytes_max as u64)
     }
 
     /// False after a broken connection, so a record that was cut off is never taken for a whole one.

@@ -5,7 +5,6 @@ mod lines;
 mod records;
 
 use axum::extract::{FromRequest, Request, State};
-use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -25,7 +24,6 @@ use crate::idempotency::{self, Answer};
 use crate::problem::{Document, Problem};
 use crate::schema_writing::{Choice, Pending};
 use crate::streaming_produce::{self, Drafted};
-use lines::Lines;
 pub(crate) use lines::Reports;
 pub(crate) use records::Header;
 use records::{Destination, NewRecord, ProducedRecord};
@@ -86,7 +84,7 @@ pub(crate) struct Produced {
 /// Responds once all in-sync replicas have the records. Two more content types are accepted:
 ///
 /// - `application/x-ndjson`: a stream of any length with one record on each line. The response has one report for each
-///   record, in order, and ends with a line that has `done`.
+///   record, in order, and ends with a line that has `done`. If no record is written, the same lines have an error status.
 /// - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers.
 #[schema_attributes::operation(
     tag = "records",
@@ -139,12 +137,7 @@ pub(crate) async fn produce(
         BodyKind::Lines if key.is_some() => {
             return Err(Problem::invalid("`Idempotency-Key` cannot be used with NDJSON"));
         }
-        BodyKind::Lines => {
-            let (gateway, caller, topic) = (to.gateway.clone(), to.context.clone(), to.topic.clone());
-            let lines = Lines::new(to, wanted.reports.unwrap_or(Reports::All));
-            let reports = Box::pin(streaming_produce::respond(&gateway, &caller, topic, request, lines)).await?;
-            return Ok(([(CONTENT_TYPE, NDJSON)], [("x-accel-buffering", "no")], reports).into_response());
-        }
+        BodyKind::Lines => return Box::pin(lines::respond(to, wanted.reports.unwrap_or(Reports::All), request)).await,
     };
     let Some((key, target)) = key else {
         return Ok(write(to, drafts, body).await?.into_response());

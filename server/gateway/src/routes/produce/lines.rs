@@ -1,12 +1,16 @@
 //! Streaming produce with one JSON record on each line (NDJSON), and one report on each line of the response.
 
+use axum::extract::Request;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::records::{Destination, NewRecord, ProducedRecord};
+use crate::bodies::{NDJSON, StreamedBody};
 use crate::problem::{Problem, RecordProblem};
-use crate::streaming_produce::{Codec, Drafted, Settled};
+use crate::streaming_produce::{self, Begin, Codec, Drafted, Settled};
 
 /// Which records of a stream are reported.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
@@ -16,7 +20,7 @@ pub(crate) enum Reports {
     Errors,
 }
 
-pub(super) struct Lines {
+struct Lines {
     destination: Destination,
     reports: Reports,
     /// The number of leading input bytes that are known to hold no line break.
@@ -42,16 +46,26 @@ struct Summary {
     error: Option<Problem>,
 }
 
-impl Lines {
-    pub(super) fn new(destination: Destination, reports: Reports) -> Self {
-        Lines {
-            destination,
-            reports,
-            searched: 0,
-            written: 0,
-            failed: 0,
-        }
-    }
+pub(super) async fn respond(destination: Destination, reports: Reports, request: Request) -> Result<Response, Problem> {
+    let gateway = destination.gateway.clone();
+    let caller = destination.context.clone();
+    let topic = destination.topic.clone();
+
+    let begin = if StreamedBody::is_bounded(&request, &gateway) {
+        Begin::AtEnd
+    } else {
+        Begin::OnceStored
+    };
+    let lines = Lines {
+        destination,
+        reports,
+        searched: 0,
+        written: 0,
+        failed: 0,
+    };
+
+    let response = streaming_produce::respond(&gateway, &caller, topic, request, lines, begin).await?;
+    Ok(([(CONTENT_TYPE, NDJSON)], response).into_response())
 }
 
 impl Codec for Lines {

@@ -28,7 +28,7 @@ use crate::routes::rest_proxy::jackson;
 use crate::routes::rest_proxy::writing::{self, Header};
 use crate::schema_reading::RecordSchema;
 use crate::schema_writing::{Choice, Encoder, Pending};
-use crate::streaming_produce::{self, Codec, Drafted, Settled};
+use crate::streaming_produce::{self, Begin, Codec, Drafted, Settled};
 
 const BATCH_ENTRIES_MAX: usize = 1000;
 const ENTRY_ID_BYTES_MAX: usize = 80;
@@ -134,8 +134,16 @@ pub(super) async fn stream(scope: Scope, request: Request) -> Result<Response, P
     }
     let codec = Records::open(scope).await?;
     let (call, topic) = (Call::clone(&codec.scope), codec.topic.clone());
-    let body = streaming_produce::respond(&call.gateway, &call.context, topic, request, codec).await?;
-    Ok(([(CONTENT_TYPE.as_str(), JSON), ("x-accel-buffering", "no")], body).into_response())
+    let body = streaming_produce::respond(
+        &call.gateway,
+        &call.context,
+        topic,
+        request,
+        codec,
+        Begin::WithFirstReport,
+    )
+    .await?;
+    Ok(([(CONTENT_TYPE, JSON)], body).into_response())
 }
 
 pub(super) async fn batch(scope: Scope, headers: HeaderMap, body: RecordsBody) -> Result<Response, Problem> {
