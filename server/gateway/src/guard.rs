@@ -26,11 +26,11 @@ use crate::authentication::cookies::CSRF;
 use crate::authentication::forwarded::{self, CALLER};
 use crate::authentication::{LOGIN_PATH, unauthenticated};
 use crate::bodies::{NDJSON, unsupported};
-use crate::cors;
 use crate::gateway::Shared;
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::rest_proxy_errors::{V2_JSON, Version};
 use crate::routes::Endpoint;
+use crate::{compression, cors};
 
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
@@ -70,6 +70,8 @@ pub(crate) struct RouteTraits {
     path: String,
     needs_plugins: bool,
     may_be_forwarded: bool,
+    /// The method that reads, if its responses may be compressed.
+    compressed_method: Option<Method>,
 }
 
 impl RouteTraits {
@@ -78,6 +80,7 @@ impl RouteTraits {
             path: path.to_owned(),
             needs_plugins: needs_plugins(path),
             may_be_forwarded: path.contains("/consumers/"),
+            compressed_method: compression::suits(path).then(|| if is_poll(path) { Method::POST } else { Method::GET }),
         }
     }
 }
@@ -100,6 +103,8 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
     let has_records = has_records(route, &method, rest_proxy);
     let preflight = origin.as_ref().and_then(|_| cors::preflight(&request));
     let is_from_page = route.starts_with(LOGIN_PATH) || request.headers().contains_key(CSRF);
+    let compresses =
+        endpoint.route.compressed_method.as_ref() == Some(&method) && compression::accepts_gzip(request.headers());
     let mut checked = check(&request, route, gateway);
     if checked.is_ok()
         && preflight.is_none()
@@ -131,6 +136,9 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
         Err(problem) => problem.into_response(),
     };
     let mut response = as_problem(response, &id, rest_proxy);
+    if compresses {
+        response = Box::pin(compression::gzip(response)).await;
+    }
     add_challenge(&mut response, is_from_page);
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });

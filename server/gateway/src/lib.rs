@@ -20,6 +20,7 @@ mod authentication;
 mod base_url;
 mod bodies;
 mod compaction;
+mod compression;
 mod consumers;
 mod cors;
 mod csv;

@@ -4,7 +4,7 @@
 //! returns an error.
 
 use axum::http::header::{
-    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY,
+    CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY,
 };
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -67,7 +67,9 @@ fn page_at(page: &File, path: &str) -> String {
 }
 
 fn serve(file: &File, path: &str, headers: &HeaderMap) -> Response {
-    let compressed = file.gzip.filter(|_| file.name != PAGE && accepts_gzip(headers));
+    let compressed = file
+        .gzip
+        .filter(|_| file.name != PAGE && crate::compression::accepts_gzip(headers));
     let suffix = if compressed.is_some() { "-gzip" } else { "" };
     let tag = format!("\"{}{suffix}\"", file.hash);
     let is_known = headers
@@ -97,23 +99,6 @@ fn serve(file: &File, path: &str, headers: &HeaderMap) -> Response {
     };
     let encoding = compressed.map(|_| [(CONTENT_ENCODING, "gzip")]);
     ([(CONTENT_TYPE, content_type(file.name))], encoding, common, body).into_response()
-}
-
-/// Whether the request accepts `gzip` with a nonzero weight (RFC 9110, 12.5.3).
-fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let accepted = headers.get_all(ACCEPT_ENCODING).iter();
-    accepted
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .any(|coding| {
-            let mut parts = coding.split(';').map(str::trim);
-            let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
-            let is_refused = parts.any(|weight| {
-                let zero = weight.strip_prefix("q=").and_then(|weight| weight.parse::<f32>().ok());
-                zero.is_some_and(|weight| weight <= 0.0)
-            });
-            is_gzip && !is_refused
-        })
 }
 
 fn content_type(name: &str) -> &'static str {

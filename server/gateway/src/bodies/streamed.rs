@@ -1,17 +1,20 @@
 //! Reads a request body of any length in pieces. The limits of a whole body apply to each record in it.
 
+mod decompression;
+
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use client::Budget;
 use http_body_util::BodyExt;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::encoding::{ContentEncoding, utf8_text};
-use super::{BodyMemory, announced_bytes, timed_out, unsupported};
+use super::{BodyMemory, announced_bytes, timed_out};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
+use decompression::Decompression;
 
 /// A stream may buffer this much. A larger record counts against the body memory limit.
 const READ_AHEAD_BYTES: usize = 256 * 1024;
@@ -21,6 +24,7 @@ pub(crate) struct StreamedBody {
     /// What has arrived and has not been taken.
     pub(crate) bytes: BytesMut,
     body: Body,
+    decompression: Option<Decompression>,
     /// How the body ended, once it has.
     end: Option<Result<(), Problem>>,
     gateway: Gateway,
@@ -34,11 +38,9 @@ pub(crate) struct StreamedBody {
 impl StreamedBody {
     /// Waits for the first bytes, which show the character encoding.
     pub(crate) async fn open(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
-        if ContentEncoding::of(request.headers())?.is_some() {
-            return Err(unsupported("a stream of records cannot have a content-encoding"));
-        }
         let mut streamed = StreamedBody {
             bytes: BytesMut::new(),
+            decompression: ContentEncoding::of(request.headers())?.map(Decompression::new),
             budget: request.extensions().get().cloned(),
             body: request.into_body(),
             end: None,
@@ -49,9 +51,6 @@ impl StreamedBody {
         while streamed.bytes.len() < BYTE_ORDER_MARK_BYTES && !streamed.bytes.ends_with(b"}") && !streamed.is_complete()
         {
             streamed.read_more().await?;
-        }
-        if streamed.bytes.starts_with(&[0x1f, 0x8b]) {
-            return Err(unsupported("the body is compressed with gzip; decompress it first"));
         }
         streamed.bytes = utf8_text(streamed.bytes.freeze())?.into();
         Ok(streamed)
@@ -111,7 +110,12 @@ impl StreamedBody {
 
     pub(crate) async fn discard(mut self) {
         drop((self.bytes, self.memory));
-        while self.end.is_none() && matches!(self.body.frame().await, Some(Ok(_))) {}
+        // A decoder can fail before the end of the body.
+        let is_open = self.end.is_none()
+            || self
+                .decompression
+                .is_some_and(|decompression| decompression.has_more_input());
+        while is_open && matches!(self.body.frame().await, Some(Ok(_))) {}
     }
 
     async fn await_quota(&mut self) {
@@ -121,10 +125,23 @@ impl StreamedBody {
     }
 
     async fn read_piece(&mut self) {
-        match self.body.frame().await {
-            Some(Ok(frame)) => self.bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
-            Some(Err(error)) => self.end = Some(Err(super::unreadable(&error))),
-            None => self.end = Some(Ok(())),
+        let piece = match &mut self.decompression {
+            Some(decompression) => decompression.next_piece(&mut self.body).await,
+            None => next_piece(&mut self.body).await,
+        };
+
+        match piece {
+            Ok(Some(piece)) => self.bytes.extend_from_slice(&piece),
+            end => self.end = Some(end.map(drop)),
         }
     }
+}
+
+async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, Problem> {
+    let frame = body
+        .frame()
+        .await
+        .transpose()
+        .map_err(|error| super::unreadable(&error))?;
+    Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
