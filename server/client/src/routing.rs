@@ -266,6 +266,19 @@ impl Client {
         Box::pin(self.ask_topic(context, name, false)).await
     }
 
+    /// Returns the topic if it now has more than `known` partitions. It is for readers that ask again, so it ignores errors.
+    pub(crate) async fn grown_topic(
+        &self,
+        context: &CallContext,
+        name: &TopicName,
+        known: usize,
+    ) -> Option<Arc<Topic>> {
+        const WAIT_MAX: Duration = Duration::from_secs(2);
+
+        let asked = tokio::time::timeout(WAIT_MAX, self.ask_topic(context, name, false)).await;
+        asked.ok()?.ok().filter(|topic| topic.partitions.len() > known)
+    }
+
     /// Fetches and caches a topic's metadata. `create` allows automatic topic creation.
     pub(crate) async fn ask_topic(
         &self,

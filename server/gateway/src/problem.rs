@@ -62,7 +62,7 @@ pub(crate) struct Document {
     /// The offset from which the partition has lost records that the reader had passed. New records start there.
     #[serde(skip_serializing_if = "Option::is_none")]
     truncated_to: Option<i64>,
-    /// With `truncated_to`: a cursor that continues at the new records, and keeps its place in the other partitions.
+    /// With `truncated_to` or status 410: a cursor that continues at the records that exist, and keeps its place in the other partitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
     /// The topic that has failed an atomic write.
@@ -373,7 +373,7 @@ impl From<read::Error> for Problem {
             E::Offline(_) => new(StatusCode::SERVICE_UNAVAILABLE, "leader_not_available").retryable(),
             E::LeaderBehind(..) => new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available").retryable(),
             E::Timeout => new(StatusCode::GATEWAY_TIMEOUT, "read_timeout").retryable(),
-            E::Truncated { cause, cursor } => Problem::from(&**cause).with_next(cursor.clone()),
+            E::RecordsLost { cause, cursor } => Problem::from(&**cause).with_next(cursor.clone()),
             E::Client(error) => Problem::from(error),
         }
     }

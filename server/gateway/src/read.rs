@@ -247,6 +247,16 @@ impl<'a> Reader<'a> {
         Err(Error::Offline(subject))
     }
 
+    pub(crate) fn check_partition_count(&self, count: usize) -> Result<(), Error> {
+        if count > PARTITIONS_MAX {
+            return Err(Error::Invalid(format!(
+                "topic {} has more than the {PARTITIONS_MAX} partitions that one request can read; select one with `partition`",
+                self.topic
+            )));
+        }
+        Ok(())
+    }
+
     async fn select_now(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Error> {
         let topic = self.client().describe_topic(self.context, self.topic).await?;
         if let From::Cursor(Cursor { topic: Some(mark), .. }) = from {
@@ -264,14 +274,7 @@ impl<'a> Reader<'a> {
                 there.len()
             )));
         }
-        if wanted.len() > PARTITIONS_MAX {
-            return Err(Error::Invalid(format!(
-                "topic {} has {} partitions, but one request can read at most {PARTITIONS_MAX}; select one with \
-                 `partition`",
-                self.topic,
-                wanted.len()
-            )));
-        }
+        self.check_partition_count(wanted.len())?;
         let has_leader = |index: &PartitionIndex| topic.partition(*index).is_some_and(|it| it.leader.is_some());
         let (online, offline) = wanted.into_iter().partition(has_leader);
         Ok(Selected {
@@ -375,17 +378,59 @@ impl<'a> Reader<'a> {
                     .await?;
             }
             if offset < log_start || offset > log_end {
-                return Err(Error::from(client::Error::OutOfRange {
+                let error = client::Error::OutOfRange {
                     partition: self.partition(index),
                     offset,
                     log_start,
                     log_end,
                     truncated_to: None,
-                }));
+                };
+                return Err(self.with_corrected_cursor(error.into(), cursor).await);
             }
         }
         epochs.append(&mut current_epochs);
         Ok((positions, epochs))
+    }
+
+    /// If `error` says that records at `cursor` were deleted, adds a cursor that continues at the log start in each such partition.
+    pub(crate) async fn with_corrected_cursor(&self, error: Error, cursor: &Cursor) -> Error {
+        let Error::Client(cause) = error else { return error };
+        let mut starts = match &cause {
+            client::Error::OutOfRange {
+                partition,
+                offset,
+                log_start,
+                ..
+            } if offset < log_start => Positions::from([(partition.partition, *log_start)]),
+            _ => return cause.into(),
+        };
+
+        let specs = cursor
+            .positions
+            .keys()
+            .map(|index| (self.partition(*index), OffsetSpec::Earliest))
+            .gather();
+        for (partition, listed) in self
+            .client()
+            .list_available_offsets(self.context, &specs, self.isolation)
+            .await
+        {
+            starts.extend(listed.ok().flatten().map(|start| (partition.partition, start.offset)));
+        }
+
+        let mut corrected = cursor.clone();
+        for (index, start) in starts
+            .into_iter()
+            .filter(|(index, start)| cursor.positions.get(index) < Some(start))
+        {
+            corrected.positions.insert(index, start);
+            corrected.epochs.remove(&index);
+        }
+
+        Error::RecordsLost {
+            cause: Box::new(cause),
+            cursor: corrected.text(self.reads.monitor.all_read_full_cursors()),
+        }
     }
 
     /// Fails if a leader that is later than the cursor has lost records before one of its positions. The error names the first
@@ -419,7 +464,7 @@ impl<'a> Reader<'a> {
             }
         }
         first.map_or(Ok(()), |error| {
-            Err(Error::Truncated {
+            Err(Error::RecordsLost {
                 cause: Box::new(error),
                 cursor: corrected.text(true),
             })
@@ -431,28 +476,30 @@ impl<'a> Reader<'a> {
         let share = READ_BYTES_MAX / cursor.positions.len().max(1);
         let guess = limit.saturating_mul(RECORD_BYTES_GUESS).min(share);
         let partition_bytes_max = guess.clamp(*PARTITION_BYTES.start(), *PARTITION_BYTES.end());
-        self.tail_by(cursor, partition_bytes_max, READ_BYTES_MAX, wait).await
-    }
-
-    /// Opens a tail at the cursor for a reader that may stall.
-    pub(crate) async fn long_tail(&self, cursor: &Cursor, wait: Duration) -> Result<Tail, Error> {
-        self.tail_by(cursor, LONG_TAIL_BYTES, LONG_TAIL_BYTES, wait).await
-    }
-
-    async fn tail_by(
-        &self,
-        cursor: &Cursor,
-        partition_bytes_max: usize,
-        bytes_max: usize,
-        wait: Duration,
-    ) -> Result<Tail, Error> {
         let options = TailOptions {
             partition_bytes_max,
-            bytes_max,
+            bytes_max: READ_BYTES_MAX,
             wait,
-            isolation: self.isolation,
             ..TailOptions::default()
         };
+        self.tail_by(cursor, options).await
+    }
+
+    /// Opens a tail at the cursor for a reader that may stall. A cursor over all partitions also gets those that are added.
+    pub(crate) async fn long_tail(&self, cursor: &Cursor, wait: Duration) -> Result<Tail, Error> {
+        let followed = cursor.all.then(|| (self.topic.clone(), cursor.positions.len()));
+        let options = TailOptions {
+            partition_bytes_max: LONG_TAIL_BYTES,
+            bytes_max: LONG_TAIL_BYTES,
+            wait,
+            followed_topics: followed.into_iter().collect(),
+            ..TailOptions::default()
+        };
+        self.tail_by(cursor, options).await
+    }
+
+    async fn tail_by(&self, cursor: &Cursor, mut options: TailOptions) -> Result<Tail, Error> {
+        options.isolation = self.isolation;
         let starts = cursor.positions.iter();
         let start = |index, offset| Start::Resume(offset, cursor.epochs.get(index).copied());
         let starts = starts.map(|(index, offset)| (self.partition(*index), start(index, *offset)));

@@ -1,7 +1,9 @@
 """Reading records as server-sent events."""
 
+import itertools
+import json
 
-from api import Events, call, case, raw, read, records, topic, write
+from api import Events, call, case, raw, read, records, topic, values, write
 
 
 @case
@@ -64,3 +66,29 @@ def a_reader_who_takes_nothing_holds_up_nobody():
         assert len(read(name, "?limit=2")["records"]) == 2
         call("GET", "/health/ready", ok=200)
         assert len(slow.records(200)) == 200
+
+
+@case
+def a_stream_of_a_whole_topic_gets_its_added_partitions():
+    name = topic(2)
+    with Events(records(name, "?from=latest")) as stream:
+        call("POST", f"/api/v1/topics/{name}/partitions", {"count": 4}, ok=204)
+        write(name, [{"value": number, "partition": number % 4} for number in range(8)])
+
+        # Pings would keep the connection's timeout from ending a wait for missing records.
+        events = itertools.islice(iter(stream.next, (None, "")), 12)
+        arrived = itertools.islice((json.loads(data)["value"] for event, data in events if event == "record"), 8)
+        assert sorted(arrived) == list(range(8))
+
+    assert read(name, f"?cursor={stream.last}")["records"] == []
+
+
+@case
+def a_cursor_behind_deleted_records_is_corrected_in_all_partitions():
+    name = topic(3)
+    write(name, [{"value": number, "partition": number % 3} for number in range(9)])
+    call("DELETE", records(name), {"partitions": [{"partition": index, "before": 2} for index in (0, 2)]}, ok=200)
+
+    for accept in ("application/json", "text/event-stream"):
+        problem = call("GET", records(name, "?cursor=*1,1,0"), headers={"accept": accept}).problem(410, "offset_out_of_range")
+        assert sorted(values(read(name, f"?cursor={problem['next']}"))) == [4, 6, 7, 8], problem

@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::record_batch::Record;
-use model::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use model::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 
 use super::decode::{Decoded, record_bytes};
 use super::fetch::{PartitionAnswer, PartitionFetch};
@@ -36,6 +37,8 @@ const FETCH_ROOM_BYTES: u32 = WAITING_BYTES_MAX / 2;
 const PARTITIONS_MAX: usize = 10_000;
 /// The backoff for a partition after a transient error.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The least time between two looks for added partitions.
+const GROWTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The action taken when a read position is outside the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -62,6 +65,8 @@ pub struct TailOptions {
     pub wait: Duration,
     pub isolation: Isolation,
     pub out_of_range: OutOfRange,
+    /// Topics with their partition counts. Partitions that are added to them are read too, from their first offset.
+    pub followed_topics: BTreeMap<TopicName, usize>,
 }
 
 impl Default for TailOptions {
@@ -73,6 +78,7 @@ impl Default for TailOptions {
             wait: Duration::from_millis(500),
             isolation: Isolation::default(),
             out_of_range: OutOfRange::default(),
+            followed_topics: BTreeMap::new(),
         }
     }
 }
@@ -167,6 +173,7 @@ impl Client {
                 idle,
                 polls: JoinSet::new(),
                 polls_sent: 0,
+                growth_checked_at: Instant::now(),
                 chunks: sender,
                 room: Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize)),
             };
@@ -229,6 +236,7 @@ struct Driver {
     polls: JoinSet<(Batch, Result<Answers, Error>)>,
     /// Rotates the first partition of each fetch, because a response may fill up before the last one.
     polls_sent: usize,
+    growth_checked_at: Instant,
     chunks: mpsc::Sender<Waiting>,
     /// The unused part of [`WAITING_BYTES_MAX`].
     room: Arc<Semaphore>,
@@ -242,10 +250,29 @@ impl Driver {
         }
     }
 
+    async fn add_new_partitions(&mut self) {
+        for (name, known) in &mut self.options.followed_topics {
+            let Some(topic) = self.client.grown_topic(&self.context, name, *known).await else {
+                continue;
+            };
+
+            for added in &topic.partitions[*known..] {
+                self.idle
+                    .insert(name.partition(added.index), ReadState::at((Offset::ZERO, None)));
+            }
+            *known = topic.partitions.len();
+        }
+
+        self.growth_checked_at = Instant::now();
+    }
+
     /// Runs until a fatal error occurs. Dropping the reader aborts the task.
     async fn read_on(&mut self) -> Result<(), Error> {
         loop {
             self.wait_for_room().await;
+            if !self.options.followed_topics.is_empty() && self.growth_checked_at.elapsed() >= GROWTH_CHECK_INTERVAL {
+                Box::pin(self.add_new_partitions()).await;
+            }
             self.start_polls().await?;
             let Some(done) = self.polls.join_next().await else {
                 return Ok(());

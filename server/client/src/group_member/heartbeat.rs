@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use model::ErrorCode;
+use model::{ErrorCode, TopicName};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -86,6 +86,9 @@ impl HeartbeatTask {
         let mut ticks = interval(self.options.heartbeat_interval.max(Duration::from_millis(1)));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticks.tick().await;
+
+        // One topic for each heartbeat, so that slow answers cannot end the session.
+        let mut topics = self.membership.partition_counts.iter().cycle();
         loop {
             ticks.tick().await;
             if self.last_asked.borrow().elapsed() > self.options.rebalance_timeout {
@@ -93,6 +96,7 @@ impl HeartbeatTask {
             }
             let wait = self.options.session_timeout;
             match self.membership.heartbeat(&self.client, &self.context, wait).await {
+                Ok(()) if self.has_unassigned_partitions(topics.next()).await => return Ok(GenerationEnd::Rebalance),
                 Ok(()) => {}
                 Err(error) => match error.code() {
                     ErrorCode::RebalanceInProgress => return Ok(GenerationEnd::Rebalance),
@@ -105,6 +109,14 @@ impl HeartbeatTask {
                 },
             }
         }
+    }
+
+    /// The coordinator does not notice that a topic has grown. The group's leader must join again.
+    async fn has_unassigned_partitions(&self, assigned: Option<(&TopicName, &i32)>) -> bool {
+        let Some((name, count)) = assigned else { return false };
+        let count = usize::try_from(*count).unwrap_or_default();
+
+        self.client.grown_topic(&self.context, name, count).await.is_some()
     }
 
     async fn leave(&self) -> Result<GenerationEnd, Error> {

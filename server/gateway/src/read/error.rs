@@ -22,9 +22,9 @@ pub(crate) enum Error {
     LeaderBehind(model::TopicPartition, model::Offset),
     #[error("timed out reading records")]
     Timeout,
-    /// A leader has lost records that the reader had passed. The cursor continues at the new ones.
+    /// A leader has lost records that the reader had passed, or has deleted unread ones. The cursor continues at those that it has.
     #[error("{cause}")]
-    Truncated { cause: Box<client::Error>, cursor: String },
+    RecordsLost { cause: Box<client::Error>, cursor: String },
     #[error(transparent)]
     Client(#[from] client::Error),
 }

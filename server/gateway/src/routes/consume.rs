@@ -245,7 +245,7 @@ impl ReadRecord {
             (String = "application/x-ndjson"),
         )),
         (status = 409, description = "The cursor belongs to another topic, or to a deleted one of this name", body = Document),
-        (status = 410, description = "The offset is before the start of the log; see `log_start`", body = Document),
+        (status = 410, description = "The offset is before the start of the log; see `log_start` and `next`", body = Document),
         (status = 416, description = "The offset is past the end of the log, or the log was truncated; see `log_end` and `truncated_to`", body = Document),
     )
 )]
@@ -289,8 +289,14 @@ pub(crate) async fn consume(
     if wants_lines || selected.online.is_empty() || !matches!(from, From::Earliest | From::Cursor(_)) {
         reader.check_none_offline(&selected.offline)?;
     }
-    let start = reader.resolve(&selected, &from).await?;
-    let mut gathered = reader.gather(start, limit, wait).await?;
+    let mut start = reader.resolve(&selected, &from).await?;
+    let mut gathered = match reader.gather(start.clone(), limit, wait).await {
+        Ok(gathered) => gathered,
+        Err(error) => {
+            start.positions.extend(selected.offline_positions(&from));
+            return Err(reader.with_corrected_cursor(error, &start).await.into());
+        }
+    };
     reader.check_same_topic(selected.topic_id).await?;
     if gathered.records.is_empty() {
         reader.check_none_offline(&selected.offline)?;

@@ -146,8 +146,12 @@ impl Stream {
             match chunk {
                 // This also happens when the stream opens, so the client gets a cursor immediately.
                 Err(_) => return Ok(Some((self.ping(), self))),
-                Ok(Some(chunk)) => {
-                    let chunk = self.matching(chunk?).await?;
+                Ok(Some(Err(error))) => {
+                    let reader = Reader::new(&self.open.gateway.reads, &self.context, &self.topic);
+                    return Err(reader.with_corrected_cursor(error.into(), &self.cursor).await.into());
+                }
+                Ok(Some(Ok(chunk))) => {
+                    let chunk = self.matching(chunk).await?;
                     self.take(chunk);
                 }
                 Ok(None) => return Ok(None),
@@ -157,9 +161,12 @@ impl Stream {
 
     /// Checks where the records come from, and removes those that do not match.
     async fn matching(&mut self, mut chunk: Chunk) -> Result<Chunk, Problem> {
-        Reader::new(&self.open.gateway.reads, &self.context, &self.topic)
-            .check_same_topic(self.topic_id)
-            .await?;
+        let reader = Reader::new(&self.open.gateway.reads, &self.context, &self.topic);
+        reader.check_same_topic(self.topic_id).await?;
+        if !self.cursor.positions.contains_key(&chunk.partition.partition) {
+            reader.check_partition_count(self.cursor.positions.len() + 1)?;
+        }
+
         let Some(matcher) = &self.matcher else { return Ok(chunk) };
         let mut rest = std::mem::take(&mut chunk.records);
         while !rest.is_empty() {

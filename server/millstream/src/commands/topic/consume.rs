@@ -226,14 +226,20 @@ async fn consume_from(session: &Session, args: &ConsumeArgs, printer: &mut Print
             "warning: {partition} is offline; see `millstream cluster health`"
         ));
     }
-    let open = |partitions: &BTreeSet<TopicPartition>| {
+    let open = |partitions: &BTreeSet<TopicPartition>, follows_topics: bool| {
         let starts = partitions.iter().map(|name| (name.clone(), args.position().start()));
-        client.tail(context, starts.collect(), args.tail_options())
+        let mut options = args.tail_options();
+        if follows_topics && args.partitions.is_empty() && !args.exit {
+            for partition in online.union(&offline) {
+                *options.followed_topics.entry(partition.topic.clone()).or_default() += 1;
+            }
+        }
+        client.tail(context, starts.collect(), options)
     };
-    let (mut opening, mut late) = (pin!(open(&offline)), None);
+    let (mut opening, mut late) = (pin!(open(&offline, online.is_empty())), None);
     let mut tail = tokio::select! {
         () = printer.stop.requested() => return Ok(()),
-        opened = open(&online) => opened?,
+        opened = open(&online, !online.is_empty()) => opened?,
     };
     let mut unfinished = &online | &offline;
     loop {
