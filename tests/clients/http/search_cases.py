@@ -280,3 +280,18 @@ def a_search_counts_its_matches_across_pages():
 
     assert millstream("topic", "search", name, "needle", "--count")[0] == f"{sum(map(has_text('needle'), model))}\n"
     assert len(millstream("topic", "search", name, "needle", "--count", "2")[0].splitlines()) == 2
+
+
+@case
+def an_old_timestamp_does_not_hold_back_the_newer_records_of_its_partition():
+    # Together, the shifts put an old record at each position of a page and of what the node reads at once.
+    for shift in range(3):
+        name = topic(2, **KEEPS)
+        is_old = [number % 2 == 0 and number % 3 == shift for number in range(400)]
+        write(name, [{"value": n, "partition": n % 2, "timestamp": 1 if old else 1000 + n} for n, old in enumerate(is_old)])
+
+        for limit in (1000, 23):
+            found = [row["value"] for row in matches(name, limit=limit)]
+            assert sorted(found) == list(range(400)), found
+            timely = [number for number in found if not is_old[number]]
+            assert timely == sorted(timely, reverse=True), found

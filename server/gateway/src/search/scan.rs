@@ -2,15 +2,20 @@
 //!
 //! A log can only be read forwards. A search from the newest record therefore reads the window before its position and
 //! reverses it. Windows start small, because most pages need few records, and grow to a fixed number of bytes.
+//!
+//! A record with an old timestamp would keep the records before it waiting until all other partitions have reached that time.
+//! From the newest record, each therefore takes its turn at the latest timestamp among itself and the next few.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use client::clock::now;
 use client::{FetchLimits, Start};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
+use plugin::deployment::CLOCK_SKEW_MS;
 
 use super::{Matcher, Order, Tally};
 use crate::read::{Error, Reader, size_bytes};
@@ -23,6 +28,10 @@ const WINDOW_BYTES: usize = 1024 * 1024;
 const WINDOW_BYTES_MAX: usize = 4 * WINDOW_BYTES;
 const FETCH_BYTES_MIN: usize = 32 * 1024;
 const FETCH_RECORDS_MAX: i64 = 20_000;
+/// More would let a long replay in one partition delay the new records of all others.
+const LOOK_AHEAD_RECORDS: usize = 32;
+/// About one in so many records of a window is only looked at, and is read again with the next window.
+const LOOK_AHEAD_SHARE: usize = 4;
 
 /// How many matches a partition may hold.
 #[derive(Clone, Copy)]
@@ -48,6 +57,7 @@ pub(super) struct PartitionScan {
 #[derive(Clone)]
 struct Found {
     record: Record,
+    turn: Timestamp,
     tally: Tally,
     position_after: Offset,
 }
@@ -81,7 +91,7 @@ impl PartitionScan {
     }
 
     pub(super) fn timestamp(&self) -> Option<Timestamp> {
-        self.found.front().map(|it| it.record.timestamp).or(self.frontier)
+        self.found.front().map(|found| found.turn).or(self.frontier)
     }
 
     /// The partition with the highest rank is next. One that has not been read may hold the first match.
@@ -114,15 +124,23 @@ impl PartitionScan {
         tally: &mut Tally,
     ) -> Result<(), Error> {
         let (records, mut reached) = self.window(reader).await?;
-        let (records, verdicts) = matcher.judge(&self.partition, records, room.records).await?;
+        let turns = Turns::new(&records, self.order);
+        let (records, mut verdicts) = matcher.judge(&self.partition, records, room.records).await?;
+        if self.order == Order::Newest && reached > self.offsets.start {
+            verdicts.truncate(turns.known_count());
+        }
+
         let (mut verdicts, mut bytes) = (verdicts.into_iter(), 0);
-        let turn = self.frontier;
-        for record in records {
+        let rank_before = self.rank();
+        let last = records.len().saturating_sub(1);
+        for (at, record) in records.into_iter().enumerate() {
             let (size, verdict) = (size_bytes(&record), verdicts.next());
             let before = record.offset.plus((self.order == Order::Newest).into());
-            self.frontier = Some(record.timestamp);
+            let is_passed = at < last && matches!(verdict, Some(Ok(false) | Err(_)));
+            let turn = if is_passed { record.timestamp } else { turns.of(at) };
+            self.frontier = Some(turn);
             // A match that exceeds the room is kept only if it is returned next.
-            let fits = bytes + size <= room.bytes || (bytes == 0 && turn == self.frontier);
+            let fits = bytes + size <= room.bytes || (bytes == 0 && self.rank() >= rank_before);
             let Some(verdict) = verdict.filter(|it| fits || *it != Ok(true)) else {
                 reached = before;
                 break;
@@ -132,6 +150,7 @@ impl PartitionScan {
                 self.skip_to(before);
                 self.found.push_back(Found {
                     record: detached(record),
+                    turn,
                     tally: Tally::default(),
                     position_after: before,
                 });
@@ -189,7 +208,10 @@ impl PartitionScan {
     /// Sizes the next window by the last one. Compaction leaves few records in many offsets.
     fn resize(&mut self, offsets: i64, bytes: usize) {
         let fitting = offsets.saturating_mul(WINDOW_BYTES as i64) / bytes.max(1) as i64;
-        self.window_offsets = fitting.clamp(1, self.window_offsets.saturating_mul(WINDOW_GROWTH));
+        self.window_offsets = fitting.clamp(
+            LOOK_AHEAD_SHARE as i64,
+            self.window_offsets.saturating_mul(WINDOW_GROWTH),
+        );
         self.fetch_bytes = (bytes * WINDOW_GROWTH as usize).clamp(FETCH_BYTES_MIN, WINDOW_BYTES);
     }
 
@@ -225,6 +247,38 @@ impl PartitionScan {
                 end
             },
         ))
+    }
+}
+
+/// The times at which the records of a window are merged with those of other partitions.
+struct Turns {
+    timestamps: Vec<Timestamp>,
+    look_ahead: usize,
+    /// A later timestamp is a mistake, and must not bring other records forward.
+    plausible_ms_max: i64,
+}
+
+impl Turns {
+    fn new(records: &[Record], order: Order) -> Self {
+        Turns {
+            timestamps: records.iter().map(|record| record.timestamp).collect(),
+            look_ahead: if order == Order::Newest { LOOK_AHEAD_RECORDS } else { 0 },
+            plausible_ms_max: now().millis() + CLOCK_SKEW_MS,
+        }
+    }
+
+    fn of(&self, at: usize) -> Timestamp {
+        let next = self.timestamps[at + 1..].iter().take(self.look_ahead).copied();
+        next.filter(|time| time.millis() <= self.plausible_ms_max)
+            .fold(self.timestamps[at], Timestamp::max)
+    }
+
+    /// How many records can be taken. The turn of the first other one is needed too, so one more must follow it.
+    fn known_count(&self) -> usize {
+        let count = self.timestamps.len();
+        count
+            .saturating_sub(1 + self.look_ahead.min(count / LOOK_AHEAD_SHARE))
+            .max(1)
     }
 }
 
