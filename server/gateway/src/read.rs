@@ -14,6 +14,7 @@ use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use monitor::Monitor;
 use plugin::calendar::parse_millis;
+use plugin::given_time;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -66,9 +67,9 @@ impl From {
     }
 }
 
-/// Parses a time in a query: milliseconds since 1970, or RFC 3339.
+/// Parses a time in a query: a Unix time, or RFC 3339.
 pub(crate) fn parse_time(time: &str) -> Option<Timestamp> {
-    let millis = number(time).or_else(|| parse_millis(time)).or_else(|| {
+    let millis = given_time::parse(time).or_else(|| {
         // An unescaped `+` in a query arrives as a space.
         let (local, offset) = time.rsplit_once(' ')?;
         parse_millis(&format!("{local}+{offset}"))

@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::descriptor::Descriptor;
 use crate::faults::Allowance;
+use crate::given_time;
 use crate::host::Digest;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
@@ -506,7 +507,7 @@ impl fmt::Display for From {
             From::Earliest => f.write_str("earliest"),
             From::Latest => f.write_str("latest"),
             From::Offset(offset) => write!(f, "offset:{}", offset.get()),
-            From::Time(time) => write!(f, "time:{}", time.millis()),
+            From::Time(time) => write!(f, "time:{}", given_time::unambiguous(time.millis())),
         }
     }
 }
@@ -521,7 +522,7 @@ impl std::str::FromStr for From {
             None if text == "latest" => Ok(From::Latest),
             Some(("offset", offset)) => Ok(From::Offset(Offset::from_wire(number(offset)?).ok_or(FromError)?)),
             Some(("time", time)) => {
-                let millis = time.parse().ok().or_else(|| crate::calendar::parse_millis(time));
+                let millis = given_time::parse(time);
                 millis.and_then(Timestamp::from_wire).map(From::Time).ok_or(FromError)
             }
             _ => Err(FromError),

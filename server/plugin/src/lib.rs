@@ -17,6 +17,7 @@ pub mod deployment;
 pub mod descriptor;
 pub mod error;
 pub mod faults;
+pub mod given_time;
 pub mod host;
 pub mod joiner;
 pub mod json_field;

@@ -54,12 +54,20 @@ impl StringEncoded for TopicId {
     }
 }
 
+/// A stored time is always in milliseconds, however many digits it has.
 impl StringEncoded for From {
     fn word(&self) -> String {
-        self.to_string()
+        match self {
+            From::Time(time) => format!("time:{}", time.millis()),
+            other => other.to_string(),
+        }
     }
 
     fn read(text: &str) -> Result<Self, String> {
+        let millis = text.strip_prefix("time:").and_then(|millis| millis.parse().ok());
+        if let Some(time) = millis.and_then(model::Timestamp::from_wire) {
+            return Ok(From::Time(time));
+        }
         text.parse().map_err(|error: FromError| error.to_string())
     }
 }

@@ -6,6 +6,7 @@ import io
 import json
 
 from api import KEEPS, Events, call, case, read, records, topic, write
+from pipeline_api_cases import millstream
 
 NDJSON = "application/x-ndjson"
 AS_BYTES = "?key_format=base64&value_format=base64"
@@ -56,6 +57,23 @@ def an_export_imports_to_the_same_bytes():
     assert reports == [{"done": True, "written": len(rows), "failed": 0}], reports
     for original, copied in zip(*(read(name, AS_BYTES)["records"] for name in (source, copy)), strict=True):
         assert original == copied, (original, copied)
+
+
+@case
+def the_output_of_topic_consume_imports_to_the_same_bytes():
+    source, copy = topic(**KEEPS), topic(**KEEPS)
+    headers = [{"name": "h", "value": "é"}, {"name": "h"}, {"name": "b", "value_base64": "/w=="}]
+    # In milliseconds, this time has as many digits as one in seconds.
+    common = {"timestamp": "1970-01-20T00:00:00Z", "headers": headers}
+    write(source, [{"key": encoded(data), "value": encoded(data), **common} for data in AWKWARD], AS_BYTES)
+
+    [broker] = call("GET", "/api/v1/cluster", ok=200).json["brokers"]
+    printed, _ = millstream("-b", f"{broker['host']}:{broker['port']}", "topic", "consume", source, "--exit", "-o", "json")
+    call("POST", records(copy), printed.encode(), {"content-type": NDJSON}, ok=200)
+    assert read(copy, AS_BYTES)["records"] == read(source, AS_BYTES)["records"]
+
+    for row in ({"value": 1, "value_base64": "AA=="}, {"key_base64": "AA=="}, {"topic": source, "value": "a"}):
+        call("POST", records(copy), {"records": [row]}).problem(400, "invalid_request")
 
 
 @case

@@ -246,3 +246,17 @@ def the_parts_of_a_pipeline_name_it():
 
         transactions = get(f"transactions?prefix={totals.name}")["transactions"]
         assert {row.get("pipeline") for row in transactions} == {totals.name}, transactions
+
+
+@case
+def a_unix_time_can_have_any_unit():
+    seconds = 1_700_000_000
+    for factor in (1, 10**3, 10**6, 10**9):
+        name, given = topic(**KEEPS), seconds * factor
+        written = write(name, [{"value": step, "timestamp": (seconds + step) * factor} for step in (-1, 0, 1)])
+        assert written[1]["timestamp"] == seconds * 1000, written
+
+        assert committed(new_group(name, to="time", time=given)) == [1]
+        assert get(f"topics/{name}/timeline?since={given}")["since"] == seconds * 1000
+        for query, expected in {"records?from=time:": [0, 1], "search?since=": [1, 0], "search?until=": [-1]}.items():
+            assert [row["value"] for row in get(f"topics/{name}/{query}{given}")["records"]] == expected, query

@@ -136,7 +136,9 @@ async fn shadow(api: &HttpClient, args: ShadowArgs) -> anyhow::Result<()> {
 
 async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
     let times = [("since", args.since), ("until", args.until)].into_iter();
-    let query: Vec<_> = times.filter_map(|(name, it)| Some(format!("{name}={}", it?))).collect();
+    let query: Vec<_> = times
+        .filter_map(|(name, time)| Some(format!("{name}={}", plugin::given_time::unambiguous(time?))))
+        .collect();
     let path = format!("{}/shadow/comparison?{}", args.processor.name.path(), query.join("&"));
     let found = api.get(&path).await?;
     if args.processor.output.is_json() {

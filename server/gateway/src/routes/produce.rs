@@ -260,7 +260,7 @@ async fn read_records(
 ) -> Result<Vec<Drafted>, Problem> {
     let mut drafts = to.drafts(texts.len());
     for (index, text) in texts.iter().enumerate() {
-        let record: NewRecord<'_> = serde_json::from_str(text.get())
+        let record = NewRecord::parse(text.get())
             .map_err(|error| Problem::invalid(format!("cannot parse record {index}: {error}")))?;
         *headers += record.headers.len();
         if *headers > REQUEST_HEADERS_MAX {

@@ -130,7 +130,7 @@ fn parse(line: &[u8]) -> Result<NewRecord<'_>, String> {
     if !text.starts_with('{') {
         return Err(FORM.to_owned());
     }
-    serde_json::from_str(text).map_err(|error| format!("{}; {FORM}", error.to_string().replace(" at line 1 ", " at ")))
+    NewRecord::parse(text).map_err(|error| format!("{}; {FORM}", error.to_string().replace(" at line 1 ", " at ")))
 }
 
 fn write_line(out: &mut Vec<u8>, line: &impl Serialize) {

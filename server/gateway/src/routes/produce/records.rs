@@ -2,12 +2,15 @@
 //!
 //! A JSON value is sliced from the request body and stored verbatim.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use client::{CallContext, ProduceRecord};
 use model::record_batch::RecordHeader;
 use model::{PartitionIndex, Timestamp, TopicName};
 use schemas::{Part, Style};
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
@@ -33,9 +36,17 @@ pub(crate) struct NewRecord<'a> {
     #[schema(value_type = Option<serde_json::Value>)]
     key: Option<&'a RawValue>,
     /// The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone.
+    #[serde(borrow, default, deserialize_with = "even_if_null")]
+    #[schema(value_type = serde_json::Value, required = true)]
+    value: Option<&'a RawValue>,
+    /// The bytes of the key in base64, in place of `key`.
     #[serde(borrow)]
-    #[schema(value_type = serde_json::Value)]
-    value: &'a RawValue,
+    #[schema(value_type = Option<String>)]
+    key_base64: Option<&'a RawValue>,
+    /// The bytes of the value in base64. `value` must then be null or absent.
+    #[serde(borrow)]
+    #[schema(value_type = Option<String>)]
+    value_base64: Option<&'a RawValue>,
     #[serde(default, deserialize_with = "at_most::<_, _, HEADERS_MAX>")]
     #[schema(max_items = 1000)]
     pub(super) headers: Vec<Header>,
@@ -43,9 +54,11 @@ pub(crate) struct NewRecord<'a> {
     /// Kafka's Java client, and records without a key are spread across partitions.
     #[schema(minimum = 0)]
     partition: Option<i32>,
-    #[serde(default, deserialize_with = "time_field::deserialize")]
+    #[serde(borrow, default)]
     #[schema(schema_with = time_field::schema)]
-    timestamp: Option<i64>,
+    timestamp: Option<&'a RawValue>,
+    #[serde(skip)]
+    timestamp_ms: Option<i64>,
     /// Replaces the request's `key_format` for this record.
     key_format: Option<Format>,
     /// Replaces the request's `value_format` for this record.
@@ -54,9 +67,10 @@ pub(crate) struct NewRecord<'a> {
     key_schema: Option<Box<RecordSchema>>,
     /// With the format `schema`: the value's schema, by default the latest version of the subject `TOPIC-value`.
     value_schema: Option<Box<RecordSchema>>,
-    /// Ignored, so that a record that was read can be written again.
-    #[serde(rename = "offset")]
-    _offset: Option<i64>,
+    /// Marks the copy of a record that was read. Its `timestamp` is then always in milliseconds. The copy gets a new offset.
+    offset: Option<i64>,
+    /// With `offset`, marks the output of `topic consume -o json`. The formats then default to `text`.
+    topic: Option<String>,
 }
 
 /// A header of a record.
@@ -64,6 +78,9 @@ pub(crate) struct NewRecord<'a> {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Header {
     pub(crate) name: String,
+    /// The name in base64, for bytes that are not UTF-8. It replaces `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) name_base64: Option<String>,
     /// The value as text. Null if the header has no value or uses `value_base64`.
     #[serde(default)]
     pub(crate) value: Option<String>,
@@ -131,9 +148,13 @@ impl Destination {
 impl Drafts<'_> {
     /// Adds a record that was parsed from `body`.
     pub(super) async fn add(&mut self, mut record: NewRecord<'_>, body: &Bytes) -> Result<(), Problem> {
+        let printed = record.topic.is_some().then_some(Format::Text);
         let formats = WriteFormats {
-            key_format: record.key_format.or(self.destination.formats.key_format),
-            value_format: record.value_format.or(self.destination.formats.value_format),
+            key_format: record.key_format.or(self.destination.formats.key_format).or(printed),
+            value_format: record
+                .value_format
+                .or(self.destination.formats.value_format)
+                .or(printed),
         };
         if formats != self.formats {
             // Boxed, so that the future of each record stays small.
@@ -198,7 +219,34 @@ impl From<Settled> for ProducedRecord {
     }
 }
 
-impl NewRecord<'_> {
+impl<'a> NewRecord<'a> {
+    pub(super) fn parse(json: &'a str) -> Result<Self, serde_json::Error> {
+        let mut record: Self = serde_json::from_str(json)?;
+
+        if let Some(base64) = record.key_base64 {
+            record.key = Some(in_place_of("key", record.key, base64)?);
+            record.key_format = Some(Format::Base64);
+        }
+        if let Some(base64) = record.value_base64 {
+            record.value = Some(in_place_of("value", record.value, base64)?);
+            record.value_format = Some(Format::Base64);
+        }
+
+        if record.value.is_none() {
+            return Err(Error::missing_field("value"));
+        }
+        if record.topic.is_some() && record.offset.is_none() {
+            return Err(Error::custom("a record cannot choose its `topic`"));
+        }
+
+        if let Some(json) = record.timestamp.map(RawValue::get) {
+            let copied = record.offset.and_then(|_| json.parse().ok());
+            let millis = copied.or_else(|| time_field::parse(json));
+            record.timestamp_ms = Some(millis.ok_or_else(|| Error::custom(time_field::INVALID))?);
+        }
+        Ok(record)
+    }
+
     /// Validates the record and converts it for the producer.
     fn read(self, body: &Bytes, key_format: Format, value_format: Format) -> Result<ProduceRecord, String> {
         let key = match self.key {
@@ -208,13 +256,15 @@ impl NewRecord<'_> {
             None => None,
         };
         let value = value_format
-            .bytes(self.value, body)
+            .bytes(self.value.unwrap_or(RawValue::NULL), body)
             .map_err(|error| format!("the value {error}"))?;
         let partition = match self.partition {
             Some(index) => Some(PartitionIndex::from_wire(index).ok_or("`partition` must not be negative")?),
             None => None,
         };
-        let timestamp = match self.timestamp {
+        let timestamp = match self.timestamp_ms {
+            // Kafka marks a record without a timestamp with -1.
+            Some(-1) if self.offset.is_some() => Some(Timestamp::from_millis(-1)),
             Some(millis) => Some(Timestamp::from_wire(millis).ok_or("`timestamp` must not be before 1970")?),
             None => None,
         };
@@ -229,22 +279,42 @@ impl NewRecord<'_> {
     }
 }
 
+fn even_if_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
+}
+
+fn in_place_of<'a>(
+    name: &str,
+    plain: Option<&RawValue>,
+    base64: &'a RawValue,
+) -> Result<&'a RawValue, serde_json::Error> {
+    if plain.is_some_and(|json| json.get() != "null") {
+        return Err(Error::custom(format!(
+            "the record has both `{name}` and `{name}_base64`"
+        )));
+    }
+    Ok(base64)
+}
+
 impl Header {
     fn read(self) -> Result<RecordHeader, String> {
+        let decode = |base64: String| {
+            let bytes = STANDARD.decode(base64).map(Bytes::from);
+            bytes.map_err(|error| format!("header {} is not base64: {error}", self.name))
+        };
+
         let value = match (self.value, self.value_base64) {
             (Some(_), Some(_)) => return Err(format!("header {} has both `value` and `value_base64`", self.name)),
             (Some(text), None) => Some(Bytes::from(text)),
-            (None, Some(base64)) => {
-                let raw = serde_json::value::to_raw_value(&base64).map_err(|error| error.to_string())?;
-                let bytes = Format::Base64.bytes(&raw, &Bytes::new());
-                bytes.map_err(|error| format!("header {} {error}", self.name))?
-            }
-            (None, None) => None,
+            (None, base64) => base64.map(decode).transpose()?,
         };
-        Ok(RecordHeader {
-            key: Bytes::from(self.name),
-            value,
-        })
+        let key = self
+            .name_base64
+            .map(decode)
+            .transpose()?
+            .unwrap_or_else(|| self.name.into());
+
+        Ok(RecordHeader { key, value })
     }
 
     pub(crate) fn show(header: &RecordHeader) -> Self {
@@ -252,6 +322,9 @@ impl Header {
         let binary = header.value.as_deref().filter(|_| matches!(text, Some(Err(_))));
         Header {
             name: String::from_utf8_lossy(&header.key).into_owned(),
+            name_base64: std::str::from_utf8(&header.key)
+                .is_err()
+                .then(|| STANDARD.encode(&header.key)),
             value: text.and_then(Result::ok).map(str::to_owned),
             value_base64: Format::Text.show(binary).base64,
         }

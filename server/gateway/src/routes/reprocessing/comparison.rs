@@ -21,6 +21,7 @@ use crate::gateway::Gateway;
 use crate::matching::{OutputRecord, Pair, pair};
 use crate::problem::Problem;
 use crate::routes::parameters::{Caller, NamedProcessor, Parameters};
+use crate::routes::positions;
 use crate::routes::rejections::RowPreview;
 use crate::task_state::lag;
 
@@ -38,11 +39,11 @@ const HEADER_NAME_BYTES_MAX: usize = 256;
 #[into_params(parameter_in = Query)]
 pub(crate) struct ComparisonParameters {
     /// Compare only results with this timestamp or a later one, in milliseconds since 1970.
-    #[param(minimum = 0)]
-    since: Option<i64>,
+    #[param(minimum = 0, value_type = Option<i64>)]
+    since: Option<String>,
     /// Compare only results with an earlier timestamp.
-    #[param(minimum = 0)]
-    until: Option<i64>,
+    #[param(minimum = 0, value_type = Option<i64>)]
+    until: Option<String>,
     /// The most results to read from each side. Defaults to 100,000.
     #[param(minimum = 1, maximum = 100_000)]
     limit: Option<usize>,
@@ -175,15 +176,19 @@ fn positions(gateway: &Gateway, name: &ProcessorName) -> Vec<Option<i64>> {
 impl<'a> Reader<'a> {
     fn new(gateway: &'a Gateway, context: &'a CallContext, wanted: &ComparisonParameters) -> Result<Self, Problem> {
         let limit = fields::limit(wanted.limit, RESULTS_MAX, RESULTS_MAX)?;
-        for (field, time) in [("since", wanted.since), ("until", wanted.until)] {
-            if time.is_some_and(i64::is_negative) {
+        let millis = |field, text: Option<&str>| {
+            if text.is_some_and(|text| text.starts_with('-')) {
                 return Err(Problem::field(field, "must not be negative"));
             }
-        }
+            Ok(positions::time(field, text)?.map(Timestamp::millis))
+        };
+        let since = millis("since", wanted.since.as_deref())?;
+        let until = millis("until", wanted.until.as_deref())?;
+
         Ok(Reader {
             gateway,
             context,
-            times: wanted.since.unwrap_or(i64::MIN)..wanted.until.unwrap_or(i64::MAX),
+            times: since.unwrap_or(i64::MIN)..until.unwrap_or(i64::MAX),
             limit,
             gaps: BTreeSet::new(),
         })
