@@ -122,7 +122,8 @@ impl FromRequest<Gateway> for ModuleBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
-        require_type(&request, WASM)?;
+        // Generated clients know only one content type for bytes.
+        require_type(&request, OCTET_STREAM).or_else(|_| require_type(&request, WASM))?;
         check_announced(&request, MODULE_BYTES_MAX)?;
         let encoding = ContentEncoding::of(request.headers())?;
         let place = gateway.uploads.clone().acquire_owned();

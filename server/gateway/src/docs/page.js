@@ -1,7 +1,7 @@
 // The API reference. `#?find=TEXT` lists the operations of openapi.json, and `#OPERATION_ID?PARAMETERS` shows one.
 // An address only fills in the form. It never sends a request.
 import { element, markdown, section } from "./markup.js";
-import { RequestForm } from "./request.js";
+import { allContent, RequestForm } from "./request.js";
 import { ResponseView } from "./response.js";
 import { Schemas } from "./schemas.js";
 
@@ -106,9 +106,9 @@ function operationPage(operation, schemas, state) {
   ];
 }
 
-function responseRow([status, { description, content = {} }], schemas) {
-  const types = Object.entries(content).map(([type, { schema }]) => schemas.disclosure(type, schema) || element("p", {}, type));
-  return element("li", {}, element("h3", {}, status === "default" ? "Other statuses" : status), markdown(description), types);
+function responseRow([status, response], schemas) {
+  const types = Object.entries(allContent(response)).map(([type, { schema }]) => schemas.disclosure(type, schema) || element("p", {}, type));
+  return element("li", {}, element("h3", {}, status === "default" ? "Other statuses" : status), markdown(response.description), types);
 }
 
 function tryOut(operation, schemas, state) {

@@ -4,13 +4,16 @@ import { element, markdown, section } from "./markup.js";
 // Includes the path prefix of a reverse proxy.
 const API_ROOT = new URL(".", location.href).href.slice(0, -1);
 // These only add data. Every other change needs a confirmation, so a new operation is safe by default.
-const ADDITIVE = new Set(["create_topic", "produce", "upload_module"]);
+const ADDITIVE = new Set(["create_topic", "ingest", "produce", "upload_module"]);
 const EXAMPLE_LINE_LENGTH_MAX = 60;
 // OpenAPI 3.1 cannot describe the lines of a stream.
 const NDJSON_LINE = { $ref: "#/components/schemas/NewRecord" };
 
 const quote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 const select = (values) => element("select", {}, values.map((value) => element("option", { value: String(value) }, String(value) || "(not set)")));
+
+/** The content types of a response: the default first, then those that a request must ask for. */
+export const allContent = (response) => ({ ...response.content, ...response["x-other-content"] });
 
 export class RequestForm {
   /** `state` has the initial values of path and query parameters. */
@@ -19,7 +22,7 @@ export class RequestForm {
     this.schemas = schemas;
     this.parameters = (operation.parameters ?? []).map((parameter) => ({ ...parameter, input: parameterInput(parameter, schemas, state) }));
     const successes = Object.entries(operation.responses).filter(([status]) => status.startsWith("2"));
-    this.accept = select([...new Set(successes.flatMap(([, { content }]) => Object.keys(content ?? {})))]);
+    this.accept = select([...new Set(successes.flatMap(([, response]) => Object.keys(allContent(response))))]);
     this.contentType = select(Object.keys(operation.requestBody?.content ?? {}));
     this.text = element("textarea", { "aria-label": "Body", spellcheck: "false" });
     this.file = element("input", { "aria-label": "Body file", type: "file" });

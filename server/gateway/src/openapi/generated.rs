@@ -11,6 +11,7 @@ use utoipa::openapi::{
     ResponseBuilder,
 };
 
+use crate::bodies::JSON;
 use crate::format::{Format, ReadFormat};
 use crate::isolation::IsolationLevel;
 use crate::problem::PROBLEM_JSON;
@@ -20,6 +21,8 @@ use crate::search::Order;
 
 const DESCRIPTION: &str = "HTTP API for topics, records, consumer groups and plugins. Errors are problem documents (RFC 9457) with a \
      stable `code`. JSON values in records are stored and returned exactly as sent, so numbers keep every digit.";
+/// The extension of a response that has the content types which a request must ask for. It has the form of `content`.
+const OTHER_CONTENT: &str = "x-other-content";
 /// The API reference lists the operations in this order.
 const TAGS: &[(&str, &str)] = &[
     ("records", "Produce, consume and delete records"),
@@ -136,6 +139,7 @@ fn openapi() -> OpenApi {
         add_path_parameters(&mut operation, &route.path);
         let responses = &mut operation.responses.responses;
         responses.values_mut().for_each(name_problem_type);
+        responses.values_mut().for_each(separate_other_content);
         if route.path.starts_with("/api/") {
             responses.entry("default".to_owned()).or_insert_with(failure);
         }
@@ -203,6 +207,22 @@ fn name_problem_type(response: &mut RefOr<Response>) {
     if response.content.values().any(|it| *it == problem) {
         response.content = [(PROBLEM_JSON.to_owned(), problem)].into();
     }
+}
+
+/// Leaves only JSON in the `content` of a response that lists it first, as its default.
+///
+/// Generators assume that any listed type can arrive. They would make the result a union with a string, or name all types in
+/// `accept` and then wait for the end of an event stream.
+fn separate_other_content(response: &mut RefOr<Response>) {
+    let RefOr::T(response) = response else { return };
+    let is_json_by_default = response.content.keys().next().is_some_and(|first| first == JSON);
+    if !is_json_by_default || response.content.len() == 1 {
+        return;
+    }
+
+    let others = serde_json::to_value(response.content.split_off(1)).expect("the document is plain data");
+    let extensions = response.extensions.get_or_insert_default();
+    extensions.insert(OTHER_CONTENT.to_owned(), others);
 }
 
 /// The default response of an operation that does not describe its own.

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::parameters::NamedModule;
 use super::processors::status_of;
-use crate::bodies::ModuleBody;
+use crate::bodies::{ModuleBody, RawBytes};
 use crate::gateway::Gateway;
 use crate::problem::{Document, Problem};
 
@@ -105,7 +105,11 @@ type Uploaded = (StatusCode, [(HeaderName, String); 1], Json<Module>);
 #[schema_attributes::operation(
     tag = "modules",
     operation_id = "upload_module",
-    request_body(content = Vec<u8>, content_type = "application/wasm", description = "The component, at most 64 MiB"),
+    // Most generators need the schema to send bytes. That for TypeScript takes it for a string, and needs a type without one.
+    request_body(
+        description = "The component, at most 64 MiB",
+        content((RawBytes = "application/octet-stream"), ("application/wasm"))
+    ),
     responses(
         (status = 200, description = "The module already exists", body = Module),
         (status = 201, description = "The module was stored and is ready to use", body = Module),

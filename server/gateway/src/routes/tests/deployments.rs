@@ -163,7 +163,7 @@ async fn a_module_that_cannot_run_is_refused_by_name_and_nothing_is_written() {
         );
     }
     for kind in [
-        "application/octet-stream",
+        "application/x-www-form-urlencoded",
         "application/json",
         "text/plain",
         "application/wasm+x",
