@@ -1,5 +1,6 @@
 """Compares recorded values with current ones. Each function yields one line per incompatible change."""
 
+import copy
 import re
 
 # A changed pattern must accept each of these that the old pattern accepts. There must be at least one.
@@ -33,8 +34,22 @@ def missing(old, new, path):
     return [f"{path}: {item} is missing" for item in old if item not in new]
 
 
+def normalized(document):
+    """Removes the differences between releases in how they describe the same bytes on the wire."""
+    document = copy.deepcopy(document)
+    for operation in (operation for route in document["paths"].values() for operation in route.values()):
+        for response in operation["responses"].values():
+            if others := response.pop("x-other-content", None):
+                response["content"] |= others
+
+        # Releases up to 0.3.0 describe a module as a list of integers, which no node has accepted.
+        operation.get("requestBody", {}).get("content", {}).get("application/wasm", {}).pop("schema", None)
+    return document
+
+
 def openapi_differences(old, new):
     """Changes that break a client generated from `old`. Descriptions may change."""
+    old, new = normalized(old), normalized(new)
     schemas, new_schemas = old["components"]["schemas"], new["components"]["schemas"]
     operations = [operation for route in old["paths"].values() for operation in route.values()]
     inputs = _referenced([[each.get("requestBody"), each.get("parameters")] for each in operations], schemas, set())

@@ -3,7 +3,7 @@
 import copy
 import functools
 
-from comparison import openapi_differences
+from comparison import normalized, openapi_differences
 
 TOPICS = "paths /api/v1/topics"
 READ = "paths /api/v1/topics/{topic}/records get"
@@ -71,6 +71,8 @@ COMPATIBLE = {
 
 
 def cases(document):
+    document = normalized(document)
+
     def is_reported(edit):
         return any(openapi_differences(document, _edited(document, *edit)))
 
