@@ -114,7 +114,7 @@ pub(crate) fn duration_text(nanos: i128) -> String {
 }
 
 /// A zone of the IANA database, or an offset such as `+05:30`.
-pub(crate) fn zone(name: &str) -> Result<TimeZone, Error> {
+pub fn zone(name: &str) -> Result<TimeZone, Error> {
     let found = match name.split_once(':') {
         _ if name.is_empty() => Some(TimeZone::UTC),
         Some((hours, minutes)) => fixed_zone(hours, minutes),

@@ -1,6 +1,7 @@
-//! Hands libFuzzer's inputs to the parsers that run before a login, and to those of schemas and their values. None may panic, and no
+//! Hands libFuzzer's inputs to the parsers that run before a login, and to those of files, schemas and values. None may panic, and no
 //! input may log in. See `tests/fuzz/run`.
 
+mod data;
 #[allow(dead_code, reason = "the fuzzer calls only the parsers")]
 #[path = "../../../server/tls/src/subject.rs"]
 mod subject;
@@ -34,6 +35,7 @@ static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("FUZZ_
     Ok("avro") => |input| values::decode(Format::Avro, input),
     Ok("protobuf") => |input| values::decode(Format::Protobuf, input),
     Ok("json") => |input| values::decode(Format::Json, input),
+    Ok("data") => data::read,
     other => panic!("FUZZ_TARGET is {other:?}"),
 });
 

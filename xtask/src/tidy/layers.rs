@@ -60,7 +60,7 @@ const LAYERS: &[Layer] = &[
     deterministic("streams", &["model", "plugin"]),
     deterministic("pipeline", &["model", "plugin", "expression", "streams"]),
     deterministic("schemas", &[]),
-    deterministic("ingest", &["model", "expression"]),
+    deterministic("ingest", &["model", "expression", "schemas"]),
     shell("schema-attributes", &[]),
     shell("wasm", &["model", "plugin"]),
     shell("tls", &["model", "config"]),
