@@ -1,11 +1,13 @@
 //! Reads request bodies within size, time and memory limits, and parses them in place.
 
+mod data;
 mod encoding;
 mod streamed;
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -18,9 +20,10 @@ use network::within;
 use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
+pub(crate) use self::data::DataBody;
 use self::encoding::{ContentEncoding, utf8_text};
 pub(crate) use self::streamed::StreamedBody;
 use crate::gateway::{BODY_PERMIT_BYTES, Gateway};
@@ -201,7 +204,7 @@ async fn gather(
         if bytes.len() + piece.len() > bytes.capacity() {
             // The request may have to wait for the memory, so it pays before it allocates.
             memory
-                .grow_to((bytes.len() + piece.len()).max(2 * bytes.capacity()))
+                .grow_to((bytes.len() + piece.len()).max(2 * bytes.capacity()).min(limit))
                 .await?;
         }
         bytes.extend_from_slice(&piece);
@@ -213,6 +216,7 @@ async fn gather(
 struct BodyMemory {
     /// `None` if `held` already covers the largest body.
     gateway: Option<Gateway>,
+    is_for_data: bool,
     held: Option<OwnedSemaphorePermit>,
 }
 
@@ -221,7 +225,16 @@ impl BodyMemory {
     fn shared(gateway: &Gateway) -> Self {
         BodyMemory {
             gateway: Some(gateway.clone()),
+            is_for_data: false,
             held: None,
+        }
+    }
+
+    /// An empty share of the memory for `ingest`.
+    fn for_data(gateway: &Gateway) -> Self {
+        BodyMemory {
+            is_for_data: true,
+            ..BodyMemory::shared(gateway)
         }
     }
 
@@ -229,6 +242,7 @@ impl BodyMemory {
     fn reserved(slot: OwnedSemaphorePermit) -> Self {
         BodyMemory {
             gateway: None,
+            is_for_data: false,
             held: Some(slot),
         }
     }
@@ -239,9 +253,14 @@ impl BodyMemory {
         };
         let paid = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let owed = u32::try_from(bytes.div_ceil(BODY_PERMIT_BYTES).saturating_sub(paid)).unwrap_or(u32::MAX);
-        let permit = match gateway.bodies.clone().try_acquire_many_owned(owed) {
+        let pool = if self.is_for_data {
+            &gateway.data_bodies
+        } else {
+            &gateway.bodies
+        };
+        let permit = match pool.clone().try_acquire_many_owned(owed) {
             Ok(permit) => permit,
-            Err(_) => Box::pin(await_memory(gateway, owed)).await?,
+            Err(_) => Box::pin(await_memory(gateway, pool, owed)).await?,
         };
         match &mut self.held {
             Some(held) => held.merge(permit),
@@ -252,8 +271,8 @@ impl BodyMemory {
 }
 
 /// Writes hold their bodies until they are acknowledged. Those that wait for a stalled partition must give way.
-async fn await_memory(gateway: &Gateway, permits: u32) -> Result<OwnedSemaphorePermit, Problem> {
-    let mut acquiring = pin!(gateway.bodies.clone().acquire_many_owned(permits));
+async fn await_memory(gateway: &Gateway, pool: &Arc<Semaphore>, permits: u32) -> Result<OwnedSemaphorePermit, Problem> {
+    let mut acquiring = pin!(pool.clone().acquire_many_owned(permits));
     let until = Instant::now() + MEMORY_WAIT_MAX;
     while Instant::now() < until {
         let is_sending = gateway.producer.shed_stalled();

@@ -21,6 +21,7 @@ use crate::metrics::{Figure, Metrics};
 use crate::producer_pool::ProducerPool;
 use crate::read::Reads;
 use crate::search::Searches;
+use crate::topic_rules::TopicRules;
 
 /// Resource limits of the HTTP API.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,11 +30,13 @@ pub struct Limits {
     pub body_bytes_max: usize,
     /// Maximum memory for all request bodies. Beyond it, writes to stalled partitions fail first, and then new requests.
     pub bodies_bytes_max: usize,
+    /// The same for the bodies of `ingest` and their records.
+    pub data_bytes_max: usize,
     /// Timeout for reading a body.
     pub body_wait_max: Duration,
     /// Maximum concurrent module uploads. Each may use the maximum module size in addition to the body memory limit.
     pub uploads_max: usize,
-    /// Timeout for reading a module.
+    /// Timeout for reading a module or a large file.
     pub upload_wait_max: Duration,
     /// Maximum combined size of the request line and headers.
     pub header_bytes_max: usize,
@@ -54,6 +57,7 @@ impl Default for Limits {
         Limits {
             body_bytes_max: 8 * 1024 * 1024,
             bodies_bytes_max: 24 * 1024 * 1024,
+            data_bytes_max: 512 * 1024 * 1024,
             body_wait_max: Duration::from_secs(30),
             uploads_max: 2,
             upload_wait_max: Duration::from_secs(120),
@@ -137,6 +141,9 @@ pub(crate) struct Shared {
     pub(crate) merged_logs: MergedLogs,
     /// Remaining body memory, one permit per KiB.
     pub(crate) bodies: Arc<Semaphore>,
+    /// The same for `ingest`.
+    pub(crate) data_bodies: Arc<Semaphore>,
+    pub(crate) topic_rules: TopicRules,
     /// Permits for module uploads.
     pub(crate) uploads: Arc<Semaphore>,
     /// Permits for event streams.
@@ -155,7 +162,7 @@ pub(crate) const BODY_PERMIT_BYTES: usize = 1024;
 impl Shared {
     pub(crate) fn new(parts: GatewayParts, authenticator: Arc<Authenticator>, stop: watch::Receiver<bool>) -> Self {
         let producer = Producer::new(parts.client.clone(), CallContext::node(), ProducerOptions::default());
-        let permits = (parts.limits.bodies_bytes_max / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
+        let permits = |bytes: usize| (bytes / BODY_PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let plugins = parts.plugins.clone();
         let has_acls = parts.client.authorizer().has_policy();
         let processors = Box::new(move || {
@@ -201,7 +208,9 @@ impl Shared {
             readiness: parts.readiness,
             allowed_hosts: parts.allowed_hosts,
             access_log: parts.access_log,
-            bodies: Arc::new(Semaphore::new(permits)),
+            bodies: Arc::new(Semaphore::new(permits(parts.limits.bodies_bytes_max))),
+            data_bodies: Arc::new(Semaphore::new(permits(parts.limits.data_bytes_max))),
+            topic_rules: TopicRules::default(),
             uploads: Arc::new(Semaphore::new(parts.limits.uploads_max.max(1))),
             streams: Arc::new(Semaphore::new(parts.limits.streams_max)),
             limits: parts.limits,

@@ -1,7 +1,8 @@
 //! Runs around every handler.
 //!
 //! Any web page can make a browser send requests to a local port. The guard therefore checks `Host` (against DNS
-//! rebinding) and `Origin`, and requires modifying requests to use a content type that triggers a CORS preflight.
+//! rebinding) and `Origin`, and requires modifying requests to use a content type that triggers a CORS preflight. Only `ingest`
+//! takes any type, from senders that are not web pages.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -27,6 +28,7 @@ use crate::authentication::forwarded::{self, CALLER};
 use crate::authentication::{LOGIN_PATH, unauthenticated};
 use crate::bodies::{NDJSON, unsupported};
 use crate::gateway::Shared;
+use crate::idempotency;
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::rest_proxy_errors::{V2_JSON, Version};
 use crate::routes::Endpoint;
@@ -36,6 +38,7 @@ pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id"
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 /// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
+const INGEST_ROUTE: &str = "/api/v1/topics/{topic}/ingest";
 const RECORDS_ROUTES: [&str; 6] = [
     "/api/v1/queues/{group}/receive",
     "/api/v1/groups/{group}/consumers/{name}/poll",
@@ -212,7 +215,7 @@ pub(crate) fn has_records(route: &str, method: &Method, rest_proxy: Option<Versi
     match rest_proxy {
         Some(Version::Registry) => false,
         Some(_) => route.contains("/records") || (method == Method::POST && route.starts_with("/topics/")),
-        None => RECORDS_ROUTES.contains(&route),
+        None => route == INGEST_ROUTE || RECORDS_ROUTES.contains(&route),
     }
 }
 
@@ -324,7 +327,7 @@ pub(crate) fn the_host(headers: &HeaderMap, target: &Uri) -> Result<Authority, P
 }
 
 /// Requires modifying requests to have a content type that is not CORS-safelisted.
-pub(crate) fn require_content_type(request: &Request) -> Result<(), Problem> {
+pub(crate) fn require_content_type(request: &Request, gateway: &Shared) -> Result<(), Problem> {
     let is_change = matches!(*request.method(), Method::POST | Method::PUT | Method::PATCH);
     if !is_change || has_own_content_type(request.headers()) {
         return Ok(());
@@ -332,11 +335,42 @@ pub(crate) fn require_content_type(request: &Request) -> Result<(), Problem> {
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let usual = match route {
         Some("/api/v1/pipelines/{name}") => "application/yaml",
+        Some(INGEST_ROUTE) if !may_be_from_foreign_page(request.headers(), gateway) => return Ok(()),
+        Some("/api/v1/topics/{topic}/records") => {
+            return Err(unsupported(
+                "missing or unsupported content type; set a header such as `content-type: application/json`, or use the route `ingest`",
+            ));
+        }
         _ => "application/json",
     };
     Err(unsupported(format!(
         "missing or unsupported content type; set a header such as `content-type: {usual}`"
     )))
+}
+
+/// Whether a page that may not write could have sent this request without a preflight. The check of `Origin` lets such a page pass
+/// if it looks like a reverse proxy.
+fn may_be_from_foreign_page(headers: &HeaderMap, gateway: &Shared) -> bool {
+    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let has_token = text("authorization").is_some_and(|login| login.starts_with("Bearer "));
+    if has_token || headers.contains_key(CSRF) || headers.contains_key(idempotency::HEADER) {
+        return false;
+    }
+
+    // Without a preflight, a browser would add the password or the certificate of its user for a listed page.
+    let origins = &gateway.allowed_hosts.cors_origins;
+    if gateway.authenticator.is_off()
+        && headers
+            .get(ORIGIN)
+            .is_some_and(|origin| cors::is_listed(origins, origin))
+    {
+        return false;
+    }
+
+    match text("sec-fetch-site") {
+        Some(site) => site != "same-origin",
+        None => headers.contains_key(ORIGIN),
+    }
 }
 
 pub(crate) fn has_own_content_type(headers: &HeaderMap) -> bool {

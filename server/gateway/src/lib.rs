@@ -53,6 +53,7 @@ mod shutdown;
 mod stream_permit;
 mod streaming_produce;
 mod task_state;
+mod topic_rules;
 mod web_ui;
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 //! A handler returns its problem as a response without a body. [`crate::guard::finish`] writes the document because it
 //! has the request id. It also converts framework errors, such as an unknown route or method.
 
+mod ingestion;
+
 use axum::Extension;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -51,6 +53,9 @@ pub(crate) struct Document {
     /// The request field that caused the error, such as `window.size_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
+    /// The line in which the first bad item of `ingest` begins, from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<u64>,
     /// The request id. It also appears in the node's log and the `x-request-id` header.
     request_id: String,
     /// The partition's log start offset. Present if the requested offset is out of range.
@@ -158,6 +163,7 @@ impl Problem {
             kafka_error: None,
             retryable: None,
             field: None,
+            line: None,
             request_id: String::new(),
             log_start: None,
             log_end: None,

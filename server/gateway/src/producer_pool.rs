@@ -21,6 +21,7 @@ const PRODUCERS_MAX: u32 = 32;
 const PRODUCER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// An id whose coordinator does not answer within this time is passed over.
 const STATE_WAIT_MAX: Duration = Duration::from_millis(300);
+const MARKERS_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The transaction of a node that never returns holds readers back for this long.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time for all writes of a transaction. The rest is left for the commit.
@@ -121,6 +122,14 @@ impl ProducerPool {
         described.is_ok_and(|found| !found.is_ok_and(|it| it.is_ending()))
     }
 
+    /// Waits until readers see the last transaction of the id. It is committed also if the time runs out.
+    pub(crate) async fn await_markers(&self, number: u32) {
+        let start = Instant::now();
+        while !self.can_begin(number).await && start.elapsed() < MARKERS_WAIT_MAX {
+            sleep(start.elapsed() / 2).await;
+        }
+    }
+
     /// Ends the transactions that an earlier process of this node has left open, so that they need not time out.
     pub(crate) async fn recover(&self) {
         for _ in 0..RECOVERY_ATTEMPTS_MAX {
@@ -208,6 +217,11 @@ impl PooledProducer<'_> {
     /// It writes as the node. A request must use [`client::Producer::for_caller`].
     pub(crate) fn get(&self) -> &TransactionalProducer {
         &self.producer
+    }
+
+    /// The number in its transactional id.
+    pub(crate) fn number(&self) -> u32 {
+        self.slot.number
     }
 
     pub(crate) async fn commit(self) -> Result<(), TransactionError> {

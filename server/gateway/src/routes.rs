@@ -62,6 +62,7 @@ pub use access::Rule;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use export::ExportFormat;
 pub(crate) use produce::Reports;
+pub(crate) use produce::ingestion::OnError;
 pub(crate) use record::RecordPart;
 
 /// One method of a path. A handler cannot be routed without its access rule.
@@ -102,6 +103,7 @@ fn busy_routes() -> Vec<Route> {
         delete "/api/v1/topics/{topic}" => topics::delete, Topic(Delete);
         get "/api/v1/topics/{topic}/records" => consume::consume, Topic(Read);
         post "/api/v1/topics/{topic}/records" => produce::produce, Topic(Write);
+        post "/api/v1/topics/{topic}/ingest" => produce::ingestion::ingest, Topic(Write);
         delete "/api/v1/topics/{topic}/records" => truncate::truncate, Topic(Delete);
         get "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}" => record::read, Topic(Read);
         get "/api/v1/topics/{topic}/search" => search::search, Topic(Read);

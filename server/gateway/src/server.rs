@@ -318,7 +318,10 @@ async fn connection(
             None => front.answer_early(request.map(Body::new), ends).boxed().right_future(),
         };
         answer.inspect_ok(move |response| {
-            was_turned_away.store(matches!(response.status().as_u16(), 401 | 403 | 429), Ordering::Relaxed);
+            was_turned_away.store(
+                matches!(response.status().as_u16(), 401 | 403 | 413 | 429),
+                Ordering::Relaxed,
+            );
             replace_receipt(response.extensions().get().cloned());
         })
     });
@@ -361,7 +364,7 @@ async fn connection(
     }
     let unread_bytes_max = was_turned_away
         .load(Ordering::Relaxed)
-        .then(|| front.limits().body_bytes_max);
+        .then(|| front.limits().data_bytes_max);
     tokio::select! {
         biased;
         () = close(serving.into_parts().io.into_inner(), receipt, unread_bytes_max) => {}

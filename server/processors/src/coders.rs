@@ -1,4 +1,4 @@
-//! Runs a topic's serde and partitioner plugins for HTTP reads and writes.
+//! Runs a topic's plugins for HTTP reads and writes.
 //!
 //! Each call handles a batch of records on a blocking thread. Instances are pooled per topic and role, and dropped when
 //! the binding changes. A call that traps is bisected until the bad item is isolated, so the other items succeed.
@@ -119,6 +119,7 @@ pub struct Coders {
     calls: Arc<Semaphore>,
     serdes: Pools<dyn Serde>,
     partitioners: Pools<dyn Partitioner>,
+    validators: Pools<dyn Validator>,
 }
 
 struct Pools<T: ?Sized>(Mutex<BTreeMap<PoolKey, Arc<Pool<T>>>>);
@@ -147,6 +148,7 @@ impl Coders {
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             serdes: Pools(Mutex::default()),
             partitioners: Pools(Mutex::default()),
+            validators: Pools(Mutex::default()),
         }
     }
 
@@ -216,6 +218,28 @@ impl Coders {
             })
         };
         self.call(&self.partitioners, bound, choose).await
+    }
+
+    /// The validator's verdict on each row, for a caller that must know it before it writes any.
+    pub async fn validate(
+        &self,
+        bound: &Bound,
+        rows: Vec<NewRow>,
+    ) -> Result<Vec<Result<(), ItemError>>, PluginUnavailable> {
+        let topic = bound.topic.clone();
+        let judge = move |validator: &mut (dyn Validator + 'static)| {
+            let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
+            in_parts(&sizes, |range| {
+                let mut verdicts = vec![Ok(()); range.len()];
+                for rejection in validator.validate(topic.as_str(), &batch(&rows, range))? {
+                    if let Some(verdict) = verdicts.get_mut(rejection.row as usize) {
+                        *verdict = Err(rejection.reason);
+                    }
+                }
+                Ok(verdicts)
+            })
+        };
+        self.call(&self.validators, bound, judge).await
     }
 
     pub fn measured(&self) -> Vec<Measured> {

@@ -42,12 +42,14 @@ def invalid(sample, names):
 
 
 def _invalid_bodies(sample, names):
-    yield from map(sample.but, MALFORMED_BODIES)
+    # This route takes UTF-16 and any content type. Its own cases show that web pages are refused.
+    takes_any_data = sample.route.path.endswith("/ingest")
+    yield from (sample.but(body) for body in MALFORMED_BODIES if not (takes_any_data and body.startswith(b"\xff\xfe")))
     text = sample.arguments()[2]
     yield sample.but(text[:-1])
     yield sample.but(gzip.compress(text)[:12], headers={"content-encoding": "gzip"})
     yield sample.but(headers={"content-encoding": "unknown"})
-    if sample.route.method == "POST":
+    if sample.route.method == "POST" and not takes_any_data:
         yield from (sample.but(headers={"content-type": kind}) for kind in FORM_TYPES)
     for schema, replace in _fields(sample.body, _body_schema(sample), names):
         if allowed := routes.types(schema):

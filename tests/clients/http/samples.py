@@ -82,6 +82,8 @@ def request(route, names):
     parameters = [it for it in route.operation.get("parameters", []) if it["in"] == "query"]
     query = {it["name"]: value(it["schema"], it["name"], names) for it in parameters if it["required"] or it["name"] == "wait"}
     content = route.operation.get("requestBody", {}).get("content", {})
+    if route.path.endswith("/ingest"):
+        return Request(route, segments, query, {"content-type": "application/json"}, {"delay": 1})
     if "application/yaml" in content:
         return Request(route, segments, query, {"content-type": "application/json"}, PIPELINE)
     if "application/json" in content:

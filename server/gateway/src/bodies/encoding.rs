@@ -5,7 +5,8 @@ use std::io::Read;
 use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::{Bytes, BytesMut};
-use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
+use flate2::bufread::ZlibDecoder;
+use ingest::Compression;
 
 use super::{BodyMemory, unsupported};
 use crate::problem::Problem;
@@ -18,6 +19,7 @@ const STEP_BYTES: usize = 32 * 1024;
 pub(super) enum ContentEncoding {
     Gzip,
     Deflate,
+    Zstd,
 }
 
 impl ContentEncoding {
@@ -34,9 +36,18 @@ impl ContentEncoding {
             "" => Ok(None),
             "gzip" | "x-gzip" => Ok(Some(ContentEncoding::Gzip)),
             "deflate" => Ok(Some(ContentEncoding::Deflate)),
+            "zstd" => Ok(Some(ContentEncoding::Zstd)),
             other => Err(unsupported(format!(
-                "content-encoding `{other}` is not supported; use gzip, deflate or no encoding"
+                "content-encoding `{other}` is not supported; use gzip, deflate, zstd or no encoding"
             ))),
+        }
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            ContentEncoding::Gzip => "gzip",
+            ContentEncoding::Deflate => "deflate",
+            ContentEncoding::Zstd => "zstd",
         }
     }
 
@@ -48,11 +59,13 @@ impl ContentEncoding {
         mut memory: BodyMemory,
     ) -> Result<(Bytes, BodyMemory), Problem> {
         let decoding = tokio::task::spawn_blocking(move || {
-            let decoded = match self {
-                ContentEncoding::Gzip => read_all(MultiGzDecoder::new(&body[..]), "gzip", limit, &mut memory),
-                ContentEncoding::Deflate => read_all(ZlibDecoder::new(&body[..]), "deflate", limit, &mut memory),
+            let decoder = match self {
+                ContentEncoding::Gzip => Compression::Gzip.decoder(&body[..]),
+                ContentEncoding::Zstd => Compression::Zstd.decoder(&body[..]),
+                ContentEncoding::Deflate => Ok(Box::new(ZlibDecoder::new(&body[..])) as _),
             };
-            Ok((decoded?, memory))
+            let decoder = decoder.map_err(|error| Problem::unavailable("overloaded", error.to_string()))?;
+            Ok((read_all(decoder, self.name(), limit, &mut memory)?, memory))
         });
         decoding.await?
     }

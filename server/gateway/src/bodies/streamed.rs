@@ -40,7 +40,9 @@ impl StreamedBody {
     pub(crate) async fn open(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         let mut streamed = StreamedBody {
             bytes: BytesMut::new(),
-            decompression: ContentEncoding::of(request.headers())?.map(Decompression::new),
+            decompression: ContentEncoding::of(request.headers())?
+                .map(Decompression::new)
+                .transpose()?,
             budget: request.extensions().get().cloned(),
             body: request.into_body(),
             end: None,

@@ -114,6 +114,7 @@ fn frame() -> OpenApi {
         .schema_from::<IsolationLevel>()
         .schema_from::<Order>()
         .schema_from::<routes::ExportFormat>()
+        .schema_from::<routes::OnError>()
         .schema_from::<routes::RecordPart>()
         .schema_from::<routes::Reports>()
         .security_scheme("password", SecurityScheme::Http(Http::new(HttpAuthScheme::Basic)))

@@ -98,7 +98,7 @@ pub(super) async fn admit(
         }
         pass = Some(checked);
     }
-    guard::require_content_type(&request)?;
+    guard::require_content_type(&request, gateway)?;
     refuse_on_worker(gateway, rule)?;
     let quotas = gateway.client.quotas();
     let response = match quotas.filter(|_| !matches!(rule, Rule::Open | Rule::Own) && !gateway.is_forwarded(&request)) {

@@ -1,6 +1,7 @@
 //! `POST /api/v1/topics/{topic}/records`: writes a JSON list of records, a stream of lines or one raw value.
 
 pub(super) mod atomic;
+pub(super) mod ingestion;
 mod lines;
 mod records;
 
@@ -9,7 +10,9 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use client::ProduceRecord;
+use ingest::cloud_event;
 use model::record_batch::RecordHeader;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use utoipa::{IntoParams, ToSchema};
@@ -85,7 +88,8 @@ pub(crate) struct Produced {
 ///
 /// - `application/x-ndjson`: a stream of any length with one record on each line. The response has one report for each
 ///   record, in order, and ends with a line that has `done`. If no record is written, the same lines have an error status.
-/// - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers.
+/// - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers, and so do the
+///   attributes of a CloudEvent.
 #[schema_attributes::operation(
     tag = "records",
     operation_id = "produce",
@@ -128,6 +132,7 @@ pub(crate) async fn produce(
         }
         BodyKind::Raw => {
             headers = record_headers(request.headers());
+            headers.extend(event_attributes(request.headers()).unwrap_or_default());
             let body = RecordsBody::raw(request, &to.gateway).await?;
             (
                 Box::pin(wanted.read_raw(&to, body.bytes.clone(), headers.clone())).await?,
@@ -165,7 +170,7 @@ impl ProduceParameters {
         let given = essence(request).unwrap_or_default();
         let Some((_, kind)) = kinds.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(given)) else {
             return Err(unsupported(format!(
-                "the content type must be {JSON}, {NDJSON} or {OCTET_STREAM}"
+                "the content type must be {JSON}, {NDJSON} or {OCTET_STREAM}; the route `ingest` takes CSV and other data"
             )));
         };
         let misplaced = [
@@ -242,9 +247,35 @@ fn record_headers(headers: &HeaderMap) -> Vec<RecordHeader> {
     headers
 }
 
+/// The record headers for a CloudEvent in binary mode, if the request is one.
+fn event_attributes(headers: &HeaderMap) -> Option<Vec<RecordHeader>> {
+    let all = headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+    headers
+        .contains_key(cloud_event::VERSION_HEADER)
+        .then(|| cloud_event::headers(all))
+}
+
+/// Whether the body is JSON that was not written for this route.
+fn is_plain_json(body: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Envelope {
+        records: Option<IgnoredAny>,
+    }
+    body.trim_ascii_start().starts_with(b"[")
+        || serde_json::from_slice(body).is_ok_and(|found: Envelope| found.records.is_none())
+}
+
 /// Parses the records in a body. Each invalid record has its own error.
 async fn read_list(to: &Destination, body: &RecordsBody) -> Result<Vec<Drafted>, Problem> {
-    let wanted: Produce<'_> = body.parse()?;
+    let wanted: Produce<'_> = match body.parse() {
+        Err(problem) if is_plain_json(&body.bytes) => {
+            return Err(problem.with_advice(&format!(
+                "to write plain JSON, post it to /api/v1/topics/{}/ingest",
+                to.topic
+            )));
+        }
+        parsed => parsed?,
+    };
     if wanted.records.is_empty() {
         return Err(Problem::invalid("`records` must contain at least one record"));
     }

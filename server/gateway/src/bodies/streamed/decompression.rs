@@ -9,6 +9,7 @@ use flate2::read::{MultiGzDecoder, ZlibDecoder};
 
 use super::next_piece;
 use crate::bodies::encoding::ContentEncoding;
+use crate::bodies::unsupported;
 use crate::problem::Problem;
 
 const STEP_BYTES: usize = 64 * 1024;
@@ -27,7 +28,7 @@ struct Pieces {
 }
 
 impl Decompression {
-    pub(super) fn new(encoding: ContentEncoding) -> Self {
+    pub(super) fn new(encoding: ContentEncoding) -> Result<Self, Problem> {
         let (input, later) = sync_channel(1);
         let pieces = Pieces {
             current: Bytes::new(),
@@ -36,13 +37,15 @@ impl Decompression {
         let decoder: Box<dyn Read + Send> = match encoding {
             ContentEncoding::Gzip => Box::new(MultiGzDecoder::new(pieces)),
             ContentEncoding::Deflate => Box::new(ZlibDecoder::new(pieces)),
+            // Each open stream could hold a window of 128 MiB.
+            ContentEncoding::Zstd => return Err(unsupported("a stream cannot be compressed with zstd; use gzip")),
         };
 
-        Decompression {
+        Ok(Decompression {
             decoder,
             input: Some(input),
             step: vec![0; STEP_BYTES],
-        }
+        })
     }
 
     pub(super) fn has_more_input(&self) -> bool {

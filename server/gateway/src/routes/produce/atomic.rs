@@ -2,7 +2,7 @@
 //!
 //! This file checks the request and takes it to the node of its consumer. [`transaction`] performs it.
 
-mod transaction;
+pub(super) mod transaction;
 
 use std::collections::BTreeMap;
 
@@ -167,6 +167,7 @@ pub(crate) async fn write(
                 records: Vec::new(),
                 offsets,
                 consumer,
+                summary: None,
             };
             add_records(write, &gateway, &formats, &wanted, topics, &body).await
         }

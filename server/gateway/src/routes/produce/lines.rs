@@ -122,7 +122,8 @@ impl Codec for Lines {
 }
 
 fn parse(line: &[u8]) -> Result<NewRecord<'_>, String> {
-    const FORM: &str = r#"each line must be an object such as {"key":"a","value":…}"#;
+    const FORM: &str =
+        r#"each line must be an object such as {"key":"a","value":…}; the route `ingest` takes plain values"#;
     let text = std::str::from_utf8(line.trim_ascii()).map_err(|_| "the line is not UTF-8; convert the file first")?;
     // Files that were joined have a byte order mark in the middle.
     let text = text.trim_start_matches('\u{feff}');

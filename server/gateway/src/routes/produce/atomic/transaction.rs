@@ -29,14 +29,16 @@ use crate::streaming_produce::{self, Drafted, Settled};
 const NO_MEMBER: &str = "http-without-consumer";
 
 /// A request that has passed all checks.
-pub(super) struct Write {
-    pub(super) caller: CallContext,
-    pub(super) records: Vec<(TopicName, Vec<Drafted>)>,
-    pub(super) offsets: Option<GroupOffsets>,
-    pub(super) consumer: Option<PendingWrite>,
+pub(crate) struct Write {
+    pub(crate) caller: CallContext,
+    pub(crate) records: Vec<(TopicName, Vec<Drafted>)>,
+    pub(crate) offsets: Option<GroupOffsets>,
+    pub(crate) consumer: Option<PendingWrite>,
+    /// A response that replaces the list of offsets. Its reader has none to wait for, so it is sent when the records can be read.
+    pub(crate) summary: Option<Answer>,
 }
 
-pub(super) struct GroupOffsets {
+pub(crate) struct GroupOffsets {
     pub(super) group: GroupId,
     pub(super) offsets: BTreeMap<TopicPartition, Offset>,
     /// The first records that the results come from.
@@ -52,7 +54,7 @@ struct Steps<'a> {
 }
 
 /// Performs the write, unless a request with the same key has.
-pub(super) async fn perform(
+pub(crate) async fn perform(
     gateway: &Shared,
     write: Result<Write, Problem>,
     key: Option<TransactionalKey>,
@@ -77,6 +79,7 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
         records,
         offsets,
         consumer,
+        summary,
     } = write;
     let turn = match (&consumer, &offsets) {
         (Some(consumer), Some(offsets)) => Some(consumer.take_turn(&offsets.starts, &offsets.offsets).await?),
@@ -89,7 +92,8 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
         offsets: offsets.as_ref(),
         turn: turn.as_ref(),
     };
-    let written = timeout(WRITES_WAIT_MAX, steps.write(records, key.as_deref_mut())).await;
+    let awaited_id = summary.is_some().then(|| producer.number());
+    let written = timeout(WRITES_WAIT_MAX, steps.write(records, summary, key.as_deref_mut())).await;
     let problem = match written.unwrap_or_else(|_| Err(aborted("its writes were not acknowledged in time"))) {
         Err(problem) => {
             producer.abort().await;
@@ -99,6 +103,9 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
             Ok(()) | Err(TransactionError::AlreadyCommitted) => {
                 turn.iter().for_each(CommitTurn::note_committed);
                 key.iter().for_each(|key| key.note_committed());
+                if let Some(number) = awaited_id {
+                    gateway.transactional_producers.await_markers(number).await;
+                }
                 return Ok(answer);
             }
             Err(TransactionError::OutcomeUnknown(cause)) => {
@@ -119,6 +126,7 @@ impl Steps<'_> {
     async fn write(
         &self,
         records: Vec<(TopicName, Vec<Drafted>)>,
+        summary: Option<Answer>,
         mut key: Option<&mut TransactionalKey>,
     ) -> Result<Answer, Problem> {
         let as_node = self.producer.producer();
@@ -136,10 +144,12 @@ impl Steps<'_> {
             writes: judge(&topics, sent, offsets_sent.err())?,
             committed: self.offsets.map(|it| shown(it.offsets.clone())).unwrap_or_default(),
         };
-        let answer = Answer(
-            StatusCode::OK,
-            serde_json::to_vec(&written).expect("results are plain data"),
-        );
+        let answer = summary.unwrap_or_else(|| {
+            Answer(
+                StatusCode::OK,
+                serde_json::to_vec(&written).expect("results are plain data"),
+            )
+        });
         if let Some(key) = key {
             key.store(as_node, &answer).await?;
         }
