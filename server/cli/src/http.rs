@@ -103,6 +103,10 @@ pub(crate) enum Payload {
     Json(Value),
     Yaml(String),
     Module(Bytes),
+    Data {
+        data: Bytes,
+        idempotency_key: Option<String>,
+    },
 }
 
 /// The node compiles a module before it answers. A quick build on a slow core needs about 25 seconds for each MiB.
@@ -236,6 +240,23 @@ impl HttpClient {
         self.within(limit, whole).await
     }
 
+    /// For a caller that reads problem documents itself. A body that is not JSON is null.
+    pub(crate) async fn post_for_any_status(
+        &self,
+        path: &str,
+        payload: Payload,
+    ) -> anyhow::Result<(StatusCode, Value)> {
+        let whole = async {
+            let response = self.request(Method::POST, path, payload, "application/json").await?;
+            let status = response.status();
+            Ok((
+                status,
+                serde_json::from_slice(&collect(response).await?).unwrap_or_default(),
+            ))
+        };
+        self.within(self.timeout, whole).await
+    }
+
     /// Opens an event stream. The timeout applies only until the response headers arrive.
     pub(crate) async fn open(&self, path: &str) -> anyhow::Result<Incoming> {
         let begin = self.exchange(Method::GET, path, Payload::Nothing, "text/event-stream");
@@ -276,8 +297,8 @@ impl HttpClient {
         outcome.map_err(|_| HttpError::Timeout { url, limit })?
     }
 
-    /// Sends one request on a new connection. A status of 400 or above is an error.
-    async fn exchange(
+    /// Sends one request on a new connection.
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -298,14 +319,21 @@ impl HttpClient {
             cause,
         })?;
         let target = format!("{}{path}", self.url.path().trim_end_matches('/'));
+        let mut request = Request::builder();
         let (content_type, body) = match payload {
             // The API requires a content type even without a body, to block cross-site requests.
             Payload::Nothing => ("application/json", Bytes::new()),
             Payload::Json(value) => ("application/json", Bytes::from(value.to_string())),
             Payload::Yaml(text) => ("application/yaml", Bytes::from(text)),
             Payload::Module(bytes) => ("application/wasm", bytes),
+            Payload::Data { data, idempotency_key } => {
+                if let Some(key) = idempotency_key {
+                    request = request.header("idempotency-key", key);
+                }
+                ("application/octet-stream", data)
+            }
         };
-        let request = Request::builder()
+        let request = request
             .method(method)
             .uri(target)
             .header(HOST, authority.as_str())
@@ -316,7 +344,18 @@ impl HttpClient {
             .into_iter()
             .fold(request, |request, value| request.header(AUTHORIZATION, value));
         let request = request.body(body).context("building the request")?;
-        let response = connection.send(request).await.context("waiting for the response")?;
+        connection.send(request).await.context("waiting for the response")
+    }
+
+    /// Like `request`, but a status of 400 or above is an error.
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        payload: Payload,
+        accept: &str,
+    ) -> anyhow::Result<Response<Incoming>> {
+        let response = self.request(method, path, payload, accept).await?;
         let status = response.status();
         if status.as_u16() < 400 {
             return Ok(response);

@@ -46,7 +46,7 @@ impl<'a, T> Table<'a, T> {
 }
 
 /// Escapes control characters. A client chooses names such as its group's, and a terminal would obey them.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let shown = |it: char| {
         if it.is_control() {
             it.escape_default().to_string()

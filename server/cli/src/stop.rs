@@ -72,6 +72,11 @@ impl Stop {
         Ok(stop)
     }
 
+    #[must_use]
+    pub fn is_requested(&self) -> bool {
+        *self.0.borrow()
+    }
+
     /// Waits for a stop request. Cancel safe.
     pub async fn requested(&self) {
         let mut receiver = self.0.subscribe();

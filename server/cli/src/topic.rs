@@ -2,6 +2,7 @@
 
 mod compaction;
 mod export;
+pub mod loading;
 mod search;
 
 use std::collections::BTreeMap;

@@ -110,6 +110,7 @@ pub(crate) enum Verb {
 pub(crate) enum TopicVerb {
     #[command(flatten)]
     Manage(cli::topic::Verb),
+    Load(Box<commands::topic::load::LoadArgs>),
     Produce(commands::topic::produce::ProduceArgs),
     Consume(commands::topic::consume::ConsumeArgs),
 }

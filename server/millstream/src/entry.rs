@@ -9,7 +9,7 @@ use cli::options::ClusterArgs;
 use cli::{Command, HttpError, output};
 
 use crate::arguments::{Cli, ClusterVerb, TopicVerb, Verb};
-use crate::commands::topic::{consume, produce};
+use crate::commands::topic::{consume, load, produce};
 use crate::{commands, serve};
 
 /// The command failed.
@@ -49,6 +49,7 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
         .context("starting the runtime")?;
     let result = runtime.block_on(async {
         let command = match verb {
+            Verb::Topic(TopicVerb::Load(args)) => return load::run(cluster, *args).await,
             Verb::Topic(TopicVerb::Produce(args)) => return produce::run(cluster, args).await,
             Verb::Topic(TopicVerb::Consume(args)) => return consume::run(cluster, args).await,
             Verb::Cluster(ClusterVerb::Recover(args)) => return commands::recover::run(args).await,

@@ -96,5 +96,6 @@ const LONG: &[Stage] = &[
         "--available-within",
         "5",
     ]),
+    Stage::new("public-files", HOUR, &["tests/acceptance/public-files.py"]),
     Stage::new("fuzz", 4 * HOUR, &["tests/fuzz/run"]),
 ];

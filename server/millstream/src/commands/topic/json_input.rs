@@ -1,4 +1,4 @@
-//! Parses a line of `topic produce --format json`, the inverse of `topic consume -o json`.
+//! Parses a line of `topic produce --format json`, the inverse of `topic consume -o json`. It also reads the lines of an HTTP export.
 //!
 //! Unknown fields and a missing value are errors, so that a typing mistake cannot write a tombstone.
 
@@ -14,7 +14,7 @@ use model::record_batch::RecordHeader;
 use model::{PartitionIndex, Timestamp};
 use serde_json::value::RawValue;
 
-/// `topic` and `offset` describe the source of a record and are ignored.
+/// `topic`, `offset` and the errors describe the source of a record and are ignored.
 const RECORD_FIELDS: &[&str] = &[
     "key",
     "key_base64",
@@ -25,6 +25,12 @@ const RECORD_FIELDS: &[&str] = &[
     "partition",
     "topic",
     "offset",
+    "key_format",
+    "value_format",
+    "key_error",
+    "value_error",
+    "key_schema",
+    "value_schema",
 ];
 const HEADER_FIELDS: &[&str] = &["name", "name_base64", "value", "value_base64"];
 
@@ -90,6 +96,17 @@ fn timestamp(json: &str, is_copy: bool) -> anyhow::Result<Timestamp> {
 }
 
 fn payload(fields: &Fields, name: &str) -> anyhow::Result<Option<Bytes>> {
+    let format = field(fields, &format!("{name}_format")).map(unquoted).transpose()?;
+    match (format.as_deref(), field(fields, name)) {
+        (Some("schema"), _) => {
+            bail!("the {name} was decoded by a schema; write this file with `millstream topic load --records`")
+        }
+        (Some("json"), Some(json)) => return Ok(Some(Bytes::from(json.to_owned()))),
+        (Some("base64"), Some(_)) => return base64_field(fields, name),
+        (None | Some("text" | "json" | "base64"), _) => {}
+        (Some(other), _) => bail!("\"{name}_format\" must be text, json or base64, not {other:?}"),
+    }
+
     match (field(fields, name), base64_field(fields, &format!("{name}_base64"))?) {
         (Some(_), Some(_)) => bail!("use either \"{name}\" or \"{name}_base64\", not both"),
         (Some(json), None) => Ok(Some(Bytes::from(unquoted(json)?))),

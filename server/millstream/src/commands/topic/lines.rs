@@ -16,9 +16,10 @@ pub(super) struct LineArgs {
     /// Keep the carriage return at the end of a line.
     #[arg(long)]
     keep_cr: bool,
-    /// Split at LF and change nothing else: keep carriage returns and byte order marks, and do not convert UTF-16.
+    /// Split at LF and change nothing else: keep carriage returns and byte order marks, do not convert UTF-16, and accept
+    /// compressed files and indented JSON.
     #[arg(long)]
-    raw: bool,
+    pub(super) raw: bool,
 }
 
 impl LineArgs {

@@ -5,20 +5,23 @@ use std::io::{BufReader, Write};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use cli::config::{key_value, topic_name};
-use cli::options::{ClusterArgs, OutputArgs};
+use cli::options::{ClusterArgs, OutputArgs, Session};
 use cli::output::{counted, ignore_closed_pipe, tell};
 use cli::stop::Stop;
 use cli::time::time_argument;
+use client::admin::ConfigResource;
+use client::clock::now;
 use client::{Outcome, ProduceRecord, Producer, ProducerOptions};
+use ingest::{Rules, Violation};
 use model::record_batch::{Compression, RecordHeader};
 use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::by_schema::{EncodeArgs, Encoder};
-use super::json_input;
 use super::lines::{LineArgs, Lines};
 use super::record_format::unescape;
+use super::{fragments, json_input};
 
 const PRODUCE_EXAMPLES: &str = "\
 Examples:
@@ -32,7 +35,8 @@ const LINES_AHEAD_MAX: usize = 10_000;
 
 /// Write each line of standard input as a record.
 ///
-/// LF or CR LF ends a line. A UTF-8 byte order mark is skipped. UTF-16 with a byte order mark is converted to UTF-8.
+/// LF or CR LF ends a line. A UTF-8 byte order mark is skipped. UTF-16 with a byte order mark is converted to UTF-8. For CSV, JSON
+/// and compressed files, use `topic load`.
 #[derive(Args, Debug)]
 #[command(after_help = PRODUCE_EXAMPLES)]
 pub(crate) struct ProduceArgs {
@@ -131,6 +135,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: ProduceArgs) -> anyhow::Res
     let producer = Producer::new(session.client.clone(), session.context.clone(), options);
     let mut counts = Counts::default();
     let encoder = args.encoding.encoder(cluster, &args.topic).await?;
+    let start = now();
     let result = write_input(&producer, &args, &encoder, &mut counts).await;
     if result.is_ok() || counts.written > 0 {
         tell(&format!(
@@ -138,6 +143,9 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: ProduceArgs) -> anyhow::Res
             counted(counts.written, "record"),
             args.topic
         ));
+    }
+    if let Some(earliest) = counts.earliest.filter(|time| *time < start) {
+        warn_of_retention(&session, &args.topic, earliest).await;
     }
     if args.key_separator.is_some() && counts.without_key > 0 {
         tell(&format!(
@@ -178,6 +186,24 @@ struct Counts {
     with_cr: u64,
     written: u64,
     failed: u64,
+    earliest: Option<Timestamp>,
+}
+
+async fn warn_of_retention(Session { client, context }: &Session, topic: &TopicName, earliest: Timestamp) {
+    let resource = ConfigResource::Topic(topic.clone());
+    // A producer need not have the right to read the configuration.
+    let Ok(entries) = client.describe_configs(context, &resource, None).await else {
+        return;
+    };
+
+    let rules = Rules::new(|key| entries.iter().find(|entry| entry.name == key)?.value.as_deref());
+    if let Err(Violation::Expired(time)) = rules.check_time(earliest, now()) {
+        tell(&format!(
+            "warning: the timestamp {} is older than the topic's retention, so such records can be deleted within minutes; to keep \
+             them, run `millstream topic alter {topic} --set retention.ms=-1`",
+            model::rfc3339::utc(time.millis())
+        ));
+    }
 }
 
 /// Stops at the first invalid line, after writing all lines before it.
@@ -205,6 +231,9 @@ async fn write_input(
         let mut parsed: anyhow::Result<()> = Ok(());
         for line in ready {
             counts.lines += 1;
+            if let (1, false, Ok(line)) = (counts.lines, args.lines.raw, &line) {
+                fragments::check_first_line(line, &args.topic)?;
+            }
             counts.with_cr += u64::from(line.as_ref().is_ok_and(|line| line.contains(&b'\r')));
             let mut record = line.and_then(|line| args.record(&line)?.map_or(Ok(None), |it| encoder.encode(it)));
             if let Ok(Some(found)) = &record
@@ -230,7 +259,11 @@ async fn write_input(
             let mut printed: Vec<u8> = Vec::new();
             for (outcome, line) in producer.send(&args.topic, records).await?.iter().zip(line_numbers) {
                 match outcome {
-                    Ok(_) => counts.written += 1,
+                    Ok(written) => {
+                        counts.written += 1;
+                        let time = Timestamp::from_wire(written.timestamp.millis());
+                        counts.earliest = counts.earliest.into_iter().chain(time).min();
+                    }
                     Err(_) => counts.failed += 1,
                 }
                 report(outcome, line, args.output, &mut printed)?;
