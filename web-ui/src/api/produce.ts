@@ -1,8 +1,9 @@
 // Writes records. JSON is sent exactly as given.
 import { elements, integerOf, members } from "../json/text";
 import type { Millis } from "../time";
-import type { Problem } from "./problem";
+import { type Problem, problemOfResponse } from "./problem";
 import { fetchText, type Payload, type RecordHeader, topicUrl } from "./records";
+import { send } from "./session";
 
 export interface NewRecord {
   partition?: number;
@@ -19,7 +20,11 @@ function payloadMembers(name: "key" | "value", { kind, text, schema }: Payload):
 }
 
 function recordJson({ partition, timestamp, key, value, headers }: NewRecord): string {
-  const written = headers.map((header) => ({ name: header.name, [header.isBase64 ? "value_base64" : "value"]: header.value }));
+  const written = headers.map((header) => ({
+    name: header.name,
+    name_base64: header.nameBase64,
+    [header.isBase64 ? "value_base64" : "value"]: header.value,
+  }));
   const parts = [payloadMembers("key", key), payloadMembers("value", value), `"headers":${JSON.stringify(written)}`];
   if (partition !== undefined) parts.push(`"partition":${partition}`);
   if (timestamp !== undefined) parts.push(`"timestamp":${timestamp}`);
@@ -52,11 +57,17 @@ type ReportLine = LinesReport["failures"][number] | { done: boolean; written: nu
 
 /** Writes one record per line of NDJSON. */
 export async function produceLines(topic: string, lines: string[]): Promise<LinesReport> {
-  const answer = await fetchText(topicUrl(topic, "records", { reports: "errors" }), {
+  const response = await send(topicUrl(topic, "records", { reports: "errors" }), {
     method: "POST",
     headers: { "content-type": "application/x-ndjson" },
     body: `${lines.join("\n")}\n`,
   });
+
+  // If no line was stored, the status is an error, but the body still has the reports.
+  const hasReports = response.ok || response.headers.get("content-type")?.startsWith("application/x-ndjson");
+  if (!hasReports) throw await problemOfResponse(response);
+
+  const answer = await response.text();
   const reports = answer.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as ReportLine]));
   const summary = reports.find((report) => "done" in report);
   if (summary === undefined) throw new Error("the server's response is incomplete");

@@ -33,6 +33,8 @@ export interface Payload {
 
 export interface RecordHeader {
   name: string;
+  /** The stored name, if it is not UTF-8. */
+  nameBase64?: string;
   /** null: the header has no value. */
   value: string | null;
   isBase64: boolean;
@@ -89,6 +91,7 @@ function header(text: string): RecordHeader {
   const base64 = stringOf(found.get("value_base64"));
   return {
     name: stringOf(found.get("name")) ?? "",
+    nameBase64: stringOf(found.get("name_base64")) ?? undefined,
     value: base64 ?? stringOf(found.get("value")),
     isBase64: base64 !== null,
   };

@@ -7,6 +7,7 @@ import { Choice } from "../parts/Controls";
 import { Field } from "../parts/Field";
 import { Loading } from "../parts/Notice";
 import { useRegistry } from "../schemas/queries";
+import { editedText, withLineFeeds } from "./lineEnds";
 import { SchemaFields } from "./SchemaFields";
 import { misfitOf, reasonAt } from "./schemaForm";
 import { fieldsQuery } from "./schemaQueries";
@@ -75,8 +76,8 @@ export function PayloadField({ part, payload, error, onChange }: PayloadFieldPro
               rows={rows}
               spellCheck={false}
               disabled={kind === "null"}
-              value={kind === "null" ? "" : text}
-              onChange={(event) => type(event.target.value)}
+              value={kind === "null" ? "" : withLineFeeds(text)}
+              onChange={({ target }) => type(editedText(text, target.value, target.selectionEnd))}
             />
           )}
         </Field>

@@ -15,6 +15,8 @@ import { recordQuery } from "./queries";
 import { useMessagesRoute } from "./route";
 import { blanksQuery } from "./schemaQueries";
 
+const HEADERS_HINT = String.raw`One per line, such as trace: 7. A value can also be (null), /w== (base64) or "two\nlines" (escaped).`;
+
 export function ProduceDialog({ partitionCount }: { partitionCount: number }) {
   const { topic, closeDialog } = useMessagesRoute();
   const blanks = useQuery({ ...blanksQuery(topic), enabled: useRegistry().isServed, retry: false });
@@ -75,7 +77,7 @@ function ProduceForm({ partitionCount, original, blanks }: { partitionCount: num
       <div className="form">
         <PayloadField part="key" error={writing.error} payload={draft.key} onChange={(key) => edit({ key })} />
         <PayloadField part="value" error={writing.error} payload={draft.value} onChange={(value) => edit({ value })} />
-        <Field label="Headers" hint="One per line, for example trace: 7" isWhole>
+        <Field label="Headers" hint={HEADERS_HINT} isWhole>
           {(control) => (
             <textarea {...control} rows={3} value={draft.headers} onChange={(event) => edit({ headers: event.target.value })} />
           )}

@@ -3,6 +3,7 @@ import { useState } from "react";
 import { jsonError, members } from "../json/text";
 import { Check } from "../parts/Controls";
 import { Field } from "../parts/Field";
+import { editedText, withLineFeeds } from "./lineEnds";
 import { emptyObject, jsonOfTyped, type Misfit, reasonAt, type SchemaField, typedOfJson, withMember } from "./schemaForm";
 
 interface FieldProps {
@@ -63,12 +64,13 @@ function ScalarField({ field, label, path, json, misfit, onChange }: FieldProps)
   const options = field.kind === "boolean" ? ["true", "false"] : field.symbols;
   // What the field stands for while it is empty.
   const placeholder = json ?? field.default ?? "";
-  const change = ({ target }: { target: { value: string } }) => onChange(jsonOfTyped(field, target.value));
+  const change = ({ target }: { target: { value: string; selectionEnd?: number | null } }) =>
+    onChange(jsonOfTyped(field, editedText(typed, target.value, target.selectionEnd ?? target.value.length)));
   return (
     <Field label={label} hint={hintOf(field, path)} error={reasonAt(misfit, path)}>
       {(control) =>
         options.length === 0 ? (
-          <Text {...control} autoComplete="off" spellCheck={false} placeholder={typed === "" ? placeholder : undefined} value={typed} onChange={change} />
+          <Text {...control} autoComplete="off" spellCheck={false} placeholder={typed === "" ? placeholder : undefined} value={withLineFeeds(typed)} onChange={change} />
         ) : (
           <select {...control} value={typed} onChange={change}>
             <option value="">{typed === "" && placeholder !== "" ? `(${placeholder})` : ""}</option>

@@ -1,6 +1,8 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Payload, RecordRow } from "../api/records";
 import { type Draft, draftOf, recordOf } from "./draft";
+
+vi.hoisted(() => vi.stubGlobal("document", { baseURI: "http://node.test/ui/" }));
 
 const schema = { id: 1, subject: "t-value", version: 1 };
 const bytes: Payload = { kind: "base64", text: "Ag==" };
@@ -28,4 +30,12 @@ test("a rewritten part loses its schema header", () => {
 
 test("a part whose schema header is removed is encoded again", () => {
   expect(written({ headers: "" })).toEqual([json, json, ""]);
+});
+
+test("a header keeps the bytes of its name when its value is edited", () => {
+  const header = { name: "\uFFFD", nameBase64: "/w==", value: "1", isBase64: false };
+  const row = { ...stored, headers: [header] };
+  const message = { stored: row, decoded: row };
+
+  expect(recordOf({ ...draftOf(message), headers: "\uFFFD: 2" }, message).headers).toEqual([{ ...header, value: "2" }]);
 });

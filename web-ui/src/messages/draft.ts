@@ -1,6 +1,7 @@
 // The contents of the produce form, and the record that they stand for.
 import type { NewRecord } from "../api/produce";
-import type { Payload, RecordHeader, RecordRow } from "../api/records";
+import { bytesOfBase64, type Payload, type RecordHeader, type RecordRow } from "../api/records";
+import { headerLine, readHeaderLine } from "./headerLines";
 
 export interface Draft {
   key: Payload;
@@ -26,7 +27,9 @@ export function draftOf(original: Original | undefined, blanks: Blanks = {}): Dr
     const { key = { kind: "text", text: "" }, value = { kind: "json", text: "" } } = blanks;
     return { key, value, headers: "", keepsTimestamp: false };
   }
-  const { key, value, headers, partition } = original.decoded;
+  const { headers, partition } = original.decoded;
+  const key = editable(original, "key");
+  const value = editable(original, "value");
   return { key, value, headers: headers.map(headerLine).join("\n"), partition, keepsTimestamp: false };
 }
 
@@ -41,7 +44,8 @@ export function recordOf(draft: Draft, original: Original | undefined): NewRecor
   };
   if (original === undefined) return record;
   for (const part of ["key", "value"] as const) {
-    const [before, now] = [original.decoded[part], draft[part]];
+    const before = editable(original, part);
+    const now = draft[part];
     const namesSchema = ({ name }: RecordHeader) => name === `__${part}_schema_id`;
     const isEdited = before.kind !== now.kind || before.text !== now.text || before.schema?.message !== now.schema?.message;
     // Bytes whose schema is named in a header cannot be read without that header.
@@ -50,12 +54,21 @@ export function recordOf(draft: Draft, original: Original | undefined): NewRecor
     // The header describes the old bytes, and would make readers misread new ones.
     if (isEdited || losesSchema) record.headers = record.headers.filter((header) => !namesSchema(header));
     else record[part] = original.stored[part];
+
+    // As JSON in a request, the text would lose the whitespace around it.
+    const isPadded = before.text !== original.decoded[part].text;
+    if (isEdited && isPadded && now.kind === "json") record[part] = { kind: "text", text: now.text };
   }
   return record;
 }
 
-function headerLine({ name, value, isBase64 }: RecordHeader): string {
-  return `${name}: ${value ?? "(null)"}${isBase64 ? " (base64)" : ""}`.replace(/[\r\n]/g, "↵");
+/** The part as the form shows it: decoded, but with the whitespace that is stored around its JSON. */
+function editable(original: Original, part: "key" | "value"): Payload {
+  const decoded = original.decoded[part];
+  if (decoded.kind !== "json" || decoded.schema !== undefined) return decoded;
+
+  const text = new TextDecoder().decode(bytesOfBase64(original.stored[part].text));
+  return text.trim() === decoded.text ? { kind: "json", text } : decoded;
 }
 
 function readHeaders(text: string, originals: RecordHeader[]): RecordHeader[] {
@@ -64,8 +77,9 @@ function readHeaders(text: string, originals: RecordHeader[]): RecordHeader[] {
   return lines.flatMap((line) => {
     const index = unused.findIndex((header) => headerLine(header) === line);
     if (index >= 0) return unused.splice(index, 1);
-    const colon = line.indexOf(":");
-    if (colon < 1) throw new Error(`invalid header “${line}”: expected name: value`);
-    return { name: line.slice(0, colon).trim(), value: line.slice(colon + 1).trim(), isBase64: false };
+
+    const header = readHeaderLine(line);
+    header.nameBase64 = originals.find(({ name }) => name === header.name)?.nameBase64;
+    return header;
   });
 }
