@@ -1,18 +1,18 @@
 // The open message. It is fetched by partition and offset, so a link to it works from any page of the list.
 import { useQuery } from "@tanstack/react-query";
-import { Fragment, memo } from "react";
+import { memo } from "react";
 import { ofTopic } from "../access/identity";
 import { Needs } from "../access/Needs";
-import { formatParameters, type RecordHeader, recordUrl } from "../api/records";
+import { formatParameters, recordUrl } from "../api/records";
 import { formatAgo, formatCount } from "../format";
 import { CopyButton, shellWord } from "../parts/Copy";
 import { Icon } from "../parts/Icon";
 import { QueryState } from "../parts/Notice";
 import { useZone } from "../parts/zone";
 import { stringifySearch } from "../search";
-import { formatTime, isDate, parseMillis } from "../time";
+import { formatTime, isDate } from "../time";
+import { HeaderList } from "./HeaderList";
 import { PayloadBlock } from "./PayloadBlock";
-import { Highlighted } from "./PayloadText";
 import { recordQuery } from "./queries";
 import { useMessagesRoute } from "./route";
 
@@ -105,39 +105,3 @@ const Contents = memo(function Contents({ id, hit }: MessageProps) {
     </>
   );
 });
-
-/** Processors write these headers in milliseconds. */
-const TIME_HEADERS = new Set(["window.start", "window.end"]);
-
-function HeaderTime({ value }: { value: string | null }) {
-  const [zone] = useZone();
-  const millis = parseMillis(value);
-  return millis !== null && isDate(millis) && <span className="quiet"> ({formatTime(millis, zone)})</span>;
-}
-
-function HeaderList({ headers, hit }: { headers: RecordHeader[]; hit: RegExp | null }) {
-  return (
-    <>
-      <div className="part">
-        <h3>Headers</h3>
-        {headers.length === 0 && <span className="quiet">none</span>}
-      </div>
-      <dl className="facts">
-        {headers.map(({ name, value, isBase64 }, index) => (
-          // Header names are not unique.
-          // oxlint-disable-next-line react/no-array-index-key
-          <Fragment key={index}>
-            <dt>
-              <Highlighted text={name} hit={hit} />
-            </dt>
-            <dd className="mono">
-              {isBase64 && <i className="quiet">base64 </i>}
-              {value === null ? <i className="quiet">null</i> : <Highlighted text={value} hit={isBase64 ? null : hit} />}
-              {TIME_HEADERS.has(name) && <HeaderTime value={value} />}
-            </dd>
-          </Fragment>
-        ))}
-      </dl>
-    </>
-  );
-}

@@ -4,9 +4,8 @@ import type { RecordRow } from "../api/records";
 import { formatCount } from "../format";
 import { useZone } from "../parts/zone";
 import { ZONE_NAMES } from "../time";
-import { cellText, rowFields } from "./columns";
 import { type Layout, monoWidth, timeText } from "./layout";
-import { Excerpt, PayloadLine } from "./PayloadText";
+import { PayloadLine, ValueCells } from "./PayloadText";
 import { useMessagesRoute } from "./route";
 
 interface MessageTableProps {
@@ -57,7 +56,7 @@ export function MessageTable({ rows, layout, hit, openIndex, detail }: MessageTa
                 <td className="mono under">
                   <PayloadLine payload={row.key} absent="no key" hit={hit} chars={layout.keyChars} />
                 </td>
-                <ValueCells row={row} layout={layout} hit={hit} />
+                <ValueCells row={row} columns={layout.columns} valueChars={layout.valueChars} hit={hit} />
               </tr>
               {index === openIndex && detail && (
                 <tr className="opened">
@@ -91,19 +90,4 @@ function Header({ layout: { widths, columns } }: { layout: Layout }) {
       </tr>
     </thead>
   );
-}
-
-function ValueCells({ row, layout: { columns, valueChars }, hit }: { row: RecordRow; layout: Layout; hit: RegExp | null }) {
-  if (!columns.some(({ path }) => rowFields(row).has(path))) {
-    return (
-      <td className="mono under value" colSpan={Math.max(1, columns.length)}>
-        <PayloadLine payload={row.value} absent="tombstone" hit={hit} chars={valueChars} />
-      </td>
-    );
-  }
-  return columns.map(({ path, chars, isNumeric }) => (
-    <td key={path} className={isNumeric ? "mono under num" : "mono under"} data-field={path}>
-      <Excerpt text={cellText(rowFields(row).get(path) ?? "")} hit={hit} chars={chars} />
-    </td>
-  ));
 }

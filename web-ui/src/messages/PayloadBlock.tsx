@@ -6,7 +6,7 @@ import { pretty } from "../json/text";
 import { CopyButton } from "../parts/Copy";
 import { SubjectLink } from "../schemas/SubjectLink";
 import { hexDump } from "./hex";
-import { ColoredJson, Highlighted } from "./PayloadText";
+import { ColoredJson, ExactText } from "./PayloadText";
 
 /** Longer text is cut off until the user expands it, and is then shown without colors. */
 const PREVIEW_CHARS_MAX = 20 * 1024;
@@ -34,7 +34,7 @@ export function PayloadBlock({ name, payload, stored, hit }: PayloadBlockProps) 
     return payload.kind === "json" ? pretty(payload.text) : payload.text;
   }, [payload, bytes, isHex]);
   const text = isExpanded ? whole : whole.slice(0, PREVIEW_CHARS_MAX);
-  const Text = payload.kind === "json" && !isHex && text.length <= PREVIEW_CHARS_MAX ? ColoredJson : Highlighted;
+  const isColored = payload.kind === "json" && !isHex && text.length <= PREVIEW_CHARS_MAX;
 
   if (payload.kind === "null") {
     return (
@@ -71,7 +71,7 @@ export function PayloadBlock({ name, payload, stored, hit }: PayloadBlockProps) 
       )}
       {payload.decodeError !== undefined && <p className="warn">Not decoded: {payload.decodeError}</p>}
       <pre data-payload={name}>
-        <Text text={text} hit={isHex || payload.kind === "base64" ? null : hit} />
+        {isColored ? <ColoredJson text={text} hit={hit} /> : <ExactText text={text} hit={isHex || payload.kind === "base64" ? null : hit} isBlock />}
       </pre>
       {text.length < whole.length && (
         <button type="button" className="button" onClick={() => setExpanded(true)}>

@@ -21,9 +21,11 @@ export interface Column {
   count: number;
 }
 
-const parsed = new WeakMap<RecordRow, Map<string, string>>();
+type Valued = Pick<RecordRow, "value">;
 
-export function rowFields(row: RecordRow): Map<string, string> {
+const parsed = new WeakMap<Valued, Map<string, string>>();
+
+export function rowFields(row: Valued): Map<string, string> {
   const fields = parsed.get(row) ?? (row.value.kind === "json" ? fieldsOf(row.value.text) : new Map<string, string>());
   parsed.set(row, fields);
   return fields;
@@ -39,11 +41,10 @@ function emptyColumn(path: string): Column {
 }
 
 /** The fields of the rows, in the order in which they first appear. */
-export function availableColumns(rows: RecordRow[], hit: RegExp | null): Column[] {
+export function allColumns(rows: Valued[], hit: RegExp | null): Column[] {
   const columns = new Map<string, Column>();
   for (const [path, json] of rows.flatMap((row) => Array.from(rowFields(row)))) {
-    const fitsParameter = path !== "" && path !== WHOLE_VALUE && !path.includes(",");
-    if (!fitsParameter || (columns.size === FIELDS_MAX && !columns.has(path))) continue;
+    if (columns.size === FIELDS_MAX && !columns.has(path)) continue;
     const column = columns.get(path) ?? emptyColumn(path);
     const text = cellText(json);
     column.chars = Math.max(column.chars, Math.min(text.length, CELL_CHARS_MAX));
@@ -54,6 +55,11 @@ export function availableColumns(rows: RecordRow[], hit: RegExp | null): Column[
     columns.set(path, column);
   }
   return [...columns.values()];
+}
+
+/** The fields that the `columns` parameter can name. */
+export function availableColumns(rows: Valued[], hit: RegExp | null): Column[] {
+  return allColumns(rows, hit).filter(({ path }) => path !== "" && path !== WHOLE_VALUE && !path.includes(","));
 }
 
 export function namedColumns(available: Column[], parameter: string): Column[] {

@@ -3,6 +3,7 @@ import type { RecordRow } from "../api/records";
 import { formatCount } from "../format";
 import { fieldOfTime, isDate, type Millis, type Zone } from "../time";
 import { automaticColumns, CELL_CHARS_MAX, type Column, GAP_CHARS, namedColumns } from "./columns";
+import { splitAtInvisible } from "./invisible";
 import type { MessagesSearch } from "./search";
 
 /** The average width of a character. The gap leaves room for wider fonts. */
@@ -42,7 +43,7 @@ export function layoutOf({ width, rows, sample, available, search, zone }: Layou
   const tableWidth = isBeside && search.open !== undefined ? width - DETAIL_WIDTH : width;
   const [today = ""] = fieldOfTime(Date.now(), zone).split("T");
   const showsDates = rows.some(({ timestamp }) => !fieldOfTime(timestamp, zone).startsWith(today));
-  const longestKey = Math.max(KEY_CHARS_MIN, ...sample.map(({ key }) => key.text.length));
+  const longestKey = Math.max(KEY_CHARS_MIN, ...sample.map(({ key }) => splitAtInvisible(key.text.slice(0, CELL_CHARS_MAX), false).join("").length));
   const keyChars = Math.min(longestKey, CELL_CHARS_MAX, Math.floor((tableWidth * KEY_SHARE_MAX) / MONO_CHAR));
   const widths = {
     time: timeText(0, zone, showsDates).length * SANS_CHAR + GAP,

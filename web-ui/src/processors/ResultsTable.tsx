@@ -1,5 +1,6 @@
 // One page of results.
 import { formatCount } from "../format";
+import { ExactText } from "../messages/PayloadText";
 import { type Column, type Order, Rows } from "../parts/Rows";
 import { useZone } from "../parts/zone";
 import { formatTime, type Zone } from "../time";
@@ -54,7 +55,7 @@ function kindCell({ kind, isPartial }: WindowResult) {
 function columnsOf(processor: Processor, zone: Zone, freshAfter: number, onKey: (key: string) => void): Column<WindowResult, Sort>[] {
   const keyCell = ({ key }: WindowResult) => (
     <button type="button" className="name result-key" title="Show chart" onClick={() => onKey(key)}>
-      {key || "(empty)"}
+      <ExactText text={key || "(empty)"} hit={null} />
     </button>
   );
   // A new element restarts the animation.
