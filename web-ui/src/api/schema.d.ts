@@ -621,6 +621,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/pipelines/{name}/close-windows": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Close a pipeline's windows
+         * @description The pipeline processes what its inputs hold, and then moves event time just far enough to release all results that wait. The
+         *     response comes when they are committed, however long a backlog takes. Later records for those windows are late. The work goes
+         *     on after a crash or a lost connection. After an error, repeat the request.
+         */
+        post: operations["close_pipeline_windows"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/pipelines/{name}/pause": {
         parameters: {
             query?: never;
@@ -1430,6 +1452,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/topics/{topic}/ingest": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Write a file or plain JSON
+         * @description The body is the data: JSON, JSON Lines, CSV, lines of text, a form or CloudEvents. It can be compressed with gzip or zstd, and
+         *     have 64 MiB after decompression. All of it is checked before any record is written.
+         */
+        post: operations["ingest"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/topics/{topic}/partitions": {
         parameters: {
             query?: never;
@@ -1550,8 +1593,9 @@ export interface paths {
          * @description Responds once all in-sync replicas have the records. Two more content types are accepted:
          *
          *     - `application/x-ndjson`: a stream of any length with one record on each line. The response has one report for each
-         *       record, in order, and ends with a line that has `done`.
-         *     - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers.
+         *       record, in order, and ends with a line that has `done`. If no record is written, the same lines have an error status.
+         *     - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers, and so do the
+         *       attributes of a CloudEvent.
          */
         post: operations["produce"];
         /** Delete records from the start of partitions */
@@ -2556,6 +2600,11 @@ export interface components {
          * @enum {string}
          */
         CalendarUnit: "day" | "week" | "month";
+        /** @description The windows of a pipeline are closed. */
+        ClosedWindows: {
+            /** @description Names the processors and pipelines upstream that still hold back results. */
+            warnings: string[];
+        };
         /** @description The cluster and its brokers. */
         Cluster: {
             brokers: components["schemas"]["Broker"][];
@@ -2993,7 +3042,7 @@ export interface components {
          * @description The format of an exported file.
          * @enum {string}
          */
-        ExportFormat: "ndjson" | "csv";
+        ExportFormat: "ndjson" | "csv" | "json";
         /** @description An acknowledgement that is not confirmed. */
         FailedReceipt: {
             /** @description `not_locked` if it had no effect, or `outcome_unknown`. The record may be delivered again in both cases. */
@@ -3037,6 +3086,47 @@ export interface components {
          * @enum {string}
          */
         Format: "text" | "json" | "base64" | "schema";
+        /** @description A column or a field. */
+        FoundColumn: {
+            /** @description Whether its first values look like times. */
+            is_time: boolean;
+            name: string;
+            /** @description `text`, `number`, `boolean` or `json`. */
+            type: string;
+        };
+        /** @description How the data is read. */
+        FoundData: {
+            /** @description For JSON, the top-level fields of the first records. */
+            columns: components["schemas"]["FoundColumn"][];
+            compression: string | null;
+            /** @description The number of records that would be written. */
+            count: number;
+            decimal: string | null;
+            /**
+             * Format: int64
+             * @description The earliest time in the data, in milliseconds since 1970.
+             */
+            earliest: number | null;
+            /**
+             * Format: int64
+             * @description The number of empty CSV rows, which are left out.
+             */
+            empty_rows: number;
+            encoding: string;
+            /** @description As the parameter, or `cloudevents`. */
+            format: string;
+            /** Format: int64 */
+            header_line: number | null;
+            /** @description Whether the data is in time order without `sort`. */
+            is_sorted: boolean;
+            /** Format: int64 */
+            latest: number | null;
+            /** @description Only for CSV, as are `decimal` and `header_line`. */
+            separator: string | null;
+            /** @description Null if the times need none. */
+            time_format: string | null;
+            topic_exists: boolean;
+        };
         /** @description A group with its members, offsets and lag. A queue has the protocol type `share` and no offsets. */
         Group: {
             /** @description The partition assignor, such as `range`. */
@@ -3188,6 +3278,8 @@ export interface components {
         /** @description A header of a record. */
         Header: {
             name: string;
+            /** @description The name in base64, for bytes that are not UTF-8. It replaces `name`. */
+            name_base64?: string | null;
             /** @description The value as text. Null if the header has no value or uses `value_base64`. */
             value?: string | null;
             /** @description The value in base64, for bytes that are not UTF-8. */
@@ -3203,6 +3295,20 @@ export interface components {
          * @enum {string}
          */
         HistoryRange: "auto" | "10m" | "1h" | "3h" | "1d" | "7d";
+        /** @description What was written. */
+        Ingested: {
+            /** @description The first 100 of them. */
+            errors: components["schemas"]["SkippedItem"][];
+            found?: components["schemas"]["FoundData"] | null;
+            /** @description Only in a dry run: the first 20 records, before a serde or a schema encodes them. */
+            records?: components["schemas"]["SampledRecord"][] | null;
+            /** @description The number of bad items that `on_error=skip` has left out. */
+            skipped: number;
+            /** @description Guesses that a person should check. */
+            warnings: string[];
+            /** @description The number of stored records. It is 0 in a dry run. */
+            written: number;
+        };
         /** @description An error response with the fields of `Problem`. If `code` is `invalid_pipeline`, `errors` has the mistakes in the text. */
         InvalidPipeline: {
             code: string;
@@ -3390,11 +3496,13 @@ export interface components {
             headers?: components["schemas"]["Header"][];
             /** @description The key in `key_format`. Records with the same key go to the same partition. */
             key?: unknown;
+            /** @description The bytes of the key in base64, in place of `key`. */
+            key_base64?: string | null;
             key_format?: components["schemas"]["Format"] | null;
             key_schema?: components["schemas"]["RecordSchema"] | null;
             /**
              * Format: int64
-             * @description Ignored, so that a record that was read can be written again.
+             * @description Marks the copy of a record that was read. Its `timestamp` is then always in milliseconds. The copy gets a new offset.
              */
             offset?: number | null;
             /**
@@ -3408,8 +3516,12 @@ export interface components {
              * @description Milliseconds since 1970, or an RFC 3339 time. Defaults to the current time.
              */
             timestamp?: number | string | null;
+            /** @description With `offset`, marks the output of `topic consume -o json`. The formats then default to `text`. */
+            topic?: string | null;
             /** @description The value in `value_format`. JSON is stored exactly as sent. Null is a tombstone. */
             value: unknown;
+            /** @description The bytes of the value in base64. `value` must then be null or absent. */
+            value_base64?: string | null;
             value_format?: components["schemas"]["Format"] | null;
             value_schema?: components["schemas"]["RecordSchema"] | null;
         };
@@ -3503,6 +3615,11 @@ export interface components {
             /** Format: int64 */
             skipped: number;
         };
+        /**
+         * @description With `fail`, one bad item keeps all from being written. With `skip`, the others are written.
+         * @enum {string}
+         */
+        OnError: "fail" | "skip";
         /** @description An open transaction in one partition. Readers of committed records wait at its start. */
         OpenTransaction: {
             /**
@@ -3690,7 +3807,7 @@ export interface components {
         };
         /** @description A reason why the results of a pipeline are missing or wrong. */
         PipelineFault: {
-            /** @description As for a processor, or `unfinished_change` or `incomplete_counts`. */
+            /** @description As for a processor, or `unfinished_change`, `closing_windows` or `incomplete_counts`. */
             code: string;
             detail: string;
             /** @description Null if it concerns the whole pipeline. */
@@ -3979,6 +4096,11 @@ export interface components {
             kafka_error?: string | null;
             /**
              * Format: int64
+             * @description The line in which the first bad item of `ingest` begins, from 1.
+             */
+            line?: number | null;
+            /**
+             * Format: int64
              * @description The offset of the partition's next record. Present if the requested offset is out of range.
              */
             log_end?: number | null;
@@ -3987,7 +4109,7 @@ export interface components {
              * @description The partition's log start offset. Present if the requested offset is out of range.
              */
             log_start?: number | null;
-            /** @description With `truncated_to`: a cursor that continues at the new records, and keeps its place in the other partitions. */
+            /** @description With `truncated_to` or status 410: a cursor that continues at the records that exist, and keeps its place in the other partitions. */
             next?: string | null;
             /** @description The request id. It also appears in the node's log and the `x-request-id` header. */
             request_id: string;
@@ -5055,6 +5177,20 @@ export interface components {
             truncated: boolean;
             value: string | null;
         };
+        /** @description A record of a dry run. */
+        SampledRecord: {
+            headers: components["schemas"]["Header"][];
+            key: string | null;
+            /** Format: int64 */
+            line: number;
+            /**
+             * Format: int64
+             * @description Null if the record gets the current time.
+             */
+            timestamp: number | null;
+            /** @description A line of text is a string, and binary data a string in base64. */
+            value: unknown;
+        };
         SchemaCheck: {
             compatible: boolean;
             level: string;
@@ -5123,6 +5259,11 @@ export interface components {
              *     the first page tells.
              */
             held_back_partitions?: number[];
+            /**
+             * Format: int64
+             * @description Only with `count`: the number of matches that this request has found. Add up those of all pages.
+             */
+            matches?: number | null;
             /** @description The cursor for the next request, or null if the search is complete. A page can be empty before that. */
             next: string | null;
             /** @description The partitions that were left out because they have no leader. Once the others are searched, the request fails. */
@@ -5179,6 +5320,21 @@ export interface components {
             from?: string | null;
             /** @description The SHA-256 of an uploaded module. */
             module?: string | null;
+        };
+        /** @description A bad item. */
+        SkippedItem: {
+            code: string;
+            detail: string;
+            /**
+             * Format: int64
+             * @description Its number in a JSON array, from 1.
+             */
+            item?: number | null;
+            /**
+             * Format: int64
+             * @description The line in which it begins, from 1.
+             */
+            line: number;
         };
         /** @description Input records that are counted but do not become dead letters. */
         SkippedRows: {
@@ -5473,17 +5629,19 @@ export interface components {
             last_write: number | null;
             /**
              * Format: int64
-             * @description End offsets minus log start offsets. Compaction and transactions leave fewer records than offsets.
+             * @description End offsets minus log start offsets, without transaction markers. Compaction and aborts leave fewer records.
              */
             messages: number | null;
             name: string;
             offline_partitions: number;
             partitions: number;
+            /** @description The pipeline of which it is an internal topic. */
+            pipeline?: string | null;
             /** @description The number of processors that read it. */
             processors: number;
             /**
              * Format: double
-             * @description Records written a second, including transaction markers and aborted records.
+             * @description Records written a second, including aborted records but no transaction markers.
              */
             rate_in: number | null;
             /**
@@ -5624,6 +5782,8 @@ export interface components {
             age_ms: number | null;
             /** Format: int32 */
             coordinator: number;
+            /** @description The pipeline whose task uses this id. */
+            pipeline?: string | null;
             /** Format: int64 */
             producer_id: number;
             /** @description `Ongoing`, `PrepareCommit` or `PrepareAbort` if it is open. Otherwise `Empty`, `CompleteCommit` or `CompleteAbort`. */
@@ -6743,7 +6903,8 @@ export interface operations {
         /** @description The component, at most 64 MiB */
         requestBody: {
             content: {
-                "application/wasm": number[];
+                "application/octet-stream": components["schemas"]["RawBytes"];
+                "application/wasm": unknown;
             };
         };
         responses: {
@@ -7125,6 +7286,61 @@ export interface operations {
             };
         };
     };
+    close_pipeline_windows: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The pipeline's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The results are committed */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClosedWindows"];
+                };
+            };
+            /** @description The pipeline, or one that it waits for, is paused or has failed */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description No task has made progress for a minute */
+            504: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     pause_pipeline: {
         parameters: {
             query?: never;
@@ -7455,7 +7671,6 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["LogEntries"];
-                    "text/event-stream": string;
                 };
             };
             /** @description The request failed */
@@ -8449,7 +8664,7 @@ export interface operations {
                 search?: string;
                 /** @description `written`: only topics written in the last 24 hours. `unread`: only topics that no group or processor reads. */
                 show?: "all" | "written" | "unread";
-                /** @description Include topics whose names start with `__`, and the changelog and dead-letter topics of processors. */
+                /** @description Include topics whose names start with `__`, and the changelog, dead-letter and repartition topics of processors. */
                 internal?: boolean;
                 /** @description The column to sort by. Defaults to `name`. */
                 sort?: "name" | "partitions" | "messages" | "size" | "rate_in" | "rate_out" | "retention" | "last_write" | "readers";
@@ -8957,9 +9172,21 @@ export interface operations {
                 value_format?: components["schemas"]["ReadFormat"];
                 /** @description Whether the records of open and aborted transactions are returned (default `read_committed`). */
                 isolation_level?: components["schemas"]["IsolationLevel"];
-                /** @description The file format (default `ndjson`). */
+                /** @description The file format (default `ndjson`). `json` is one array. */
                 format?: components["schemas"]["ExportFormat"];
-                /** @description Fields of JSON values that become additional CSV columns, such as `id,customer.name`. */
+                /**
+                 * @description Write plain values instead of records, and leave out tombstones. CSV gets a column for each field. `key_format` and
+                 *     `value_format` then default to `schema`.
+                 */
+                values?: boolean;
+                /** @description What to add to plain values: any of `key`, `time` and `window`, separated by commas. */
+                with?: string;
+                /** @description Keep only the last record of each key and window. `text` and `filter` then choose among those. */
+                latest?: boolean;
+                /**
+                 * @description Fields of JSON values that become additional CSV columns, such as `id,customer.name`. With `values`, the other
+                 *     fields are left out.
+                 */
                 columns?: string;
                 /** @description Maximum number of records. By default, all matches are exported. */
                 limit?: number;
@@ -8986,9 +9213,94 @@ export interface operations {
                 content: {
                     "application/x-ndjson": string;
                     "text/csv": string;
+                    "application/json": unknown[];
                 };
             };
             /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    ingest: {
+        parameters: {
+            query?: {
+                /** @description `json`, `ndjson`, `csv`, `lines`, `form`, or `records` for an export. By default, the content type or the content decides. */
+                format?: string;
+                /** @description The name of the file. Its ending decides the format if the content type does not. */
+                filename?: string;
+                /** @description The array inside a JSON object that has the records, such as `features` or `data.rows`. */
+                items?: string;
+                /** @description The column or dotted path that gives each record its key. */
+                key?: string;
+                /** @description The column or dotted path that gives each record its timestamp. By default, records get the current time. */
+                time?: string;
+                /** @description The unit of Unix times (`s`, `ms`, `us`, `ns`), the order in dates (`dmy`, `mdy`), or a strftime pattern. */
+                time_format?: string;
+                /** @description The zone of times without an offset, such as `Europe/Berlin` (default UTC). */
+                time_zone?: string;
+                /** @description The types of CSV columns, such as `zip:text,total:number`. The others are `boolean` and `json`. */
+                types?: string;
+                /** @description The decimal mark of CSV numbers: `.` or `,`. */
+                decimal?: string;
+                /** @description The separator of CSV cells: one character, or `tab`. */
+                separator?: string;
+                /** @description The text encoding, such as `windows-1250`. */
+                encoding?: string;
+                /** @description The line with the names of the CSV columns, or `none`. */
+                header?: string;
+                /** @description Write the records in the order of `time`. */
+                sort?: boolean;
+                /** @description `schema` encodes keys by the latest version of the subject `TOPIC-key`, and `json` stores them as JSON. */
+                key_format?: components["schemas"]["Format"];
+                /** @description `schema` encodes values by the latest version of the subject `TOPIC-value`, which also gives CSV columns their types. */
+                value_format?: components["schemas"]["Format"];
+                /** @description What a bad item does (default `fail`). */
+                on_error?: components["schemas"]["OnError"];
+                /** @description Write nothing, and describe the data. The topic need not exist. */
+                dry_run?: boolean;
+            };
+            header?: {
+                /** @description Makes the body one transaction. For ten minutes after a success, the same request writes nothing again */
+                "idempotency-key"?: string;
+            };
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/octet-stream": components["schemas"]["RawBytes"];
+                "text/csv": unknown;
+            };
+        };
+        responses: {
+            /** @description Every record is stored, except those that `on_error=skip` has skipped */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Ingested"];
+                };
+            };
+            /** @description Repeat the request. Without an `Idempotency-Key`, that can write records twice */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The data is refused; `line` is that of the first bad item */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -9102,7 +9414,6 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ReadRecord"];
-                    "application/octet-stream": components["schemas"]["RawBytes"];
                 };
             };
             /** @description The part that `raw` names is null */
@@ -9357,8 +9668,6 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Records"];
-                    "text/event-stream": string;
-                    "application/x-ndjson": string;
                 };
             };
             /** @description The cursor belongs to another topic, or to a deleted one of this name */
@@ -9370,7 +9679,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description The offset is before the start of the log; see `log_start` */
+            /** @description The offset is before the start of the log; see `log_start` and `next` */
             410: {
                 headers: {
                     [name: string]: unknown;
@@ -9446,7 +9755,6 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Produced"];
-                    "application/x-ndjson": string;
                 };
             };
             /** @description Some records were written; the others have an `error` */
@@ -9537,6 +9845,8 @@ export interface operations {
                 limit?: number;
                 /** @description Milliseconds after which the search returns what it has found so far. */
                 wait?: number;
+                /** @description Count the matches instead of returning them. `limit` then has no effect. */
+                count?: boolean;
             };
             header?: never;
             path: {

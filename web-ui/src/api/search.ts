@@ -1,5 +1,5 @@
 // The routes that search and export a topic.
-import { elements, members, stringOf } from "../json/text";
+import { elements, integerOf, members, stringOf } from "../json/text";
 import { type Millis, parseMillis } from "../time";
 import { fetchText, formatParameters, readRecord, type RecordRow, type RecordsQuery, topicUrl } from "./records";
 
@@ -37,13 +37,16 @@ export interface SearchStep {
   progress: Progress;
 }
 
-export async function fetchSearchStep({ topic, format, ...query }: SearchQuery, signal: AbortSignal): Promise<SearchStep> {
-  const url = topicUrl(topic, "search", { ...query, ...formatParameters(format), wait: SCAN_MS });
-  const found = members(await fetchText(url, { signal }));
+export function searchUrl({ topic, format, ...query }: SearchQuery & { count?: true }): string {
+  return topicUrl(topic, "search", { ...query, ...formatParameters(format), wait: SCAN_MS });
+}
+
+export async function fetchSearchStep(query: SearchQuery, signal: AbortSignal): Promise<SearchStep> {
+  const found = members(await fetchText(searchUrl(query), { signal }));
   const progress = members(found.get("progress") ?? "{}");
   const count = (name: string) => Number(progress.get(name) ?? 0);
   return {
-    rows: elements(found.get("records") ?? "[]").map((record) => readRecord(record, format)),
+    rows: elements(found.get("records") ?? "[]").map((record) => readRecord(record, query.format)),
     next: stringOf(found.get("next")),
     progress: {
       records: count("records_read"),
@@ -58,10 +61,35 @@ export async function fetchSearchStep({ topic, format, ...query }: SearchQuery, 
   };
 }
 
-export type FileFormat = "ndjson" | "csv";
+/** Searches to the end, and reports the number of matches so far after each request. */
+export async function countMatches(query: SearchQuery, onCount: (count: number) => void, signal: AbortSignal): Promise<void> {
+  let count = 0;
+  let next: string | null = null;
 
-/** `fields` become additional columns of a CSV file. */
-export function exportUrl({ topic, format, ...query }: SearchQuery, file: FileFormat, fields: string[], skipsErrors = false): string {
-  const columns = file === "csv" ? fields.join(",") : undefined;
-  return topicUrl(topic, "export", { format: file, ...query, ...formatParameters(format), columns, skip_errors: skipsErrors ? "true" : undefined });
+  do {
+    const position = next === null ? {} : { from: undefined, cursor: next };
+    const page = members(await fetchText(searchUrl({ ...query, ...position, count: true }), { signal }));
+    count += integerOf(page.get("matches"), "the number of matches");
+    next = stringOf(page.get("next"));
+    onCount(count);
+  } while (next !== null);
+}
+
+export type FileFormat = "ndjson" | "csv" | "json";
+
+export interface FileOptions {
+  format: FileFormat;
+  /** JSON fields that become additional columns of records in CSV. */
+  columns?: string;
+  /** Plain values instead of records. */
+  values?: true;
+  /** What is added to plain values: `key`, `time` and `window`, with commas between them. */
+  with?: string;
+  /** Only the last record of each key and window. */
+  latest?: true;
+  skip_errors?: true;
+}
+
+export function exportUrl({ topic, format, ...query }: SearchQuery, file: FileOptions): string {
+  return topicUrl(topic, "export", { ...file, ...query, ...formatParameters(format) });
 }

@@ -18,7 +18,20 @@ import { parseTypedTime, TIME_HINT, typedTime } from "./typedTime";
 const FILE_FORMATS = [
   ["ndjson", "NDJSON"],
   ["csv", "CSV"],
+  ["json", "JSON array"],
 ] as const;
+const CONTENTS = [
+  ["records", "Whole messages"],
+  ["values", "Plain values"],
+] as const;
+const ADDITIONS = ["key", "time", "window"];
+
+type Content = (typeof CONTENTS)[number][0];
+
+const FILE_HINTS: Record<Content, Record<FileFormat, string>> = {
+  records: { ndjson: "One message per line. Import reads it.", csv: "For spreadsheets, with the table's columns.", json: "One item per message." },
+  values: { ndjson: "One value per line.", csv: "For spreadsheets, with a column per field.", json: "One item per value." },
+};
 
 /** `fields` are the JSON fields that the table shows. */
 export function DownloadDialog({ fields }: { fields: string[] }) {
@@ -27,6 +40,9 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
   const { data: detail } = useQuery(topicQuery(topic));
   const [zone] = useZone();
   const [file, setFile] = useState<FileFormat>("ndjson");
+  const [content, setContent] = useState<Content>("records");
+  const [added, setAdded] = useState<Record<string, boolean>>({});
+  const [isLatest, setLatest] = useState(false);
   const [isRaw, setRaw] = useState(format === "base64");
   const [skipsErrors, setSkipsErrors] = useState(false);
   const [until, setUntil] = useState("");
@@ -39,12 +55,16 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
   const sinceError = since !== "" && period.since === undefined ? TIME_HINT : null;
   const untilError = until !== "" && period.until === undefined ? TIME_HINT : orderError(period);
   const decoded = format === "base64" ? usualFormat : format;
+
+  const isPlain = content === "values";
+  const shape = isPlain
+    ? { values: isPlain, with: ADDITIONS.filter((name) => added[name]).join(",") }
+    : { columns: file === "csv" ? fields.join(",") : undefined };
   const url = exportUrl(
-    { topic, text, filter, partition, isolation_level, ...period, order: "oldest", format: isRaw ? "base64" : decoded },
-    file,
-    fields,
-    skipsErrors,
+    { topic, text, filter, partition, isolation_level, ...period, order: "oldest", format: isRaw && !isPlain ? "base64" : decoded },
+    { format: file, ...shape, latest: isLatest || undefined, skip_errors: skipsErrors || undefined },
   );
+
   return (
     <Dialog title="Download messages" onClose={closeDialog}>
       <p>
@@ -55,10 +75,11 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
       {detail !== undefined && <HeldBack partitions={logsOf(detail, search).heldBack} />}
       <div className="form">
         <div className="whole file-format">
+          <Choice label="Content" value={content} options={CONTENTS} onChange={setContent} />
+        </div>
+        <div className="whole file-format">
           <Choice label="File format" value={file} options={FILE_FORMATS} onChange={setFile} />
-          <span className="quiet">
-            {file === "csv" ? "For spreadsheets, with the table's columns." : "One message per line. Import reads it."}
-          </span>
+          <span className="quiet">{FILE_HINTS[content][file]}</span>
         </div>
         <Field label={`From (${ZONE_NAMES[zone]})`} hint="If empty, from the earliest message" error={sinceError}>
           {(control) => (
@@ -70,8 +91,15 @@ export function DownloadDialog({ fields }: { fields: string[] }) {
             <input {...control} placeholder="YYYY-MM-DD hh:mm" value={until} onChange={(event) => setUntil(event.target.value)} />
           )}
         </Field>
-        <div className="whole">
-          <Check label="Keys and values as stored bytes, in base64" checked={isRaw} onChange={setRaw} />
+        <div className="whole file-format">
+          {isPlain ? (
+            ADDITIONS.map((name) => (
+              <Check key={name} label={`Add the ${name}`} checked={added[name] ?? false} onChange={(isAdded) => setAdded({ ...added, [name]: isAdded })} />
+            ))
+          ) : (
+            <Check label="Keys and values as stored bytes, in base64" checked={isRaw} onChange={setRaw} />
+          )}
+          <Check label="Only the last message of each key and window" checked={isLatest} onChange={setLatest} />
         </div>
         {isFiltered(search) && (
           <div className="whole">

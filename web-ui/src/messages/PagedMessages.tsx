@@ -4,6 +4,7 @@ import { formatQuantity } from "../format";
 import { Fault, Note } from "../parts/Notice";
 import { HeldBack } from "./HeldBack";
 import { ListActions } from "./ListActions";
+import { MatchCount } from "./MatchCount";
 import { MessageList } from "./MessageList";
 import { EmptyTopic, NoMessages } from "./NoMessages";
 import { type PageButton, PageButtons } from "./PageButtons";
@@ -11,7 +12,7 @@ import { heldBackOn, isLatest, type Logs, type Neighbor, neighbors, pageSource }
 import { useMessagesRoute } from "./route";
 import { Scan, type ScanView } from "./scan";
 import { ScanStatus } from "./ScanStatus";
-import { FIRST_PAGE, isFiltered, PAGE_SIZE_DEFAULT, PAGE_SIZES } from "./search";
+import { FIRST_PAGE, isFiltered, type MessagesSearch, PAGE_SIZE_DEFAULT, PAGE_SIZES } from "./search";
 import { TimeStrip } from "./TimeStrip";
 
 export function PagedMessages({ logs }: { logs: Logs }) {
@@ -32,6 +33,7 @@ export function PagedMessages({ logs }: { logs: Logs }) {
       {!isEmptyTopic && !failedAtOnce && (
         <div className="controls list-status">
           <ScanStatus view={view} isPartial={logs.isPartial} onStop={scan.stop} onResume={scan.resume} onReload={reload} />
+          {isFiltered(search) && <MatchCount key={selectionOf(search)} logs={logs} />}
           <HeldBack partitions={heldBackOn(search, logs, view)} />
           <ListActions />
         </div>
@@ -55,13 +57,17 @@ export function PagedMessages({ logs }: { logs: Logs }) {
   );
 }
 
+/** Changes with the selected messages, but not from page to page. */
+function selectionOf({ text, filter, partition, within, from, format, isolation_level }: MessagesSearch): string {
+  return JSON.stringify([text, filter, partition, within, from, format, isolation_level]);
+}
+
 /** Reads the page that the URL selects. The latest messages follow the log, unless one is open. */
 function usePage(logs: Logs) {
   const { topic, search, format } = useMessagesRoute();
   const [scan] = useState(() => new Scan());
   const view = useSyncExternalStore(scan.subscribe, scan.snapshot);
-  const { text, filter, partition, within, from, cursor, back, limit, isolation_level } = search;
-  const selection = JSON.stringify([text, filter, partition, within, from, cursor, back, limit, format, isolation_level, logs.isPartial]);
+  const selection = JSON.stringify([selectionOf(search), search.cursor, search.back, search.limit, format, logs.isPartial]);
   const offsets = [...logs.ranges.map(({ start, end }) => `${start}-${end}`), ...logs.heldBack].join();
   const offsetsRead = useRef(offsets);
 

@@ -6,10 +6,10 @@ import type { Schemas } from "../api/client";
 import { cursorAt, type OffsetRange } from "../api/cursor";
 import { fetchLatest } from "../api/latest";
 import { fetchRecords } from "../api/records";
-import { fetchSearchStep, type Order, SEARCH_PARTITIONS_MAX, type SearchStep } from "../api/search";
+import { fetchSearchStep, type Order, SEARCH_PARTITIONS_MAX, type SearchQuery, type SearchStep } from "../api/search";
 import { isHeldBack } from "../topics/queries";
 import { NO_PROGRESS, type PageSource } from "./scan";
-import { isFiltered, type MessagesSearch, PAGE_SIZE_DEFAULT, periodStart, startOf } from "./search";
+import { FIRST_PAGE, isFiltered, type MessagesSearch, PAGE_SIZE_DEFAULT, periodStart, startOf } from "./search";
 
 /** The selected partitions that can be read. */
 export interface Logs {
@@ -55,10 +55,20 @@ function positionOf({ from, cursor, partition }: MessagesSearch, logs: Logs): { 
   return { from };
 }
 
-export function pageSource(topic: string, search: MessagesSearch, logs: Logs): PageSource {
+function queryOf(topic: string, search: MessagesSearch): SearchQuery {
   const { partition, text, filter, isolation_level, format = "auto" } = search;
-  const since = periodStart(search.within);
-  const query = { topic, partition, text, filter, format, isolation_level, since, order: readOrder(search) };
+  return { topic, partition, text, filter, format, isolation_level, since: periodStart(search.within), order: readOrder(search) };
+}
+
+/** The search from its first page on. */
+export function wholeSearch(topic: string, search: MessagesSearch, logs: Logs): SearchQuery {
+  const first = { ...search, ...FIRST_PAGE };
+  return { ...queryOf(topic, first), ...positionOf(first, logs) };
+}
+
+export function pageSource(topic: string, search: MessagesSearch, logs: Logs): PageSource {
+  const query = queryOf(topic, search);
+  const { format, isolation_level, since } = query;
   const read: PageSource["read"] = async (next, size, signal) => {
     if (logs.isPartial && logs.ranges.length === 0) return { rows: [], next: null, progress: NO_PROGRESS };
     if (logs.ranges.length > SEARCH_PARTITIONS_MAX && isLatest(search)) {

@@ -51,6 +51,42 @@ journey("text_binary_and_large_messages_are_readable", async ({ open }) => {
   assert.equal(await payload(page, "value").textContent(), large);
 });
 
+journey("keys_and_headers_show_their_stored_bytes", async ({ open }) => {
+  const topic = await api.topic();
+  const trace = "Error: refused\n\tat charge(Billing.java:7)\n\tat main(Main.java:3)";
+  const headers = [
+    { name: "attempt", value: "\0\0\0\0\0\0\0*" },
+    { name: "trace", value: trace },
+  ];
+  const keys = ["a b", "a  b", " a b", "a b ", "a\tb", "a\u00a0b", "1", "1 "];
+  await writeBytes(topic, keys.map((key) => ({ key, value: trace, headers })));
+
+  const page = await open(`topics/${topic}/messages?open=0:3`);
+  const values = page.getByRole("article").locator("dd");
+  await check(page, "messages-exact", values);
+  assert.deepEqual(await values.allInnerTexts(), ["hex 00 00 00 00 00 00 00 2a (42 as an integer)", trace]);
+
+  await row(page, "0:0").waitFor();
+  const shown = await page.locator("[data-id] > td:nth-child(4)").allInnerTexts();
+  assert.deepEqual(shown.reverse(), ["a b", "a  b", " a b", "a b ", "a\\tb", "a\\u{a0}b", "1", "1 "]);
+
+  await press(page, "Hex headers");
+  await values.getByText("45 72 72 6f 72 3a").waitFor();
+});
+
+test("a_search_counts_the_matches_of_all_pages", async (browser) => {
+  const page = await browser.page(`topics/${await orderTopic(700)}/messages?text=Leeds&limit=20`);
+  await press(page, "Older");
+  await page.waitForURL(/cursor=/);
+  await press(page, "Count matches");
+  await checkLayout(page, "messages-count", page.getByText("100 matches in total"));
+
+  await page.getByLabel("Search messages").fill("refused");
+  await page.locator("[data-matches]").waitFor({ state: "detached" });
+  await press(page, "Count matches");
+  await page.getByText("140 matches in total").waitFor();
+});
+
 journey("json_fields_of_messages_are_chosen_as_columns", async ({ open, isPhone }) => {
   const page = await open(`topics/${await orderTopic(5)}/messages`);
   const refused = row(page, orderId(3));
