@@ -7,6 +7,8 @@ import { chromium } from "playwright-core";
 export const WAIT_MS = 30_000;
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const AXE_RUNS_MAX = 3;
+/** Unlike `localhost`, this name is no secure context, so pages lack APIs such as Web Locks. nodes.py allows it. */
+const PLAIN_HOST = "millstream.test";
 const FLAGS = [
   "--disable-gpu",
   "--disable-quic",
@@ -15,7 +17,10 @@ const FLAGS = [
   "--disable-component-update",
   "--disable-sync",
   "--disable-dev-shm-usage",
+  `--host-resolver-rules=MAP ${PLAIN_HOST} 127.0.0.1`,
 ];
+
+export const withPlainHost = (base) => `http://${PLAIN_HOST}:${new URL(base).port}`;
 
 export function launch() {
   return chromium.launch({

@@ -17,8 +17,14 @@ SECURED = {
     "millstream.bootstrap.scram": "SCRAM-SHA-512=[name=admin,password=admin-password]",
 }
 
-# An automatic election would race with the one that the test requests.
-with Cluster({"auto.leader.rebalance.enable": "false"}) as cluster:
+SETTINGS = {
+    # An automatic election would race with the one that the test requests.
+    "auto.leader.rebalance.enable": "false",
+    # browser.js maps this name to the loopback address.
+    "millstream.http.allowed.hosts": "millstream.test",
+}
+
+with Cluster(SETTINGS) as cluster:
     if sys.argv[1] == "secured":
         cluster.settings |= SECURED | Provider(cluster.directory).settings()
         cluster.add(1, COMBINED).start()

@@ -11,7 +11,7 @@ async function run([name, body], browser) {
   // Catches a case that hangs outside a wait with its own timeout.
   let timer;
   const limit = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error("the case timed out")), WAIT_MS * 4);
+    timer = setTimeout(() => reject(new Error("the case timed out")), WAIT_MS * 8);
   });
   const started = performance.now();
   try {

@@ -18,14 +18,20 @@ export function cursorAt(ranges: OffsetRange[]): string {
     .join(",");
 }
 
-/** The parts of the ranges that a reader at `cursor` has yet to read. Partitions outside the cursor are dropped. */
-export function unreadRanges(ranges: OffsetRange[], cursor: string): OffsetRange[] {
+/** The next offset of each partition in the cursor. */
+export function positionsOf(cursor: string): Map<number, number> {
   const positions = new Map<number, number>();
   let partition = -1;
   for (const [, named, offset] of cursor.replace(/~.*/, "").matchAll(/(?:(\d+):)?(\d+)(?:@\d+)?/g)) {
     partition = named === undefined ? partition + 1 : Number(named);
     positions.set(partition, Number(offset));
   }
+  return positions;
+}
+
+/** The parts of the ranges that a reader at `cursor` has yet to read. Partitions outside the cursor are dropped. */
+export function unreadRanges(ranges: OffsetRange[], cursor: string): OffsetRange[] {
+  const positions = positionsOf(cursor);
   return trimRanges(ranges, (range) => positions.get(range.partition) ?? range.end);
 }
 

@@ -21,6 +21,8 @@ async function followed(...responses: (() => Response)[]) {
   const waits: number[] = [];
   await follow({
     url: "http://node/stream",
+    poll: () => expect.unreachable(),
+    turn: () => stop.signal,
     signal: stop.signal,
     onEvent: (event) => events.push(`${event.event}:${event.data}`),
     onState: (state) => states.push(state),
@@ -69,6 +71,41 @@ describe("a followed stream", () => {
     );
     expect(failed.events).toEqual([]);
     expect(failed.states.at(-1)).toMatchObject({ phase: "ended", error: { message: "gone" } });
+  });
+
+  it("goes on from the corrected cursor when its records are deleted", async () => {
+    const { lastEventIds } = await followed(
+      () => Response.json({ code: "c", detail: "gone", status: 410, next: "*5" }, { status: 410 }),
+      () => streaming('event: error\ndata: {"code":"c","detail":"gone","status":410,"next":"*9"}\n\n'),
+    );
+    expect(lastEventIds).toEqual([null, "*5", "*9"]);
+  });
+
+  it("keeps its position when it loses and regains its turn", async () => {
+    const stop = new AbortController();
+    let turn = new AbortController();
+    const requests: string[] = [];
+
+    await follow({
+      url: "http://node/stream",
+      signal: stop.signal,
+      turn: () => turn.signal,
+      onEvent: ({ data }) => data === "streamed" && turn.abort(),
+      onState: ({ phase }) => expect(phase).not.toBe("waiting"),
+      fetch: async (_, init) => {
+        if (requests.push(`stream ${new Headers(init?.headers).get("last-event-id")}`) > 1) stop.abort();
+        return streaming("id: 1\ndata: streamed\n\n");
+      },
+      poll: async (id) => {
+        requests.push(`poll ${id}`);
+        return { events: [], next: String(Number(id) + 1), hasMore: id === "1" };
+      },
+      wait: async () => {
+        turn = new AbortController();
+      },
+    });
+
+    expect(requests).toEqual(["stream null", "poll 1", "poll 2", "stream 3"]);
   });
 
   it("ends on an invalid event", async () => {

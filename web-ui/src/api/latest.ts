@@ -5,6 +5,7 @@
 // partition.
 import { compareMillis } from "../time";
 import { cursorAt, type OffsetRange, trimRanges, unreadRanges } from "./cursor";
+import { correctedCursor } from "./problem";
 import type { RecordRow, RecordsPage } from "./records";
 
 /** Keeps the URL below the 8 KiB that proxies commonly accept. */
@@ -51,13 +52,20 @@ async function* readTails(read: ReadPage, logs: OffsetRange[], depth: number): A
   while (pending.length > 0) {
     const ranges = pending.splice(0, PARTITIONS_PER_REQUEST_MAX);
     const offsets = offsetCount(ranges);
-    const { rows, next } = await read(cursorAt(ranges), Math.min(offsets, RECORDS_PER_REQUEST_MAX));
+    const { rows, next } = await read(cursorAt(ranges), Math.min(offsets, RECORDS_PER_REQUEST_MAX)).catch(skipDeleted);
     // Records appended during the search are left for the next refresh.
     const ends = new Map(ranges.map(({ partition, end }) => [partition, end]));
     yield rows.filter(({ partition, offset }) => offset < (ends.get(partition) ?? 0));
     const unread = unreadRanges(ranges, next);
     if (rows.length > 0 || offsetCount(unread) < offsets) pending.unshift(...unread);
   }
+}
+
+/** Retention can move the start of a log after its offsets were listed. */
+function skipDeleted(error: unknown): RecordsPage {
+  const next = correctedCursor(error);
+  if (next === undefined) throw error;
+  return { rows: [], next };
 }
 
 function offsetCount(ranges: OffsetRange[]): number {

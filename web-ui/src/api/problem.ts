@@ -22,6 +22,11 @@ export function isMissing(error: unknown): boolean {
   return error instanceof ProblemError && error.problem.status === 404;
 }
 
+/** Where a read can go on, if it has failed because the records at its cursor are gone. */
+export function correctedCursor(error: unknown): string | undefined {
+  return error instanceof ProblemError ? (error.problem.next ?? undefined) : undefined;
+}
+
 /** The error format of Confluent's API. */
 function isRegistryError(value: unknown): value is { error_code: number; message: string } {
   return typeof value === "object" && value !== null && "error_code" in value && "message" in value;

@@ -3,8 +3,9 @@
 // The cost of a frame does not depend on the message rate: events are kept as text, and only one page of them is parsed
 // and rendered, a few times per second.
 import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
-import { follow, type StreamState } from "../api/events";
-import { readRecord, type RecordRow, recordsUrl } from "../api/records";
+import { type Feed, follow, type StreamState } from "../api/events";
+import { recordFeed } from "../api/recordFeed";
+import { readRecord, type RecordRow } from "../api/records";
 import { formatCount, formatQuantity, formatRate } from "../format";
 import { Empty, Fault, Note } from "../parts/Notice";
 import { StreamBadge } from "../parts/StreamBadge";
@@ -27,8 +28,8 @@ export function LiveMessages({ heldBack }: { heldBack: number[] }) {
   const [pausedAt, setPausedAt] = useState<number | null>(null);
   const isPaused = pausedAt !== null || search.open !== undefined;
   const first = pausedAt ?? 0;
-  const url = recordsUrl({ topic, partition, text, filter, format, isolation_level, from: "latest" });
-  const { view, state, rate, ping } = useTail(url, isPaused);
+  const [feed] = useState(() => recordFeed({ topic, partition, text, filter, format, isolation_level, from: "latest" }));
+  const { view, state, rate, ping, hasGap } = useTail(feed, isPaused);
   const rows = useMemo(
     () => view.rows.slice(first, first + PAGE_ROWS).map((json) => readRecord(json, format)),
     [view.rows, first, format],
@@ -58,6 +59,7 @@ export function LiveMessages({ heldBack }: { heldBack: number[] }) {
         <ListActions />
       </div>
       {state.phase === "ended" && <Fault error={state.error} title="The stream ended" />}
+      {hasGap && <Note tone="warn">Some messages were deleted before this view could read them.</Note>}
       {ping.filter_errors !== undefined && (
         <Note tone="warn">
           The filter failed on {formatQuantity(ping.filter_errors, "message")}: {ping.first_filter_error}
@@ -82,19 +84,21 @@ export function LiveMessages({ heldBack }: { heldBack: number[] }) {
   );
 }
 
-function useTail(url: string, isPaused: boolean) {
+function useTail(feed: Feed, isPaused: boolean) {
   const [ring] = useState(() => new Ring<string>((publish) => setTimeout(publish, RENDER_EVERY_MS)));
   const [state, setState] = useState<StreamState>({ phase: "connecting" });
   const [rate, setRate] = useState(0);
+  const [hasGap, setGap] = useState(false);
   const [ping, setPing] = useState<{ filter_errors?: number; first_filter_error?: string }>({});
   const view = useSyncExternalStore(ring.subscribe, ring.snapshot);
   useEffect(() => ring.setPaused(isPaused), [ring, isPaused]);
   useEffect(() => {
     const stop = new AbortController();
     void follow({
-      url,
+      ...feed,
       signal: stop.signal,
       onState: setState,
+      onGap: () => setGap(true),
       onEvent: ({ event, data }) => {
         if (event === "record") ring.push(data, performance.now(), data.length);
         else if (event === "ping") setPing(JSON.parse(data));
@@ -105,6 +109,6 @@ function useTail(url: string, isPaused: boolean) {
       stop.abort();
       clearInterval(timer);
     };
-  }, [ring, url]);
-  return { view, state, rate, ping };
+  }, [ring, feed]);
+  return { view, state, rate, ping, hasGap };
 }

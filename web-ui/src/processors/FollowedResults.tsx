@@ -3,7 +3,8 @@ import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useState, useSyncExternalStore } from "react";
 import { cursorAt } from "../api/cursor";
 import { follow, type StreamState } from "../api/events";
-import { fetchRecords, type PayloadFormat, readRecord, recordsUrl } from "../api/records";
+import { recordFeed } from "../api/recordFeed";
+import { fetchRecords, type PayloadFormat, readRecord } from "../api/records";
 import { logsOf } from "../messages/paging";
 import { Loading, ProblemNotice, QueryState } from "../parts/Notice";
 import { useRegistry } from "../schemas/queries";
@@ -56,15 +57,15 @@ function Stream({
   format,
   children,
 }: FollowedResultsProps & { detail: TopicDetail; format: PayloadFormat }) {
-  const [{ results, url, isPartial }] = useState(() => {
+  const [{ results, feed, isPartial }] = useState(() => {
     const logs = logsOf(detail, {}).ranges;
     const depth = Math.ceil(backlogMax / logs.filter(({ start, end }) => start < end).length);
     const tails = logs.map(({ partition, start, end }) => ({ partition, start: Math.max(start, end - depth), end }));
     const isCut = logs.some(({ start, end }) => end - start > depth);
-    const position = isCut ? { cursor: cursorAt(tails) } : { from: "earliest" };
+    const position = isCut ? { cursor: `*${cursorAt(tails)}` } : { from: "earliest" };
     return {
       results: new Results(tails, windowsMax, undefined, shape),
-      url: recordsUrl({ topic, format, ...position }),
+      feed: recordFeed({ topic, format, ...position }),
       isPartial: isCut,
     };
   });
@@ -76,7 +77,7 @@ function Stream({
     let cursor: string | undefined;
     void passMarkers(topic, results, () => cursor, stop.signal);
     void follow({
-      url,
+      ...feed,
       signal: stop.signal,
       onState: (next) => {
         if (next.phase === "open") pings = 0;
@@ -93,7 +94,7 @@ function Stream({
       },
     });
     return () => stop.abort();
-  }, [topic, url, format, results]);
+  }, [topic, feed, format, results]);
   return (
     <>
       {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream of results ended" />}

@@ -1,8 +1,8 @@
 // The Logs tab of a processor: a live stream of its module's log entries.
 import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useState, useSyncExternalStore } from "react";
-import { serverUrl } from "../api/client";
-import { follow, type StreamState } from "../api/events";
+import { api, responseBody, type Schemas, serverUrl } from "../api/client";
+import { type Feed, follow, type StreamState } from "../api/events";
 import { formatCount, formatQuantity } from "../format";
 import { Check } from "../parts/Controls";
 import { Marked } from "../parts/Mark";
@@ -15,6 +15,9 @@ import { useProcessor } from "./current";
 import { isShown, type Level, LEVELS, type LogEntry } from "./logs";
 
 const route = getRouteApi("/processors/$processor/logs");
+
+/** All that a node keeps. */
+const POLL_ENTRIES_MAX = 2000;
 
 const LEVEL_NAMES: Partial<Record<Level, string>> = { trace: "all", error: "error" };
 
@@ -35,7 +38,7 @@ export function LogsPage() {
   useEffect(() => {
     const stop = new AbortController();
     void follow({
-      url: serverUrl(`/api/v1/processors/${encodeURIComponent(name)}/logs`),
+      ...logFeed(name),
       signal: stop.signal,
       onState: setState,
       onEvent: ({ event, data }) => {
@@ -92,4 +95,16 @@ function messageCell({ message, fields }: LogEntry) {
       {message} <span className="quiet">{fields.map(({ name, value }) => `${name}=${value}`).join(" ")}</span>
     </>
   );
+}
+
+function logFeed(name: string): Feed {
+  return {
+    url: serverUrl(`/api/v1/processors/${encodeURIComponent(name)}/logs`),
+    poll: async (lastEventId, signal) => {
+      const params = { path: { name }, query: { from: Number(lastEventId ?? 0), limit: POLL_ENTRIES_MAX } };
+      const { entries, next } = (await responseBody(api.GET("/api/v1/processors/{name}/logs", { params, signal }))) as Schemas["LogEntries"];
+
+      return { events: entries.map((entry) => ({ event: "log", data: JSON.stringify(entry) })), next: String(next), hasMore: false };
+    },
+  };
 }
