@@ -19,7 +19,7 @@ export interface Order<Sort extends string> {
   descending: boolean;
 }
 
-interface RowsProps<Row, Sort extends string> {
+export interface RowsProps<Row, Sort extends string> {
   label: string;
   columns: Column<Row, Sort>[];
   rows: readonly Row[];
@@ -30,10 +30,12 @@ interface RowsProps<Row, Sort extends string> {
   /** The order that `rows` already has. */
   order?: Order<Sort>;
   onOrder?: (order: Order<Sort>) => void;
+  /** Further table bodies. */
+  children?: ReactNode;
 }
 
 export function Rows<Row, Sort extends string = never>(properties: RowsProps<Row, Sort>) {
-  const { label, columns, rows, rowKey, marks, below, order, onOrder } = properties;
+  const { label, columns, order, onOrder, children } = properties;
   return (
     <table className="rows" aria-label={label}>
       <thead>
@@ -44,28 +46,33 @@ export function Rows<Row, Sort extends string = never>(properties: RowsProps<Row
         </tr>
       </thead>
       <tbody>
-        {rows.map((row) => {
-          const explanation = below?.(row) || null;
-          return (
-            <Fragment key={rowKey(row)}>
-              <tr className={explanation === null ? undefined : "joined"} {...marks?.(row)}>
-                {columns.map(({ header, cell, className, before, unit }) => (
-                  <td key={header} className={className} data-before={before} data-unit={unit}>
-                    {cell(row)}
-                  </td>
-                ))}
-              </tr>
-              {explanation !== null && (
-                <tr className="why">
-                  <td colSpan={columns.length}>{explanation}</td>
-                </tr>
-              )}
-            </Fragment>
-          );
-        })}
+        <RowLines {...properties} />
       </tbody>
+      {children}
     </table>
   );
+}
+
+export function RowLines<Row, Sort extends string>({ columns, rows, rowKey, marks, below }: RowsProps<Row, Sort>) {
+  return rows.map((row) => {
+    const explanation = below?.(row) || null;
+    return (
+      <Fragment key={rowKey(row)}>
+        <tr className={explanation === null ? undefined : "joined"} {...marks?.(row)}>
+          {columns.map(({ header, cell, className, before, unit }) => (
+            <td key={header} className={className} data-before={before} data-unit={unit}>
+              {cell(row)}
+            </td>
+          ))}
+        </tr>
+        {explanation !== null && (
+          <tr className="why">
+            <td colSpan={columns.length}>{explanation}</td>
+          </tr>
+        )}
+      </Fragment>
+    );
+  });
 }
 
 type HeaderProps<Row, Sort extends string> = Pick<RowsProps<Row, Sort>, "order" | "onOrder"> & { column: Column<Row, Sort> };

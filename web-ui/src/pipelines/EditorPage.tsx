@@ -19,9 +19,9 @@ const NAME = "[A-Za-z0-9_\\-]+";
 const NO_MODULES = {};
 
 export function NewPipelinePage() {
-  const { recipe: wanted } = newRoute.useSearch();
+  const { recipe: wanted, name: proposedName = "", text } = newRoute.useSearch();
   const recipe = RECIPES.find(({ id }) => id === wanted) ?? RECIPES[0];
-  const [name, setName] = useState("");
+  const [name, setName] = useState(proposedName);
   const isValid = new RegExp(`^${NAME}$`).test(name);
   return (
     <>
@@ -31,16 +31,16 @@ export function NewPipelinePage() {
         {RECIPES.map(({ id, title }) => (
           <Link
             key={id}
-            className={id === recipe.id ? "button chosen" : "button"}
+            className={id === recipe.id && text === undefined ? "button chosen" : "button"}
             from="/pipelines/-/new"
-            search={(before) => ({ ...before, recipe: id })}
+            search={(before) => ({ ...before, recipe: id, text: undefined })}
             replace
           >
             {title}
           </Link>
         ))}
       </nav>
-      <Editor key={wanted} name={isValid ? name : ""} saved={recipe.text} modules={NO_MODULES} isNew>
+      <Editor key={wanted} name={isValid ? name : ""} saved={text ?? recipe.text} modules={NO_MODULES} isNew>
         <Field label="Name" hint="Letters, digits, underscore and hyphen">
           {(control) => (
             <input {...control} required pattern={NAME} autoComplete="off" value={name} onChange={(event) => setName(event.target.value)} />

@@ -10,6 +10,7 @@ import { guaranteeText } from "../processors/describe";
 import { FaultNotes } from "../processors/FaultNotes";
 import { StateBadge } from "../processors/StateBadge";
 import "../styles/pipelines.css";
+import { CloseWindowsButton, CloseWindowsScope } from "./CloseWindows";
 import { control, type Status, statusQuery } from "./requests";
 
 const route = getRouteApi("/pipelines/$pipeline");
@@ -18,6 +19,8 @@ const TABS = [
   { label: "Status", to: "/pipelines/$pipeline" },
   { label: "Settings", to: "/pipelines/$pipeline/settings" },
 ] as const;
+
+const REMEDIES = { overdue_results: <CloseWindowsButton /> };
 
 export function PipelinePage() {
   const { pipeline } = route.useParams();
@@ -33,7 +36,7 @@ export function PipelinePage() {
   // The fault says how to finish the change.
   const isUnfinished = status?.faults.some(({ code }) => code === "unfinished_change") ?? false;
   return (
-    <>
+    <CloseWindowsScope>
       <PageHead
         title={pipeline}
         parent={<Link to="/pipelines">Pipelines</Link>}
@@ -42,6 +45,7 @@ export function PipelinePage() {
       >
         {status !== undefined && (
           <>
+            {status.steps.some(({ kind, waiting }) => kind === "aggregate" || waiting) && <CloseWindowsButton />}
             <Needs right="Alter" on={ofPipeline(pipeline)}>
               <Link className="button" to="/pipelines/$pipeline/edit" params={{ pipeline }}>
                 Edit
@@ -61,7 +65,7 @@ export function PipelinePage() {
         )}
       </PageHead>
       {pausing.isError && <ProblemNotice error={pausing.error} title={`Could not ${pausing.variables} the pipeline`} />}
-      {status !== undefined && <FaultNotes faults={status.faults} warnings={status.warnings} />}
+      {status !== undefined && <FaultNotes faults={status.faults} warnings={status.warnings} remedies={REMEDIES} />}
       <QueryState query={query} what="the pipeline">
         <Link className="button" to="/pipelines">
           All pipelines
@@ -79,7 +83,7 @@ export function PipelinePage() {
           <Outlet />
         </>
       )}
-    </>
+    </CloseWindowsScope>
   );
 }
 

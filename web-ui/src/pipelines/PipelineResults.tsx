@@ -2,29 +2,32 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { useMemo } from "react";
+import { exportUrl } from "../api/search";
 import { formatCount, formatQuantity } from "../format";
 import { Find } from "../parts/Controls";
 import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
-import { Empty, Loading, QueryState } from "../parts/Notice";
+import { Empty, Loading, Note, QueryState } from "../parts/Notice";
 import { StreamBadge } from "../parts/StreamBadge";
 import { Lines } from "../processors/Chart";
 import { numericFields } from "../processors/fields";
 import { FieldSelect } from "../processors/FieldSelect";
 import { type Followed, FollowedResults } from "../processors/FollowedResults";
-import { fitsWindow, hasWindows, shapeOf, stepOf } from "../processors/kinds";
+import { fitsWindow, hasWindows, type Shape, shapeOf, stepOf } from "../processors/kinds";
 import { type Processor, processorQuery } from "../processors/queries";
 import { searchSelector, type WindowResult } from "../processors/results";
 import { topSeriesOf } from "../processors/series";
+import { useRegistry } from "../schemas/queries";
 import { outputShape } from "./flow";
-import { RecordRows } from "./RecordRows";
 import type { Status } from "./requests";
+import { ResultRows } from "./ResultRows";
 import type { PipelineSearch } from "./search";
 
 const route = getRouteApi("/pipelines/$pipeline/");
 
 /** A window can have many updates, so a chart reads more records than it keeps. */
-const CHART_LIMITS = { windowsMax: 10_000, backlogMax: 50_000 };
+const CHART_LIMITS = { windowsMax: 50_000, backlogMax: 50_000 };
+const WHOLE_CHART_LIMITS = { windowsMax: 400_000 };
 const LIST_LIMITS = { windowsMax: 1000, backlogMax: 1000 };
 const ROWS_MAX = 8;
 /** The number of results in which the chart looks for numeric fields. */
@@ -44,12 +47,14 @@ function Output({ status, processor }: { status: Status; processor: string }) {
   const query = useQuery(processorQuery(processor));
   const { data: last } = query;
   const shape = last && outputShape(steps, shapeOf(last));
+  const { read } = route.useSearch();
+  const chartLimits = read === "all" ? WHOLE_CHART_LIMITS : CHART_LIMITS;
   return (
     <>
       <QueryState query={query} what="the results" />
       {last !== undefined && shape !== undefined && (
-        <FollowedResults key={`${to} ${shape}`} topic={to} shape={shape} {...(hasWindows(shape) ? CHART_LIMITS : LIST_LIMITS)}>
-          {(followed) => <LiveResults {...followed} status={status} last={last} isWindowed={hasWindows(shape)} />}
+        <FollowedResults key={`${to} ${shape} ${read}`} topic={to} shape={shape} {...(hasWindows(shape) ? chartLimits : LIST_LIMITS)}>
+          {(followed) => <LiveResults {...followed} status={status} last={last} shape={shape} />}
         </FollowedResults>
       )}
     </>
@@ -60,11 +65,12 @@ interface LiveResultsProps extends Followed {
   status: Status;
   /** The processor that writes the output. */
   last: Processor;
-  isWindowed: boolean;
+  shape: Shape;
 }
 
-function LiveResults({ view, state, isPartial, status, last, isWindowed }: LiveResultsProps) {
-  const { filter, field: wanted } = route.useSearch();
+function LiveResults({ view, state, isPartial, status, last, shape }: LiveResultsProps) {
+  const isWindowed = hasWindows(shape);
+  const { filter, field: wanted, read } = route.useSearch();
   const navigate = route.useNavigate();
   const change = (part: PipelineSearch) =>
     void navigate({ search: (before) => ({ ...before, ...part }), replace: true, resetScroll: false });
@@ -78,6 +84,14 @@ function LiveResults({ view, state, isPartial, status, last, isWindowed }: LiveR
   const misfits = isWindowed ? found.length - charted.length : 0;
   const fields = [...new Set(charted.slice(0, FIELD_SAMPLES).flatMap((result) => Array.from(numericFields(result).keys())))];
   const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
+
+  const isCut = isPartial || view.droppedWindows > 0;
+  const readAll = read === undefined && (
+    <button type="button" className="button" onClick={() => change({ read: "all" })}>
+      Read all results
+    </button>
+  );
+
   return (
     <div data-results={view.isCaughtUp ? "caught-up" : "reading"} data-windows={found.length} data-records={view.records}>
       <div className="controls">
@@ -85,20 +99,35 @@ function LiveResults({ view, state, isPartial, status, last, isWindowed }: LiveR
         <Find label="Filter by key" value={filter} onChange={(text) => change({ filter: text })} />
         {state.phase !== "open" && <StreamBadge state={state} />}
       </div>
+      {isWindowed && isCut && <Note action={readAll}>Older results are left out.</Note>}
       {field !== undefined && <KeysChart results={charted} field={field} spansGaps={stepOf(last) === undefined} />}
       {misfits > 0 && <p className="footnote">Not plotted: {formatQuantity(misfits, "result")} with another window size.</p>}
       {found.length === 0 ? (
         <Empty onClear={() => change({ filter: undefined })}>No keys match in the latest results.</Empty>
       ) : (
-        <RecordRows label="Latest results, newest first" rows={found.slice(0, ROWS_MAX)} isWindowed={isWindowed} />
+        <ResultRows results={found.slice(0, ROWS_MAX)} isWindowed={isWindowed} />
       )}
       <p className="footnote">
         {!view.isCaughtUp && "Still reading. "}
-        {(isPartial || view.droppedWindows > 0) && "Older results are left out. "}
+        {!isWindowed && isCut && "Older results are left out. "}
         {others}
-        All results are in <TopicLink topic={status.to} />.
+        All results are in <TopicLink topic={status.to} />. <CsvLink topic={status.to} shape={shape} />
       </p>
     </div>
+  );
+}
+
+function CsvLink({ topic, shape }: { topic: string; shape: Shape }) {
+  const { format } = useRegistry();
+  const url = exportUrl(
+    { topic, format, order: "oldest" },
+    { format: "csv", values: true, with: hasWindows(shape) ? "key,window" : "key,time", latest: shape !== "records" || undefined },
+  );
+
+  return (
+    <a href={url} download>
+      Download as CSV
+    </a>
   );
 }
 

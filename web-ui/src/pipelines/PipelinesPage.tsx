@@ -4,28 +4,16 @@ import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { serverUrl } from "../api/client";
-import { formatCount, formatPipelineLag } from "../format";
 import { Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
-import { PipelineLink, TopicLink } from "../parts/Links";
 import { Empty, QueryState } from "../parts/Notice";
-import { type Column, Rows } from "../parts/Rows";
-import { guaranteeText, STATES, statesText } from "../processors/describe";
-import { StateBadge } from "../processors/StateBadge";
-import { type ListedPipeline, pipelinesQuery } from "./requests";
+import { statesText } from "../processors/describe";
+import { PipelineRows } from "./PipelineRows";
+import { pipelinesQuery } from "./queries";
+import type { ListedPipeline } from "./requests";
 
 const route = getRouteApi("/pipelines");
-
-const COLUMNS: Column<ListedPipeline>[] = [
-  { header: "Name", cell: ({ name }) => <PipelineLink pipeline={name} className="name" /> },
-  { header: "State", cell: ({ state }) => <StateBadge state={state} /> },
-  { header: "Guarantee", className: "under", cell: guaranteeText },
-  { header: "Input", className: "wide", cell: ({ from }) => <TopicLink topic={from} /> },
-  { header: "Output", className: "wide", cell: ({ to }) => <TopicLink topic={to} /> },
-  { header: "Steps", className: "num wide", cell: ({ steps }) => formatCount(steps) },
-  { header: "Lag", className: "num under", before: "Lag", cell: formatPipelineLag },
-];
 
 export function PipelinesPage() {
   const { filter } = route.useSearch();
@@ -54,15 +42,7 @@ function PipelineList({ pipelines, filter = "", onClear }: { pipelines: ListedPi
   if (pipelines.length === 0) return <FirstPipeline />;
   const found = pipelines.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
   if (found.length === 0) return <Empty onClear={onClear}>No pipelines match.</Empty>;
-  return (
-    <Rows
-      label="Pipelines"
-      columns={COLUMNS}
-      rows={found.sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state))}
-      rowKey={({ name }) => name}
-      marks={({ name, lag }) => ({ "data-pipeline": name, "data-lag": lag ?? undefined })}
-    />
-  );
+  return <PipelineRows pipelines={found} />;
 }
 
 function FirstPipeline() {

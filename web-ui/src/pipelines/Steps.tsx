@@ -7,6 +7,7 @@ import { Marked } from "../parts/Mark";
 import { Time } from "../parts/Time";
 import { Reason } from "../processors/Reason";
 import { StateBadge } from "../processors/StateBadge";
+import { CloseWindowsButton } from "./CloseWindows";
 import { inletsOf, titleOf } from "./flow";
 import { NO_HISTORY, rateOf, withReading } from "./rates";
 import type { Stage, Status, Step } from "./requests";
@@ -120,6 +121,7 @@ function StepBox({ pipeline, step, rejecters }: { pipeline: string; step: Step; 
       </p>
       {step.rejected > 0 && <Rejected step={step} rejecters={rejecters} />}
       {waiting && <Waiting kind={kind} waiting={waiting} />}
+      {waiting && <CloseWindowsButton />}
     </div>
   );
 }

@@ -26,6 +26,23 @@ to: orders-per-minute
 `,
   },
   {
+    id: "daily",
+    title: "Daily totals",
+    text: `# At the end of a file, "Close windows" on the pipeline's page writes the last day.
+from: orders
+steps:
+  - key: value.country
+  - aggregate:
+      name: per-day
+      window: { type: calendar, unit: day, time_zone: UTC }
+      emit: final
+      fields:
+        orders: count()
+        revenue: sum(value.total)
+to: orders-per-day
+`,
+  },
+  {
     id: "route",
     title: "Filter and route",
     text: `# Large orders leave at the route. The others reach the output.

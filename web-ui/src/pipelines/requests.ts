@@ -1,4 +1,4 @@
-// API requests for pipelines. A file named queries.ts would be part of the first load.
+// API requests for pipelines. Unlike queries.ts, they are not part of the first load.
 import { keepPreviousData, queryOptions } from "@tanstack/react-query";
 import { api, responseBody } from "../api/client";
 import { ProblemError } from "../api/problem";
@@ -27,12 +27,6 @@ export interface Draft {
 
 const STATUS_POLL_MS = 1000;
 const POLL_MS = 3000;
-
-export const pipelinesQuery = queryOptions({
-  queryKey: ["pipelines"],
-  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/pipelines", { signal })),
-  refetchInterval: POLL_MS,
-});
 
 export function statusQuery(name: string) {
   return queryOptions({
@@ -87,6 +81,11 @@ export function putPipeline({ name, text, modules }: Draft, options: { dry_run?:
 
 export function control(name: string, action: "pause" | "resume" | "replay"): Promise<unknown> {
   return responseBody(api.POST(`/api/v1/pipelines/{name}/${action}`, { params: { path: { name } }, body: {} }));
+}
+
+/** Resolves when the results are committed. */
+export function closeWindows(name: string): Promise<unknown> {
+  return responseBody(api.POST("/api/v1/pipelines/{name}/close-windows", { params: { path: { name } }, headers: { "content-type": "application/json" } }));
 }
 
 export function deletePipeline(name: string): Promise<unknown> {

@@ -1,5 +1,5 @@
 // The query parameters of the pipeline pages.
-import { textOf } from "../search";
+import { oneOf, textOf } from "../search";
 
 type Raw = Record<string, unknown>;
 
@@ -12,12 +12,15 @@ export interface PipelineSearch {
   filter?: string;
   /** The field to plot. */
   field?: string;
+  /** Reads the output from its start, however long it is. */
+  read?: "all";
 }
 
 export function pipelineSearch(raw: Raw): PipelineSearch {
-  return { filter: textOf(raw, "filter"), field: textOf(raw, "field") };
+  return { filter: textOf(raw, "filter"), field: textOf(raw, "field"), read: oneOf(raw, "read", ["all"]) };
 }
 
-export function editorSearch(raw: Raw): { recipe?: string } {
-  return { recipe: textOf(raw, "recipe") };
+/** `name` and `text` fill the editor in place of a recipe. */
+export function editorSearch(raw: Raw): { recipe?: string; name?: string; text?: string } {
+  return { recipe: textOf(raw, "recipe"), name: textOf(raw, "name"), text: textOf(raw, "text") };
 }

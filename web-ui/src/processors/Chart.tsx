@@ -5,12 +5,13 @@ import { formatQuantity } from "../format";
 import { Icon } from "../parts/Icon";
 import { useColorScheme } from "../parts/settings";
 import { useZone } from "../parts/zone";
+import { formatTime, type Zone } from "../time";
 import { useProcessor } from "./current";
 import { numericFields } from "./fields";
 import { FieldSelect } from "./FieldSelect";
 import { hasWindows, shapeOf } from "./kinds";
 import { keySelector, type ResultsView } from "./results";
-import { axisRange, type Series, seriesOf } from "./series";
+import { axisRange, legendValue, lonePoints, type Series, seriesOf } from "./series";
 
 const HEIGHT = 240;
 /** Pixel sizes that fit the value axis to its longest label. */
@@ -111,11 +112,13 @@ function Canvas({ field, labels, series: { points, origin }, isWindowed, spansGa
     if (Plot === null || element === null) return;
     element.style.colorScheme = colorScheme;
     const { color } = getComputedStyle(element);
-    const lines = (JSON.parse(labelsJson) as string[]).map((label, index) => ({
+    const lines = (JSON.parse(labelsJson) as string[]).map((label, index): uPlot.Series => ({
       label: label.length > LABEL_CHARS_MAX ? `${label.slice(0, LABEL_CHARS_MAX)}…` : label,
       stroke: resolvedColor(element, `--series-${index + 1}`),
       width: 2,
-      points: { show: true },
+      // uPlot leaves out the points where they would cover the line.
+      points: { filter: ({ data }, line, showsAll) => (showsAll ? null : lonePoints(data[line] ?? [])) },
+      value: ({ data }, _value, line, point) => legendValue(data[line] ?? [], point),
       spanGaps: spansGaps,
     }));
     const axis = { stroke: color, grid: { width: 1, stroke: `color-mix(in srgb, ${color} 15%, transparent)` } };
@@ -130,7 +133,7 @@ function Canvas({ field, labels, series: { points, origin }, isWindowed, spansGa
           { ...axis, space: 80 },
           { ...axis, size: (_, ticks) => axisWidth(ticks) },
         ],
-        series: [{ label: isWindowed ? "Window start" : "Time" }, ...lines],
+        series: [{ label: isWindowed ? "Window start" : "Time", value: (_plot, x) => legendTime(x, hasDates, zone) }, ...lines],
       },
       [[], ...lines.map((): number[] => [])],
       element,
@@ -151,6 +154,12 @@ function Canvas({ field, labels, series: { points, origin }, isWindowed, spansGa
   }, [plot, points]);
 
   return <div ref={container} className="canvas" role="img" aria-label={`${field} by ${isWindowed ? "window" : "time"}`} />;
+}
+
+/** `x` is null while the pointer is outside the chart. */
+function legendTime(x: number | null, hasDates: boolean, zone: Zone): string {
+  if (x === null) return "latest of each line";
+  return hasDates ? formatTime(Math.round(x * 1000), zone) : String(x);
 }
 
 /** A canvas cannot resolve a token, so the element resolves it in a property that it does not use. */

@@ -1,5 +1,6 @@
 // The faults and warnings of a processor, or of a pipeline's processors.
 import { Link } from "@tanstack/react-router";
+import type { ReactNode } from "react";
 import type { Schemas } from "../api/client";
 import { Note } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
@@ -10,11 +11,18 @@ type Fault = Schemas["ProcessorFault"] & { processor?: string | null };
 
 const idOf = ({ code, processor }: Fault) => `${code} ${processor}`;
 
-export function FaultNotes({ faults, warnings }: { faults: Fault[]; warnings: Fault[] }) {
+interface FaultNotesProps {
+  faults: Fault[];
+  warnings: Fault[];
+  /** Buttons that end a fault or a warning, by its code. */
+  remedies?: Record<string, ReactNode>;
+}
+
+export function FaultNotes({ faults, warnings, remedies }: FaultNotesProps) {
   return (
     <>
       {faults.map((fault) => (
-        <Note key={idOf(fault)} tone={isStalling(fault) ? "bad" : "warn"} role="alert" action={actionOf(fault, "button")}>
+        <Note key={idOf(fault)} tone={isStalling(fault) ? "bad" : "warn"} role="alert" action={remedies?.[fault.code] ?? actionOf(fault, "button")}>
           <b data-fault={fault.code}>{fault.title}:</b>{" "}
           <span className="wrap">
             <Reason text={fault.detail} />
@@ -23,7 +31,7 @@ export function FaultNotes({ faults, warnings }: { faults: Fault[]; warnings: Fa
         </Note>
       ))}
       {warnings.length > 0 && (
-        <Note tone="warn">
+        <Note tone="warn" action={warnings.map(({ code }) => remedies?.[code]).find(Boolean)}>
           <div className="warnings wrap">
             {warnings.map((warning) => (
               <details key={idOf(warning)}>

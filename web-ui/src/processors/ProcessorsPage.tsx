@@ -8,12 +8,13 @@ import { formatCount, formatRate, formatSpan } from "../format";
 import { Choice, Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
-import { NameList, PipelineLink, TopicLink } from "../parts/Links";
+import { NameList, TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Empty, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
-import { type Column, Rows } from "../parts/Rows";
+import type { Column } from "../parts/Rows";
 import { withCode } from "../parts/Todo";
+import { PartRows } from "../pipelines/PartRows";
 import { DeployForm } from "./DeployForm";
 import { guaranteeText, STATES, statesText } from "./describe";
 import { isDeployable } from "./kinds";
@@ -94,8 +95,11 @@ function ProcessorList({ list, search: { filter = "", view }, onClear }: Process
   if (found.length === 0) return <Empty onClear={onClear}>No processors match.</Empty>;
   if (view === "topology") return <Topology processors={list.processors} wanted={found} />;
   return (
-    <Rows
+    <PartRows
       label="Processors"
+      noun="processor"
+      pipelineOf={({ processor }) => processor.pipeline}
+      isUrgent={({ status }) => filter !== "" || status.faults.length > 0}
       columns={columnsOf(list.spark_axis)}
       rows={found.sort((a, b) => STATES.indexOf(a.status.state) - STATES.indexOf(b.status.state))}
       rowKey={({ processor }) => processor.name}
@@ -126,19 +130,11 @@ function columnsOf(axis: Schemas["TimeAxis"]): Column<ProcessorStats>[] {
   ];
 }
 
-function nameCell({ processor: { name, pipeline } }: ProcessorStats) {
+function nameCell({ processor: { name } }: ProcessorStats) {
   return (
-    <>
-      <Link className="name" to="/processors/$processor" params={{ processor: name }}>
-        {name}
-      </Link>
-      {pipeline && (
-        <span className="quiet">
-          {" "}
-          in <PipelineLink pipeline={pipeline} />
-        </span>
-      )}
-    </>
+    <Link className="name" to="/processors/$processor" params={{ processor: name }}>
+      {name}
+    </Link>
   );
 }
 

@@ -1,5 +1,5 @@
-import { expect, it } from "vitest";
-import { axisRange, seriesOf, topSeriesOf } from "./series";
+import { describe, expect, it } from "vitest";
+import { axisRange, legendValue, lonePoints, seriesOf, topSeriesOf } from "./series";
 
 const NANOS = 1_700_000_000_123_456_789n;
 const windowAt = (start: number | bigint, n: string) => ({ start, value: `{"n":${n}}` });
@@ -54,4 +54,17 @@ it("of two windows with one start, the later result is plotted", () => {
 it("a single window is centered on a short axis", () => {
   expect(axisRange([1000], 1000, 86_401_000)).toEqual([700, 1300]);
   expect(axisRange([1000, 9000], 2000, 3000)).toEqual([2000, 3000]);
+});
+
+describe("a line", () => {
+  it("has its latest value in the legend until a point is chosen", () => {
+    const line = [0.00012, 2 ** 60, 1234.1, null];
+    const texts = [null, 0, 1, 3].map((index) => legendValue(line, index));
+
+    expect(texts).toEqual(["1,234.1", "0.00012", expect.stringMatching(/^about 1,152,/), "no result"]);
+  });
+
+  it("keeps the points between its gaps", () => {
+    expect(lonePoints([0, null, 1, 2, null, 3])).toEqual([0, 5]);
+  });
 });

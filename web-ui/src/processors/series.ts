@@ -73,3 +73,19 @@ export function axisRange(x: ArrayLike<number>, min: number, max: number): [min:
   if (first === undefined || first !== x[x.length - 1]) return [min, max];
   return [first - SINGLE_POINT_MARGIN, first + SINGLE_POINT_MARGIN];
 }
+
+const LEGEND_NUMBER = new Intl.NumberFormat("en", { maximumSignificantDigits: 21 });
+
+/** What the legend says of a line: its value at the point under the pointer, or else its latest value. */
+export function legendValue(line: ArrayLike<number | null | undefined>, index: number | null): string {
+  const value = index === null ? Array.from(line).findLast((point) => typeof point === "number") : line[index];
+  if (typeof value !== "number") return "no result";
+
+  return `${Math.abs(value) > Number.MAX_SAFE_INTEGER ? "about " : ""}${LEGEND_NUMBER.format(value)}`;
+}
+
+/** The indexes of the points that have a gap on both sides, so that no line shows them. */
+export function lonePoints(line: ArrayLike<number | null | undefined>): number[] {
+  const has = (index: number) => typeof line[index] === "number";
+  return Array.from(line, (_, index) => index).filter((index) => has(index) && !has(index - 1) && !has(index + 1));
+}

@@ -72,7 +72,8 @@ export function TopicPage() {
 
 function Summary({ detail }: { detail: TopicDetail }) {
   const stats = useQuery(topicHistoryQuery(detail.name)).data?.topic;
-  const count = recordCount(detail);
+  // The statistics leave out transaction markers, but they can be a few seconds old.
+  const count = Math.min(recordCount(detail), stats?.messages || Number.POSITIVE_INFINITY);
   return (
     <>
       {detail.internal && "Internal topic. "}

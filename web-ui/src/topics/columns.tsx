@@ -37,13 +37,13 @@ export function topicColumns({ topics, sampled_at, spark_axis }: TopicList): Col
   ];
 }
 
-function name({ name: topic, internal, offline_partitions: offline, under_replicated_partitions: under }: TopicStats) {
+function name({ name: topic, internal, pipeline, offline_partitions: offline, under_replicated_partitions: under }: TopicStats) {
   return (
     <>
       <Link to="/topics/$topic/messages" params={{ topic }} className="name">
         {topic}
       </Link>{" "}
-      {internal && <span className="quiet">internal </span>}
+      {internal && !pipeline && <span className="quiet">internal </span>}
       {offline > 0 && <Marked tone="bad">{formatCount(offline)} offline</Marked>}
       {offline === 0 && under > 0 && <Marked tone="warn">{formatCount(under)} under-replicated</Marked>}
     </>

@@ -9,7 +9,8 @@ import { PageHead } from "../parts/Head";
 import { NAMES_WITHOUT_URL } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Empty, Note, QueryState } from "../parts/Notice";
-import { type Column, Rows } from "../parts/Rows";
+import type { Column } from "../parts/Rows";
+import { PartRows } from "../pipelines/PartRows";
 import { TransactionLink } from "./Holder";
 import { transactionsQuery } from "./requests";
 import type { TransactionsSearch } from "./search";
@@ -62,8 +63,11 @@ export function TransactionsPage() {
       )}
       {data !== undefined && data.transactions.length > 0 && (
         <>
-          <Rows
+          <PartRows
             label="Transactions"
+            noun="transactional id"
+            pipelineOf={({ pipeline }) => pipeline}
+            isUrgent={({ state, age_ms: ageMs }) => (search.prefix ?? search.only) !== undefined || (isOpen(state) && isLong(ageMs))}
             columns={COLUMNS}
             rows={data.transactions}
             rowKey={({ transactional_id: id }) => id}
