@@ -1,5 +1,6 @@
 // Sample data and steps that the cases of the Messages tab share.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { WAIT_MS } from "./browser.js";
 import { api, rowIds } from "./fixtures.js";
 
@@ -69,4 +70,14 @@ export function writeBytes(topic, records) {
     `/api/v1/topics/${topic}/records?key_format=base64&value_format=base64`,
     JSON.stringify({ records: encoded }),
   );
+}
+
+/** Confirms the open download dialog, and returns the file's text. */
+export async function download(page) {
+  const [file] = await Promise.all([
+    page.waitForEvent("download"),
+    page.getByRole("link", { name: "Download", exact: true }).click(),
+  ]);
+  await page.locator("dialog").waitFor({ state: "detached" });
+  return readFileSync(await file.path(), "utf8");
 }

@@ -5,6 +5,9 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
+const TARGET = process.env.CARGO_TARGET_DIR ?? join(import.meta.dirname, "../../../target");
+export const BINARY = process.env.MILLSTREAM || join(TARGET, "release/millstream");
+
 /** Calls `body` with the base URL of node 1, and with functions that kill and start a node. */
 export function withCluster(count, body) {
   return withNodes(String(count), body);

@@ -1,10 +1,10 @@
 // The Messages tab of a topic: a paged list or the live view. All selections are stored in the URL.
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
+import { FileImport } from "../import/FileImport";
 import { Loading } from "../parts/Notice";
 import { useRegistry } from "../schemas/queries";
 import { topicQuery } from "../topics/queries";
-import { ImportDialog } from "./ImportDialog";
 import { LiveMessages } from "./LiveMessages";
 import { MessageTools } from "./MessageTools";
 import { PagedMessages } from "./PagedMessages";
@@ -13,7 +13,7 @@ import { ProduceAgainDialog, ProduceDialog } from "./ProduceForm";
 import { useMessagesRoute } from "./route";
 
 export function MessagesPage() {
-  const { topic, search, format } = useMessagesRoute();
+  const { topic, search, format, closeDialog } = useMessagesRoute();
   const { partition, within, text, filter, isolation_level, dialog, open } = search;
   const { data: detail } = useQuery(topicQuery(topic));
   // A phone hides the less common controls, but never one that is in effect when a link is opened.
@@ -33,7 +33,7 @@ export function MessagesPage() {
       )}
       {dialog === "produce" && <ProduceDialog partitionCount={partitionCount} />}
       {dialog === "produce-again" && open !== undefined && <ProduceAgainDialog id={open} partitionCount={partitionCount} />}
-      {dialog === "import" && <ImportDialog />}
+      <FileImport topic={topic} isOpen={dialog === "import"} onClose={closeDialog} />
     </div>
   );
 }

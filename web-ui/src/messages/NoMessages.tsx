@@ -37,7 +37,7 @@ export function EmptyTopic({ wasWritten }: { wasWritten: boolean }) {
             text: "This example uses kcat.",
             command: `echo hello | kcat -P -b ${shellWord(bootstrap)} -t ${shellWord(topic)}`,
           },
-          { title: "Import a file", text: "NDJSON, as downloaded from another topic.", action: importButton },
+          { title: "Import a file", text: "CSV, JSON, a log, or a download from another topic.", action: importButton },
         ]}
       />
     </Section>

@@ -1,10 +1,11 @@
-// The cluster overview: faults, recent warnings, throughput and brokers.
+// The cluster overview: faults, recent warnings, throughput, pipelines and brokers.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link, Navigate } from "@tanstack/react-router";
 import { CLUSTER, useRight } from "../access/identity";
 import { api, responseBody } from "../api/client";
 import { type Overview, overviewQuery } from "../brokers/queries";
 import { formatQuantity } from "../format";
+import { FileImport } from "../import/FileImport";
 import { formatClock } from "../parts/geometry";
 import { PageHead, Section } from "../parts/Head";
 import { QueryState } from "../parts/Notice";
@@ -16,6 +17,7 @@ import { useProcessorsFor } from "./attention";
 import { BrokerRows } from "./BrokerRows";
 import { FaultAction } from "./FaultAction";
 import { headline } from "./headline";
+import { Pipelines } from "./Pipelines";
 import { Warnings } from "./Warnings";
 
 const route = getRouteApi("/");
@@ -61,8 +63,10 @@ function ClusterOverview() {
         </Section>
       )}
       {overview !== undefined && overview.topics > 0 && <ClusterThroughput overview={overview} />}
+      {overview !== undefined && overview.topics > 0 && <Pipelines />}
       {overview !== undefined && <BrokerRows overview={overview} />}
       {hasWarnings && faults.length === 0 && <Warnings overview={overview} />}
+      <FileImport />
     </>
   );
 }

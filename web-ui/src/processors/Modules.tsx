@@ -1,10 +1,10 @@
 // Uploads modules and lists them.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { useEffect, useState } from "react";
 import { MODULES } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { formatBytes } from "../format";
+import { useDroppedFile } from "../parts/dropping";
 import { Section } from "../parts/Head";
 import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
@@ -78,25 +78,6 @@ export function Modules() {
       </Section>
     </div>
   );
-}
-
-/** Accepts a file dropped anywhere on the page. Returns whether one is being dragged over it. */
-function useDroppedFile(onFile: (file: File) => void): boolean {
-  const [isOver, setOver] = useState(false);
-  useEffect(() => {
-    const stop = new AbortController();
-    const handle = (event: DragEvent) => {
-      if (!event.dataTransfer?.types.includes("Files")) return;
-      event.preventDefault();
-      setOver(event.type === "dragover");
-      const [file] = event.dataTransfer.files;
-      if (event.type === "drop" && file !== undefined) onFile(file);
-    };
-    for (const type of ["dragover", "dragleave", "drop"] as const)
-      document.addEventListener(type, handle, { signal: stop.signal });
-    return () => stop.abort();
-  }, [onFile]);
-  return isOver;
 }
 
 function nameCell({ name, version, sha256 }: Module) {

@@ -11,6 +11,15 @@ function post(path: string, body: object): string {
 export function FirstTopic() {
   const starts: Start[] = [
     {
+      title: "Start with your own data",
+      text: "Drop a CSV, JSON or log file on this page. You see its rows before anything is written.",
+      action: (
+        <Link to="/topics" search={{ dialog: "import" }} className="button primary">
+          Import a file
+        </Link>
+      ),
+    },
+    {
       title: "Write a message with curl",
       text: "Creates the topic hello and writes to it.",
       command: [

@@ -4,11 +4,12 @@ import { getRouteApi } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { formatBytes, formatCount, formatQuantity } from "../format";
+import { FileImport } from "../import/FileImport";
 import { Check, Choice, Find } from "../parts/Controls";
 import { PageHead } from "../parts/Head";
-import { Empty, OffsetCounts, QueryState } from "../parts/Notice";
+import { Empty, QueryState } from "../parts/Notice";
 import { Pager } from "../parts/Pager";
-import { Rows } from "../parts/Rows";
+import { PartRows } from "../pipelines/PartRows";
 import { topicColumns } from "./columns";
 import { CreateTopic } from "./CreateTopic";
 import { FirstTopic } from "./FirstTopic";
@@ -28,6 +29,11 @@ export function TopicsPage() {
   return (
     <>
       <PageHead title="Topics" summary={list !== undefined && summary(list)}>
+        <Needs right="Write" on={ofTopic()}>
+          <button type="button" className="button" onClick={() => change({ dialog: "import" })}>
+            Import a file
+          </button>
+        </Needs>
         <Needs right="Create" on={ofTopic()}>
           <button type="button" className="button primary" onClick={() => change({ dialog: "create" })}>
             Create topic
@@ -38,6 +44,7 @@ export function TopicsPage() {
       <QueryState query={query} what="topics" />
       {isEmpty ? <FirstTopic /> : list !== undefined && <Topics search={search} list={list} onChange={select} />}
       {search.dialog === "create" && <CreateTopic onClose={() => change({ dialog: undefined })} />}
+      <FileImport isOpen={search.dialog === "import"} onClose={() => change({ dialog: undefined })} />
     </>
   );
 }
@@ -85,8 +92,11 @@ function Topics({ search, list, onChange }: ViewProps & { list: TopicList }) {
   const { sort, order } = topicOrder(search);
   return (
     <>
-      <Rows
+      <PartRows
         label="Topics"
+        noun="topic"
+        pipelineOf={({ pipeline }) => pipeline}
+        isUrgent={(topic) => search.filter !== undefined || topic.offline_partitions + topic.under_replicated_partitions > 0}
         columns={topicColumns(list)}
         rows={list.topics}
         rowKey={({ name }) => name}
@@ -94,7 +104,7 @@ function Topics({ search, list, onChange }: ViewProps & { list: TopicList }) {
         order={{ sort, descending: order === "desc" }}
         onOrder={(chosen) => onChange({ sort: chosen.sort, order: chosen.descending ? "desc" : "asc" })}
       />
-      <OffsetCounts />
+      <p className="footnote">Message counts include aborted and compacted messages.</p>
       <Pager page={{ number: search.page ?? 1, count: Math.ceil(list.matched / TOPICS_PER_PAGE) }} onPage={(page) => onChange({ page })} />
     </>
   );

@@ -13,7 +13,7 @@ export interface TopicsSearch {
   sort?: TopicSort;
   order?: "asc" | "desc";
   page?: number;
-  dialog?: "create";
+  dialog?: "create" | "import";
 }
 
 export function topicsSearch(raw: Record<string, unknown>): TopicsSearch {
@@ -24,7 +24,7 @@ export function topicsSearch(raw: Record<string, unknown>): TopicsSearch {
     sort: oneOf(raw, "sort", SORTS),
     order: oneOf(raw, "order", ["asc", "desc"]),
     page: countOf(raw, "page", PAGE_MAX) || undefined,
-    dialog: oneOf(raw, "dialog", ["create"]),
+    dialog: oneOf(raw, "dialog", ["create", "import"]),
   };
 }
 

@@ -1,10 +1,9 @@
 // Writing messages: the form, producing again, and files.
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { api, base, INT64_MAX, row } from "../fixtures.js";
+import { api, base, INT64_MAX, row, test } from "../fixtures.js";
 import { check, checkLayout, journey, press } from "../journey.js";
-import { choose, copied, expectRows, payload, storedRecords, writeBytes } from "../messages.js";
+import { choose, copied, download, expectRows, payload, storedRecords, writeBytes } from "../messages.js";
 
 /** Decoding and encoding would change each part of this record. */
 const FRAGILE = {
@@ -65,14 +64,30 @@ journey("a_message_is_produced_again_byte_for_byte", async ({ open }) => {
   assert.deepEqual(await storedRecords(other), [{ ...original, partition: 0, value: btoa("2"), headers }]);
 });
 
-async function download(page) {
-  const [file] = await Promise.all([
-    page.waitForEvent("download"),
-    page.getByRole("link", { name: "Download", exact: true }).click(),
+test("an_edit_changes_only_its_own_stored_bytes", async (browser) => {
+  const topic = await api.topic(2);
+  await writeBytes(topic, [{ ...FRAGILE, key: "a\rb\r\nc\nd" }]);
+  const page = await browser.page(`topics/${topic}/messages?open=1:0&dialog=produce-again`);
+  const field = (label) => page.getByRole("dialog").getByLabel(label, { exact: true });
+  const rewrite = async (label, edit) => field(label).fill(edit(await field(label).inputValue()));
+
+  await field("Key").press("ControlOrMeta+Home");
+  await page.keyboard.type("1\n2");
+  await rewrite("Value", (text) => text.replace("0.10", "0.20"));
+  await rewrite("Headers", (text) => text.replace("two", "2").replaceAll("h: ", "g: "));
+  await press(page, "Write message");
+  await page.getByText("Written to partition 1 at offset 1").waitFor();
+
+  const [original, copy] = await storedRecords(topic);
+  const [lines, binary, absent] = original.headers;
+  assert.equal(atob(copy.key), "1\n2a\rb\r\nc\nd");
+  assert.equal(atob(copy.value), FRAGILE.value.replace("0.10", "0.20"));
+  assert.deepEqual(copy.headers, [
+    { ...lines, value: " 2\r\nlines " },
+    { ...binary, name: "g" },
+    { ...absent, name: "g" },
   ]);
-  await page.locator("dialog").waitFor({ state: "detached" });
-  return readFileSync(await file.path(), "utf8");
-}
+});
 
 async function upload(page, name, text) {
   await page.getByLabel("NDJSON file").setInputFiles({ name, mimeType: "application/x-ndjson", buffer: Buffer.from(text) });
@@ -111,4 +126,8 @@ journey("messages_are_downloaded_and_imported_unchanged", async ({ open, isPhone
   await page.getByLabel("Keep partitions").uncheck();
   await upload(page, "faulty.ndjson", '{"partition":9,"value":1}\n\n{broken\n{"value":2}');
   await check(page, "messages-import", page.getByText(/Import complete: 2 messages written, 1 failed\s*Line 3: /));
+
+  await page.getByLabel("Keep partitions").check();
+  await upload(page, "refused.ndjson", '{"partition":9,"value":1}');
+  await page.getByText(/0 messages written, 1 failed\s*Line 1: /).waitFor();
 });

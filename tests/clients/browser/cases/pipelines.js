@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { api, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
+import { range } from "../messages.js";
 import { save, unique } from "../processors.js";
 
 const order = (country, total, timestamp) => JSON.stringify({ value: { country, total }, timestamp });
@@ -23,6 +24,10 @@ steps:
         revenue: sum(value.total)
 to: ${name}-out
 `;
+
+const COUNTING = `steps:
+  - key: value.country
+  - aggregate: { window: { type: global }, fields: { orders: count() } }`;
 
 /** Two orders count. The others are dropped, routed, and rejected for their missing total. */
 async function orders() {
@@ -54,9 +59,9 @@ journey("pipelines_one_is_written_watched_and_deleted", async ({ open }) => {
   await save(page, "Apply");
 
   const germany = page.locator('[data-results] [data-key="DE"]');
-  await germany.getByText('"revenue":10').waitFor();
+  await germany.locator('[data-field="revenue"]:text-is("10")').waitFor();
   await api.write(input, order("DE", 7, 5));
-  await germany.getByText('"revenue":17').waitFor();
+  await germany.locator('[data-field="revenue"]:text-is("17")').waitFor();
   assert.equal(await germany.count(), 1);
   await page.locator('[data-step="0"][data-received="6"] [data-rejected="1"]').waitFor();
   await page.locator('[data-step="1"] .side').getByText(`${name}-large`).waitFor();
@@ -64,7 +69,7 @@ journey("pipelines_one_is_written_watched_and_deleted", async ({ open }) => {
   await page.locator('[data-step="3"] [data-waiting="60000"]').waitFor();
   await page.getByLabel("Field").selectOption("revenue");
   const chart = page.getByRole("img", { name: "revenue by window" });
-  await chart.getByText("FR").waitFor();
+  await chart.getByText(/DE\s*17\s*FR\s*5/).waitFor();
   await check(page, "pipeline", chart.locator("canvas"));
 
   await follow(page, "Settings");
@@ -103,6 +108,45 @@ test("pipelines_an_edit_loses_neither_text_nor_state_without_asking", async (bro
   await page.getByText("Not plotted: 2 results with another window size.").waitFor();
   await follow(page, "Pipelines");
   await checkLayout(page, "pipelines", page.locator(`[data-pipeline="${name}"]`));
+  await api.call("DELETE", `/api/v1/pipelines/${name}`);
+});
+
+journey("pipelines_are_on_the_overview_and_hold_their_parts", async ({ open }) => {
+  // The name puts it on the first page of each list.
+  const name = unique("a-revenue");
+  await api.call("PUT", `/api/v1/pipelines/${name}`, `from: ${await orders()}\n${COUNTING}\nto: ${name}-out`, { "content-type": "application/yaml" });
+  const page = await open("");
+  await checkLayout(page, "overview-pipelines", page.locator(`[data-pipeline="${name}"]`));
+
+  for (const [list, path, part] of [
+    ["Topics", "topics?internal=shown&sort=name", `[data-topic^="${name}."]`],
+    ["Processors", "processors", `[data-processor^="${name}."]`],
+    ["Transactions", "transactions", `[data-transaction*="${name}."]`],
+  ]) {
+    await page.goto(`${api.base}/ui/${path}`);
+    const parts = page.getByRole("table", { name: list }).locator(`[data-parts="${name}"]`);
+    await parts.waitFor();
+    await page.locator(part).first().waitFor({ state: "detached" });
+
+    await parts.getByRole("button", { name: "Show" }).click();
+    await checkLayout(page, `parts-${list}`, parts.locator(part));
+  }
+  await api.call("DELETE", `/api/v1/pipelines/${name}`);
+});
+
+test("pipelines_a_long_output_is_plotted_whole_on_request", async (browser) => {
+  const name = unique("revenue");
+  const input = await api.topic();
+  for (const minute of range(0, 10)) await api.write(input, ...range(1, 5000).map(() => order("DE", 1, minute * 60_000)));
+  await api.call("PUT", `/api/v1/pipelines/${name}`, revenue(name, input), { "content-type": "application/yaml" });
+
+  const page = await browser.page(`pipelines/${name}?read=all`);
+  const whole = page.locator('[data-results][data-records="55000"][data-windows="11"]');
+  await whole.waitFor();
+
+  await page.goto(`${api.base}/ui/pipelines/${name}`);
+  await press(page, "Read all results");
+  await whole.waitFor();
   await api.call("DELETE", `/api/v1/pipelines/${name}`);
 });
 

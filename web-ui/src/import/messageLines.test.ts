@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { problemOf } from "../api/problem";
 import type { LinesReport } from "../api/produce";
-import { BATCH_LINES_MAX, importFile, type ImportProgress } from "./importing";
+import { BATCH_LINES_MAX, importFile, type ImportProgress } from "./messageLines";
 
 const THREE_BATCHES = '{"value":1}\n'.repeat(3 * BATCH_LINES_MAX);
 
