@@ -49,7 +49,8 @@ pub(crate) const CI: &[Stage] = &[
             "tests/run",
             "browser",
             "--case",
-            "login schema digit first_ security_policy edit_loses",
+            "login schema digit first_ security_policy edit_loses an_import eight_tabs behind_deleted stored_bytes \
+             search_counts their_parts_at_1280",
         ],
     ),
     black_box("http", 1200, &["tests/run", "http"]),

@@ -1,0 +1,1 @@
+import{j as e}from"./libraries-C4tmFJX5.js";var t=e(),n=120;function r({record:{value:e,truncated:r}}){return e===null?(0,t.jsx)(`span`,{className:`quiet`,children:`null`}):(0,t.jsxs)(`code`,{className:`wrap`,children:[e.slice(0,n),(r||e.length>n)&&`…`]})}export{r as t};

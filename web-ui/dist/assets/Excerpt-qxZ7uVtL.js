@@ -1,1 +1,0 @@
-import{k as e}from"./libraries-B_0EHeRD.js";var t=e(),n=120;function r({record:{value:e,truncated:r}}){return e===null?(0,t.jsx)(`span`,{className:`quiet`,children:`null`}):(0,t.jsxs)(`code`,{className:`wrap`,children:[e.slice(0,n),(r||e.length>n)&&`…`]})}export{r as t};

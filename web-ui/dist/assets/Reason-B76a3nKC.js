@@ -1,1 +1,0 @@
-import{Vn as e,Yt as t}from"./shared-Cnl-3BGo.js";import{l as n,n as r}from"./describe-77GKmHCz.js";function i({text:i}){let[a]=e();return t(n(r(i),a))}export{i as t};

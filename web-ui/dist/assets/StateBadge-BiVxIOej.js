@@ -1,1 +1,0 @@
-import{in as e}from"./shared-Cnl-3BGo.js";import{k as t}from"./libraries-B_0EHeRD.js";var n=t(),r={paused:`off`,restoring:`mend`,backing_off:`warn`,rejecting:`bad`,stopped:`bad`,failed:`bad`};function i({state:t}){return(0,n.jsx)(`span`,{className:`nowrap`,"data-state":t,children:t===`running`?t:(0,n.jsx)(e,{tone:r[t],children:t.replaceAll(`_`,` `)})})}export{i as t};

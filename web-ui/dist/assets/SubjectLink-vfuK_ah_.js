@@ -1,1 +1,0 @@
-import{h as e,k as t}from"./libraries-B_0EHeRD.js";import{Tt as n,ct as r}from"./shared-Cnl-3BGo.js";var i=t();function a({subject:t,version:a,className:o=`wrap`}){let s=a===void 0?t:`${t}, version ${a}`;return!n().isServed||r.has(t)?s:(0,i.jsx)(e,{to:`/schemas/$subject`,params:{subject:t},search:{version:a},className:o,children:s})}export{a as t};

@@ -1,0 +1,1 @@
+import{n as e}from"./rolldown-runtime-WkwZ5CU-.js";import{M as t}from"./libraries-C4tmFJX5.js";var n=e(t(),1),r=(0,n.createContext)(null);function i(){let e=(0,n.use)(r);if(e===null)throw Error(`a processor tab is rendered outside of its page`);return e}export{i as n,r as t};
