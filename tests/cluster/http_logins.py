@@ -252,6 +252,9 @@ def only_a_super_user_names_another_owner(cluster, _admin):
     viewer = secured.add_user("viewer", "--operation Describe --topic team.*")
     statuses = [node.https(user).status("POST", "pipelines/team/close-windows", {}) for user in (viewer, team)]
     equal([403, 200], statuses, "the statuses of close-windows")
+    # The index would answer this without a fetch.
+    statuses = [node.https(user).status("GET", "topics/team.in/latest?key=a") for user in (team, viewer)]
+    equal([404, 403], statuses, "the statuses of latest")
     # A lookup table is an input too.
     secured.run("topic create salaries --partitions 1")
     lookup = {"from": "team.in", "steps": [{"lookup": {"topic": "salaries", "key": "key", "as": "a"}}], "to": "team.copies"}

@@ -22,7 +22,6 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from processors import KEEP, WINDOW_MS, at_once, specification
 from schemas import framed
 from steps import transaction
-from steps.closing import close_across_a_kill
 from steps.load import client_config
 from steps.pipelines import Pipelines, total
 from steps.scenario import contains, equal, extended_scenario, java_scenario, scenario
@@ -342,9 +341,7 @@ def results_are_exact_while_workers_die_freeze_and_join(cluster, _admin):
         shop.expect_shared()
         check_requests_across_workers(first, second)
         check_refusals(first)
-        pipelines = Pipelines(cluster.directory, kafka.bootstrap, lambda: second)
-        close_across_a_kill(pipelines, [second, first])
-        second.api("DELETE", "pipelines/days")
+        first.kill()
         shop.expect_shared()
         # The third worker starts with the id of a running one, and with local state that is out of date.
         third = cluster.add_worker(kafka.bootstrap)

@@ -2,6 +2,7 @@
 
 mod compaction;
 mod export;
+mod get;
 pub mod loading;
 mod search;
 
@@ -43,6 +44,7 @@ pub enum Verb {
     },
     Create(CreateArgs),
     Describe(DescribeArgs),
+    Get(get::GetArgs),
     Search(search::SearchArgs),
     Export(export::ExportArgs),
     /// Change a topic's configuration.
@@ -153,6 +155,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::List { internal, output } => list(&cluster.connect().await?, internal, output).await,
         Verb::Create(args) => create(&cluster.connect().await?, args).await,
         Verb::Describe(args) => describe(cluster, args).await,
+        Verb::Get(args) => get::run(cluster, args).await,
         Verb::Search(args) => search::run(cluster, args).await,
         Verb::Export(args) => export::run(cluster, args).await,
         Verb::Alter {

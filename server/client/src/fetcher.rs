@@ -15,6 +15,7 @@ mod marker_scan;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod unstable;
 
 use std::time::Duration;
 

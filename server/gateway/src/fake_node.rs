@@ -46,6 +46,16 @@ impl Log {
     fn end(&self) -> i64 {
         self.batches.last().map_or(0, |(_, last)| last + 1)
     }
+
+    /// The first offset with this timestamp or a later one, or else the end.
+    fn offset_at(&self, millis: i64) -> i64 {
+        let batches = self.batches.iter();
+        let all = batches.flat_map(|(batch, _)| records(batch, DecompressionLimit::DEFAULT).unwrap());
+        let found = all
+            .map(Result::unwrap)
+            .find(|record| record.offset.get() >= self.start && record.timestamp.millis() >= millis);
+        found.map_or(self.end(), |record| record.offset.get())
+    }
 }
 
 pub(crate) struct FakeNode {
@@ -230,10 +240,10 @@ impl FakeNode {
                     ListOffsetsPartitionResponse {
                         partition_index: row.partition_index,
                         error_code: code.code(),
-                        offset: if row.timestamp == EARLIEST {
-                            log.start
-                        } else {
-                            log.end()
+                        offset: match row.timestamp {
+                            EARLIEST => log.start,
+                            millis @ 0.. => log.offset_at(millis),
+                            _ => log.end(),
                         },
                         ..Default::default()
                     }

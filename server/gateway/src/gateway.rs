@@ -16,6 +16,7 @@ use crate::compaction::Compaction;
 use crate::consumers::{Consumers, Peers};
 use crate::hosts::AllowedHosts;
 use crate::idempotency::IdempotencyKeys;
+use crate::latest::LatestRecords;
 use crate::merged_logs::MergedLogs;
 use crate::metrics::{Figure, Metrics};
 use crate::producer_pool::ProducerPool;
@@ -48,6 +49,8 @@ pub struct Limits {
     pub connections_max: usize,
     /// Maximum open event streams.
     pub streams_max: usize,
+    /// The keys for which the indexes of `latest` have room, at about 20 bytes each.
+    pub indexed_keys_max: usize,
     /// Time that in-flight requests have to finish at shutdown.
     pub stop_wait_max: Duration,
 }
@@ -66,6 +69,7 @@ impl Default for Limits {
             idle_max: Some(Duration::from_secs(180)),
             connections_max: 1024,
             streams_max: 256,
+            indexed_keys_max: 4_000_000,
             stop_wait_max: Duration::from_secs(5),
         }
     }
@@ -149,6 +153,7 @@ pub(crate) struct Shared {
     /// Permits for event streams.
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) reads: Reads,
+    pub(crate) latest_records: LatestRecords,
     /// Becomes true at shutdown, which ends event streams.
     pub(crate) stop: watch::Receiver<bool>,
 }
@@ -199,6 +204,7 @@ impl Shared {
             searches: Arc::new(Searches::new(coders.clone())),
             coders,
             plugins: parts.plugins,
+            latest_records: LatestRecords::new(parts.limits.indexed_keys_max),
             trials: Arc::default(),
             metrics: Metrics::new(&parts.build),
             merged_logs: MergedLogs::default(),

@@ -39,12 +39,13 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 /// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 const INGEST_ROUTE: &str = "/api/v1/topics/{topic}/ingest";
-const RECORDS_ROUTES: [&str; 6] = [
+const RECORDS_ROUTES: [&str; 7] = [
     "/api/v1/queues/{group}/receive",
     "/api/v1/groups/{group}/consumers/{name}/poll",
     "/api/v1/topics/{topic}/records",
     "/api/v1/topics/{topic}/search",
     "/api/v1/topics/{topic}/export",
+    "/api/v1/topics/{topic}/latest",
     "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
 ];
 /// The longest `X-Request-Id` that is taken from a client or proxy.

@@ -34,6 +34,7 @@ mod guard;
 mod hosts;
 mod idempotency;
 mod isolation;
+mod latest;
 mod matching;
 mod merged_logs;
 mod metrics;

@@ -12,6 +12,7 @@ mod export;
 mod forwarding;
 mod group_reset;
 mod groups;
+mod latest;
 mod modules;
 mod operations;
 mod outgoing;
@@ -106,6 +107,7 @@ fn busy_routes() -> Vec<Route> {
         post "/api/v1/topics/{topic}/ingest" => produce::ingestion::ingest, Topic(Write);
         delete "/api/v1/topics/{topic}/records" => truncate::truncate, Topic(Delete);
         get "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}" => record::read, Topic(Read);
+        get "/api/v1/topics/{topic}/latest" => latest::read, Topic(Read);
         get "/api/v1/topics/{topic}/search" => search::search, Topic(Read);
         get "/api/v1/topics/{topic}/export" => export::export, Topic(Read);
         get "/api/v1/topics/{topic}/timeline" => timeline::timeline, Topic(Describe);

@@ -19,7 +19,7 @@ use crate::schema_access::SchemaUser;
 /// The different schemas in one page of records.
 const SCHEMAS_MAX: usize = 1000;
 /// A zero and the id.
-const ID_PREFIX_BYTES: usize = 5;
+pub(crate) const ID_PREFIX_BYTES: usize = 5;
 /// A few bytes can decode to megabytes.
 const PAGE_BYTES_MAX: usize = 64 << 20;
 

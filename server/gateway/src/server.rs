@@ -144,6 +144,16 @@ impl Server {
                 () = stopped(&mut stop) => {}
             }
         });
+
+        let indexing = gateway.clone();
+        let mut stop = self.stop.clone();
+        self.tasks.spawn(async move {
+            tokio::select! {
+                () = indexing.latest_records.drop_idle_indexes() => {}
+                () = stopped(&mut stop) => {}
+            }
+        });
+
         let mut stop = self.stop.clone();
         self.tasks
             .spawn(async move { gateway.monitor.run(stopped(&mut stop)).await });

@@ -1473,6 +1473,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/topics/{topic}/latest": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Read the latest record of a key
+         * @description Sees every write that was committed before the request. If several partitions have the key, the timestamp decides between
+         *     their last records. The first request reads the whole topic to build an index.
+         */
+        get: operations["read_latest_record"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/topics/{topic}/partitions": {
         parameters: {
             query?: never;
@@ -9301,6 +9322,54 @@ export interface operations {
                 };
             };
             /** @description The data is refused; `line` is that of the first bad item */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_latest_record: {
+        parameters: {
+            query: {
+                /** @description The key, in `key_format`. */
+                key: string;
+                /** @description The format of the key in the request and the response. The default `auto` takes text, or JSON for the topic's key serde. */
+                key_format?: components["schemas"]["ReadFormat"];
+                /** @description The format of the value (default `auto`). */
+                value_format?: components["schemas"]["ReadFormat"];
+            };
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The record */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReadRecord"];
+                };
+            };
+            /** @description The topic does not exist, or the key has no record or a tombstone */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
             default: {
                 headers: {
                     [name: string]: unknown;

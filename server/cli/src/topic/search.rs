@@ -68,7 +68,7 @@ pub struct SearchArgs {
     output: OutputArgs,
 }
 
-type Fields<'a> = BTreeMap<String, &'a RawValue>;
+pub(super) type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// What the pages have reported so far.
 #[derive(Default)]
@@ -198,12 +198,12 @@ fn raw<'a>(fields: &Fields<'a>, name: &str) -> &'a str {
     fields.get(name).map_or("null", |json| json.get())
 }
 
-fn parsed(fields: &Fields<'_>, name: &str) -> Value {
+pub(super) fn parsed(fields: &Fields<'_>, name: &str) -> Value {
     serde_json::from_str(raw(fields, name)).unwrap_or_default()
 }
 
 /// In JSON, line breaks and tabs can only be whitespace. Other control characters can only be in a string.
-fn one_line(json: &str) -> String {
+pub(super) fn one_line(json: &str) -> String {
     let mut line = String::new();
     for letter in json.chars().filter(|letter| !"\n\r\t".contains(*letter)) {
         match letter.is_control() {
@@ -227,7 +227,7 @@ fn text_line(record: &Fields<'_>) -> String {
 }
 
 /// Text with control characters stays a JSON string, so that it cannot break the line or control a terminal.
-fn payload(record: &Fields<'_>, part: &str) -> String {
+pub(super) fn payload(record: &Fields<'_>, part: &str) -> String {
     if let Value::String(undecoded) = parsed(record, &format!("{part}_base64")) {
         return format!("base64:{undecoded}");
     }

@@ -169,6 +169,21 @@ impl Client {
         Ok(list)
     }
 
+    /// Fails with a retriable error while one of these producers may have a commit whose markers are not all written. It asks as
+    /// the node, because a reader has no rights on the transactional ids.
+    pub(crate) async fn check_none_committing(&self, producer_ids: &[i64]) -> Result<(), Error> {
+        let list = self
+            .list_transactions_of(&CallContext::node(), producer_ids.to_vec(), PROBE_WAIT_MAX)
+            .await?;
+        let knows_all = list.is_complete || list.transactions.len() == producer_ids.len();
+        if knows_all && list.transactions.iter().all(|listed| listed.state != PREPARE_COMMIT) {
+            return Ok(());
+        }
+
+        let what = "waiting for the outcome of a transaction";
+        Err(Error::refused(ErrorCode::CoordinatorNotAvailable.code(), None, what))
+    }
+
     /// The leaders of the partitions of `__transaction_state`, or `None` if the lookup fails.
     async fn state_leaders(&self) -> Option<Vec<(Option<BrokerId>, Option<LeaderEpoch>)>> {
         let (context, name) = (CallContext::node(), TopicName::new(STATE_TOPIC).ok()?);

@@ -257,7 +257,7 @@ impl<'a> AbortFilter<'a> {
     }
 }
 
-fn control_type(batch: &Bytes) -> Option<ControlType> {
+pub(super) fn control_type(batch: &Bytes) -> Option<ControlType> {
     let first = records(batch, BATCH_DECOMPRESSED).ok()?.next()?.ok()?;
     ControlType::from_key(first.key.as_deref()?)
 }

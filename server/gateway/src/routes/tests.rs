@@ -2,6 +2,7 @@
 
 mod coded_records;
 mod deployments;
+mod latest;
 mod lists;
 mod proxies;
 

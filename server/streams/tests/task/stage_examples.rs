@@ -8,7 +8,9 @@ use plugin::stage::{Laggard, Order};
 use streams::emit::WINDOW_START;
 use streams::{DeadLetterSource, Limits, PipelineTrial, Task};
 
-use crate::stage_doubles::{NOW_MS, Stages, add_state, reader, record, repartition, stage, start, step, text, topic};
+use crate::stage_doubles::{
+    NOW_MS, Stages, TIMEOUT_MS, add_state, reader, record, repartition, stage, start, step, text, topic,
+};
 
 const FINAL: &str = r#""emit":"final","window":{"type":"tumbling","size_ms":10,"grace_ms":0}"#;
 const OUTER: &str = r#""emit":"final","window":{"type":"tumbling","size_ms":100,"grace_ms":0}"#;
@@ -284,4 +286,20 @@ fn repeats_of_a_writer_without_transactions_lose_no_record() {
     // The repeat of the first record comes when its source has passed its window.
     assert_eq!(output.late.len(), 1);
     assert_eq!(output.late[0].1.headers, []);
+}
+
+#[test]
+fn closing_the_windows_fires_each_timer_of_a_module_at_its_own_time() {
+    let mut trial = two_partitions(&unrepartitioned(""));
+    push(&mut trial, 0, &[("a", "pass", 1)]);
+    push(&mut trial, 1, &[("b", "pass", 3)]);
+    trial.run().unwrap();
+    assert_eq!(values(&mut trial).len(), 2);
+
+    trial.request_closing();
+    trial.run().unwrap();
+    let mut fired = values(&mut trial);
+    fired.sort_by_key(|value| (value.len(), value.clone()));
+    assert_eq!(fired, [1, 3].map(|time| format!("at-{}", time + TIMEOUT_MS)));
+    assert_eq!(task(&trial, 0).stream_time().unwrap().millis(), 3 + TIMEOUT_MS);
 }

@@ -2,11 +2,11 @@
 
 use super::*;
 
-const SERDE: &str = "\0asm serde angle";
+pub(super) const SERDE: &str = "\0asm serde angle";
 
 impl TestServer {
     /// Uploads a module and binds it to the topic in one role.
-    async fn bind(&self, topic: &str, role: &str, module: &str) {
+    pub(super) async fn bind(&self, topic: &str, role: &str, module: &str) {
         let digest = self.module(module).await;
         let (status, body) = self
             .json(
