@@ -66,6 +66,19 @@ def closing_gives_the_last_results_of_every_step_once():
             post(name, "close-windows", ok=200)
             assert results(name) == [26, 6, 2]
             assert [step["late"] for step in status(name)["steps"]] == [0, 1, 0]
+            assert "`close-windows` has closed" in millstream("pipeline", "status", name)[0]
+
+
+@case
+def an_added_partition_ignores_an_earlier_request_and_takes_part_in_the_next():
+    source = topic(**KEEPS)
+    visit(source, [0])
+    with pipeline(source, [{"key": "key"}, aggregate("days", "1d")]) as name:
+        post(name, "close-windows", ok=200)
+        call("POST", f"/api/v1/topics/{source}/partitions", {"count": 2})
+        visit(source, [24, 25], partition=1)
+        post(name, "close-windows", ok=200)
+        assert results(name) == [1, 2]
 
 
 @case

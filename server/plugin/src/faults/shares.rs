@@ -249,12 +249,16 @@ impl ProcessorStatus {
         }
     }
 
-    /// A sentence from which the grace period can be chosen. Empty if the tasks have not measured it.
+    /// Sentences from which the grace period can be chosen. Empty if the tasks have not measured it.
     fn disorder(&self) -> String {
-        match self.tasks.iter().map(|task| task.tally.behind_ms).max() {
+        let mut sentences = match self.tasks.iter().map(|task| task.tally.behind_ms).max() {
             None | Some(0) => String::new(),
             Some(behind_ms) => format!(" Records were up to {} behind stream time.", rounded_up(behind_ms)),
+        };
+        if self.tasks.iter().any(|task| task.tally.closing.is_some()) {
+            sentences += " Records for a window that `close-windows` has closed are late whatever the grace period.";
         }
+        sentences
     }
 
     fn unmatched(&self) -> Rule {
