@@ -106,6 +106,8 @@ def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
         names = pipeline_examples(page)
         equal(7, len(names))
+        shell.run(page.take("close-windows").replace("NAME", "visits"))
+        equal([2, 1], [visit["pages"] for visit in values(read("visits"))])
         with Page("docs/processing/testing.md", shell) as testing:
             (shell.directory / "count.test.yaml").write_text(testing.block("# count.test.yaml"))
             equal("1 passed, 0 failed", testing.run("pipeline test").splitlines()[-1])
@@ -189,6 +191,7 @@ def the_examples_of_records_and_consumers_over_http_work():
             equal(3, page.json('"name":"hello"')["partitions"])
             equal([0], [it["offset"] for it in page.json('"records"')["offsets"]])
             wait_for_records(shell, page.take("/records"), [{"n": 1}])
+            equal({"n": 1}, page.json("/latest")["value"])
             with Page("docs/guides/http-consumers.md", shell) as consumers:
                 consume_in_a_group(consumers, shell)
             write_and_export(page, shell)
