@@ -1,5 +1,7 @@
-"""Reads of a topic that has an offline partition."""
+"""Reads and streaming writes of a topic that has an offline partition."""
 
+import contextlib
+import http.client
 import json
 import subprocess
 import urllib.parse
@@ -50,3 +52,20 @@ def other_partitions_are_read_and_the_offline_one_is_named(cluster, admin):
     topic.wait(lambda it: it.leader != NO_LEADER, "has its leaders")
     for path in paths.values():
         equal(["away"], values(first.api("GET", path)), path)
+
+
+@scenario
+def a_stream_that_an_outage_interrupts_gets_503_with_its_reports(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1)
+    topic = admin.create("orders", [1], [2])
+    second.stop()
+    until(lambda: topic.seen_by(first)[1].leader == NO_LEADER, "partition 1 is offline")
+
+    body = '{"partition":0,"value":1}\n{"partition":1,"value":2}\n'
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=3 * WAIT_SECONDS)) as connection:
+        connection.request("POST", "/api/v1/topics/orders/records", body, {"content-type": "application/x-ndjson"})
+        response = connection.getresponse()
+        stored, failed, summary = map(json.loads, response.read().splitlines())
+
+    equal((503, "1"), (response.status, response.headers["retry-after"]), "the status")
+    equal((0, True, False), (stored["offset"], failed["error"]["retryable"], summary["done"]), "the reports")
