@@ -521,3 +521,21 @@ def a_worker_stops_when_a_millstream_broker_joins(cluster, _admin):
     cluster.add(2, BROKER).start()
     equal(1, worker.wait_exit(), "the exit code")
     contains(worker.log(), "broker 2 runs Millstream")
+
+
+@extended_scenario
+def a_worker_counts_and_exports_records_without_kafkas_markers(cluster, _admin):
+    with apache_kafka(cluster) as kafka:
+        [worker] = start_workers(cluster, kafka, 1)
+        worker.api("POST", "topics", {"name": "orders", "partitions": 1})
+
+        producer = Producer(client_config(kafka.bootstrap) | {"transactional.id": "shop"})
+        producer.init_transactions(60)
+        for total in (5, 8):
+            producer.begin_transaction()
+            producer.produce("orders", json.dumps({"total": total}), "ada")
+            producer.commit_transaction(60)
+
+        latest = "topics/orders/export?values=true&latest=true&format=json"
+        until_equal([{"total": 8}], lambda: worker.api("GET", latest), "the last value")
+        until_equal(2, lambda: worker.api("GET", "stats/topics/orders")["topic"]["messages"], "the number of messages")
