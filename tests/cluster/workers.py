@@ -531,9 +531,9 @@ def a_worker_counts_and_exports_records_without_kafkas_markers(cluster, _admin):
 
         producer = Producer(client_config(kafka.bootstrap) | {"transactional.id": "shop"})
         producer.init_transactions(60)
-        for total in (5, 8):
+        for amount in (5, 8):
             producer.begin_transaction()
-            producer.produce("orders", json.dumps({"total": total}), "ada")
+            producer.produce("orders", json.dumps({"total": amount}), "ada")
             producer.commit_transaction(60)
 
         latest = "topics/orders/export?values=true&latest=true&format=json"
