@@ -15,6 +15,7 @@ TIMEOUT = 40
 # The configuration of a topic whose records have old timestamps.
 KEEPS = {"retention.ms": -1}
 CASES = []
+SLOW_CASES = []
 # The topics to delete at the end of the run.
 TOPICS = []
 # The method, target and status of each request of the running case.
@@ -67,6 +68,12 @@ def wait_ready():
 
 def case(function):
     CASES.append(function)
+    return function
+
+
+def slow_case(function):
+    """A case that runs only with --slow. Add it to a soak."""
+    SLOW_CASES.append(function)
     return function
 
 

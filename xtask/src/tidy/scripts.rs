@@ -17,8 +17,6 @@ const NOT_TESTS: &[&str] = &[
     "tests/peers",
     // It records a release.
     "tests/released/record",
-    // The suite `http` runs these examples.
-    "tests/clients/http/programs",
 ];
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
