@@ -77,6 +77,16 @@ class Page:
     def run(self, text, code=0):
         return self.shell.run(self.take(text), code)
 
+    def run_all(self):
+        """Runs every command. Each other block has the lines, in any order, that the command before it prints."""
+        printed = ""
+        for language, text in blocks(self.name):
+            if language == "sh":
+                *_, printed = map(self.run, commands_in(text))
+            else:
+                lines = printed.removeprefix("\N{BYTE ORDER MARK}").splitlines()
+                assert sorted(lines) == sorted(text.splitlines()), f"{self.name} shows\n{text}instead of\n{printed}"
+
     def json(self, text):
         return json.loads(self.run(text))
 

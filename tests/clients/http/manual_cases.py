@@ -8,6 +8,7 @@ import csv
 import itertools
 import json
 import os
+import re
 import select
 import shutil
 import subprocess
@@ -91,14 +92,37 @@ def the_examples_of_the_readme_give_the_results_that_it_shows():
 
     with reader() as shell, Page("README.md", shell) as page:
         page.skip("make run", "make test", "cargo install", "millstream serve", "make cluster")
+        page.run("export PATH")
+        total_a_file(page, shell)
+
         page.run('"name":"orders"')
-        equal([0, 1, 2, 3], [written["offset"] for written in page.json('"records"')["offsets"]])
+        equal(4, page.json("/ingest")["written"])
         wait_for_json(shell, page.take("/records"), has_totals(19.99, 8, 5.5, 120))
         wait_for_json(shell, page.take("/search"), has_totals(120))
 
-        page.run("export PATH")
         page.run("millstream apply")
         equal(page.output(), page.run("topic consume"))
+
+
+def total_a_file(page, shell):
+    page.run("> receipts.csv")
+    page.run("topic load")
+    by_shop = [page.take(text) for text in ("millstream apply", "close-windows", "topic export")]
+    # A comment gives the step for a file without a key.
+    overall = [re.sub(r"key: .*# .* key:", "key:", command).replace("totals", "overall") for command in by_shop]
+    for command in by_shop + overall:
+        shell.run(command)
+
+    expected = '"key","day","total","rows"\n"{}","2025-03-01T00:00:00Z",45.5,1\n"{}","2025-03-02T00:00:00Z",38.75,2\n'
+    equal(expected.format("Rome", "Oslo"), (shell.directory / "totals.csv").read_text("utf-8-sig"))
+    equal(expected.format("all", "all"), (shell.directory / "overall.csv").read_text("utf-8-sig"))
+
+
+@case
+def the_tutorial_turns_a_file_into_the_totals_that_it_shows():
+    with reader() as shell, Page("docs/start/tutorial.md", shell) as page:
+        page.run_all()
+        shell.run(page.inline("millstream pipeline status"))
 
 
 @case
