@@ -15,6 +15,12 @@ pub(super) const ACCEPTANCE: &[Stage] = &[
     Stage::new("install", 900, &["tests/install/run"]),
     Stage::new("schema-limits", 600, &["tests/acceptance/schema-limits.py"]),
     Stage::new("schema-clients", 900, &["tests/acceptance/schema-clients.py"]),
+    Stage::new(
+        "generated-clients",
+        1800,
+        &["tests/clients/http/run", "--slow", "openapi_cases"],
+    ),
+    Stage::new("senders", 900, &["tests/cluster/run", "senders"]),
     Stage::new("avro-compatibility", 900, &["tests/acceptance/avro-compatibility.py"]),
     Stage::new("kafka-tools", 900, &["tests/acceptance/kafka-tools.py"]),
     Stage::new("proxies", 300, &["tests/acceptance/proxies.py"]),
