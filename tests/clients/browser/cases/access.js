@@ -131,3 +131,18 @@ test("the_page_sends_the_password_if_the_node_cannot_keep_a_session", (browser) 
     await page.getByText("You are a super user").waitFor();
     assert.deepEqual(await browser.context.cookies(), []);
   }));
+
+test("a_user_who_may_only_write_a_topic_imports_a_file", (browser) =>
+  withSecuredNode(async ({ base }) => {
+    browser.base = base;
+    await asAdmin(base, "POST", "topics", { name: "orders", partitions: 1 });
+    await asAdmin(base, "PUT", "users/shop", { password: "shop-password" });
+    await asAdmin(base, "POST", "acls", { acls: [{ principal: "User:shop", resource_type: "topic", name: "orders", operation: "Write" }] });
+
+    const page = await browser.page("topics");
+    await logIn(page, ["shop", "shop-password"]);
+    await press(page, "Import a file");
+    await page.getByLabel("Choose a file").setInputFiles({ name: "orders.csv", mimeType: "text/csv", buffer: Buffer.from("id,total\n7,19.99\n") });
+    await press(page, "Import 1 message");
+    await page.getByText("Import complete: 1 message written").waitFor();
+  }));
