@@ -14,5 +14,5 @@ export async function rowIds(page) {
   return page.locator("tr[data-id]").evaluateAll((rows) => rows.map((line) => line.dataset.id));
 }
 
-/** An input record for delay-statistics. */
-export const flight = (key, timestamp, delay = 1) => `{"key":"${key}","value":{"delay":${delay}},"timestamp":${timestamp}}`;
+/** An input record for delay-statistics. With `offset`, a timestamp of any length is in milliseconds. */
+export const flight = (key, timestamp, delay = 1) => `{"key":"${key}","value":{"delay":${delay}},"timestamp":${timestamp},"offset":0}`;

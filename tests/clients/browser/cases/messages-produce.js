@@ -66,7 +66,7 @@ journey("a_message_is_produced_again_byte_for_byte", async ({ open }) => {
 
 test("an_edit_changes_only_its_own_stored_bytes", async (browser) => {
   const topic = await api.topic(2);
-  await writeBytes(topic, [{ ...FRAGILE, key: "a\rb\r\nc\nd" }]);
+  await writeBytes(topic, [{ ...FRAGILE, key: "a\rb\r\nc\nd", timestamp: 1_700_000_000, offset: 0 }]);
   const page = await browser.page(`topics/${topic}/messages?open=1:0&dialog=produce-again`);
   const field = (label) => page.getByRole("dialog").getByLabel(label, { exact: true });
   const rewrite = async (label, edit) => field(label).fill(edit(await field(label).inputValue()));
@@ -75,11 +75,13 @@ test("an_edit_changes_only_its_own_stored_bytes", async (browser) => {
   await page.keyboard.type("1\n2");
   await rewrite("Value", (text) => text.replace("0.10", "0.20"));
   await rewrite("Headers", (text) => text.replace("two", "2").replaceAll("h: ", "g: "));
+  await field("Keep the timestamp").check();
   await press(page, "Write message");
   await page.getByText("Written to partition 1 at offset 1").waitFor();
 
   const [original, copy] = await storedRecords(topic);
   const [lines, binary, absent] = original.headers;
+  assert.equal(copy.timestamp, 1_700_000_000);
   assert.equal(atob(copy.key), "1\n2a\rb\r\nc\nd");
   assert.equal(atob(copy.value), FRAGILE.value.replace("0.10", "0.20"));
   assert.deepEqual(copy.headers, [
