@@ -15,9 +15,9 @@ import sys
 import tempfile
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("harness", "feed")]
-import datasets
-import public_files
-import server
+import datasets  # noqa: E402
+import public_files  # noqa: E402
+import server  # noqa: E402
 
 SECONDS_MAX = 900
 NUMERIC = {"BIGINT", "UBIGINT", "HUGEINT", "DOUBLE"}

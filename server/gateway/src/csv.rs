@@ -1,10 +1,8 @@
 //! Writes CSV (RFC 4180) in which text stays text when a spreadsheet opens it.
-//!
-//! In many countries a spreadsheet splits at `;`. It then ignores our quotes, because they are not at the start of its cells.
-//! So a cell can also begin after each `;` and line break in a text.
 
 use std::borrow::Cow;
 
+use ingest::spreadsheet::pieces;
 use serde_json::value::RawValue;
 
 use crate::format::{plain_text, push_on_one_line};
@@ -13,8 +11,6 @@ use crate::format::{plain_text, push_on_one_line};
 pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
 /// A spreadsheet rounds numbers with more digits.
 const DIGITS_MAX: usize = 15;
-const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
-const CELL_BREAKS: [char; 3] = [';', '\n', '\r'];
 
 #[derive(Clone)]
 pub(crate) enum Cell<'a> {
@@ -31,7 +27,7 @@ impl<'a> Cell<'a> {
             b"null" => Cell::Empty,
             [b'-' | b'0'..=b'9', ..] => Cell::Number(text.into()),
             // A mark would change the JSON, which can do without these characters.
-            [b'{' | b'[', ..] if text.split(CELL_BREAKS).any(needs_inner_mark) => {
+            [b'{' | b'[', ..] if pieces(text).any(|(needs_mark, _)| needs_mark) => {
                 let mut line = String::new();
                 push_on_one_line(&mut line, &text.replace(';', r"\u003b"));
                 Cell::Text(line.into())
@@ -48,7 +44,9 @@ pub(crate) fn write_row<'a>(out: &mut String, cells: impl IntoIterator<Item = Ce
         out.extend((at > 0).then_some(','));
         match &cell {
             Cell::Empty => {}
-            Cell::Number(number) if number.contains(['.', 'e', 'E']) || digits(number) <= DIGITS_MAX => {
+            Cell::Number(number)
+                if number.contains(['.', 'e', 'E']) || number.trim_start_matches('-').len() <= DIGITS_MAX =>
+            {
                 out.push_str(number)
             }
             Cell::Number(text) | Cell::Text(text) => write_text(out, text),
@@ -64,39 +62,13 @@ pub(crate) fn write_row<'a>(out: &mut String, cells: impl IntoIterator<Item = Ce
 
 fn write_text(out: &mut String, text: &str) {
     out.push('"');
-    for (at, piece) in text.split_inclusive(CELL_BREAKS).enumerate() {
-        let needs_mark = if at == 0 {
-            is_converted(text)
-        } else {
-            needs_inner_mark(piece)
-        };
+    for (needs_mark, piece) in pieces(text) {
         if needs_mark {
             out.push('\'');
         }
         out.push_str(&piece.replace('"', "\"\""));
     }
     out.push('"');
-}
-
-/// Whether the text after a `;` or a line break would be taken for a formula, or for a mark.
-fn needs_inner_mark(piece: &str) -> bool {
-    let content = piece.trim_start_matches(|letter: char| letter == '"' || letter.is_whitespace());
-    piece.starts_with('\'') || content.starts_with(FORMULA_STARTS)
-}
-
-/// Whether a spreadsheet would run the text as a formula, or change it by reading it as a number. Text that starts with
-/// an apostrophe gets another, so that a program can undo the marks.
-fn is_converted(text: &str) -> bool {
-    let trimmed = text.trim();
-    let is_plain_integer =
-        trimmed == "0" || (!trimmed.starts_with('0') && digits(trimmed) == text.len() && text.len() < 12);
-    text.starts_with(['\t', '\r', '\n', '\''])
-        || trimmed.starts_with(FORMULA_STARTS)
-        || (digits(trimmed) > 0 && trimmed.parse::<f64>().is_ok() && !is_plain_integer)
-}
-
-fn digits(text: &str) -> usize {
-    text.bytes().filter(u8::is_ascii_digit).count()
 }
 
 #[cfg(test)]

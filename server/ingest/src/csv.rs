@@ -14,14 +14,14 @@ use schemas::Outline;
 
 use crate::error::{Error, Flaw, quoted};
 use crate::field::Field;
-use crate::json;
 use crate::options::Options;
 use crate::source::Input;
+use crate::{json, spreadsheet};
 pub use cell::Decimal;
 use cell::Number;
 pub(crate) use layout::Header;
 use rows::Rows;
-pub(crate) use survey::{looks_like_table, survey};
+pub(crate) use survey::{Hints, looks_like_table, survey};
 
 /// As in Excel.
 pub(crate) const COLUMNS_MAX: usize = 16_384;
@@ -36,6 +36,8 @@ pub struct Table {
     /// The line of the header, or of the first row if there is none.
     first_line: u64,
     has_header: bool,
+    /// Whether texts can have the apostrophes of an export.
+    has_marks: bool,
     /// The last row, if it has the sums of the others.
     total_line: Option<u64>,
     /// One for each cell of a row, and empty if that has no name.
@@ -74,7 +76,7 @@ pub(crate) struct TableReader {
 }
 
 /// Where the key and the time are in the JSON of a row. A range is empty if its field was left out.
-pub(crate) struct Marks {
+pub(crate) struct Spans {
     pub(crate) key: Option<Range<usize>>,
     pub(crate) time: Option<Range<usize>>,
 }
@@ -220,11 +222,18 @@ impl Column {
 
     /// Writes nothing if the field is to be left out.
     #[inline]
-    fn write(&self, cell: &str, decimal: Decimal, out: &mut Vec<u8>) -> Result<(), Flaw> {
+    fn write(&self, cell: &str, table: &Table, out: &mut Vec<u8>) -> Result<(), Flaw> {
+        let original = if table.has_marks {
+            spreadsheet::unmarked(cell)
+        } else {
+            None
+        };
+        let cell = original.as_deref().unwrap_or(cell);
+
         match self.kind.unwrap_or(ColumnType::Text) {
             ColumnType::Number if cell::is_plain_integer(cell) => out.extend_from_slice(cell.as_bytes()),
             ColumnType::Text if !cell.is_empty() => json::write_string(cell, out),
-            kind => self.convert(cell.trim_ascii(), kind, decimal, out)?,
+            kind => self.convert(cell.trim_ascii(), kind, table.decimal, out)?,
         }
         Ok(())
     }
@@ -281,16 +290,16 @@ impl TableReader {
     }
 
     /// Replaces `out` by the JSON of the current row.
-    pub(crate) fn write_row(&mut self, out: &mut Vec<u8>) -> Result<Marks, Flaw> {
+    pub(crate) fn write_row(&mut self, out: &mut Vec<u8>) -> Result<Spans, Flaw> {
         out.clear();
         let row = self.rows.row()?.within(self.table.header_cells.len())?;
-        let mut marks = Marks { key: None, time: None };
+        let mut spans = Spans { key: None, time: None };
 
         out.push(b'{');
         for column in &self.table.columns {
             out.extend_from_slice(&column.prefix);
             let start = out.len();
-            column.write(row.cell(column.index), self.table.decimal, out)?;
+            column.write(row.cell(column.index), &self.table, out)?;
 
             let mut written = start..out.len();
             if written.is_empty() {
@@ -301,14 +310,14 @@ impl TableReader {
             }
 
             if self.key_column == Some(column.index) {
-                marks.key = Some(written.clone());
+                spans.key = Some(written.clone());
             }
             if self.time_column == Some(column.index) {
-                marks.time = Some(written);
+                spans.time = Some(written);
             }
         }
         out.pop_if(|byte| *byte == b',');
         out.push(b'}');
-        Ok(marks)
+        Ok(spans)
     }
 }

@@ -10,38 +10,45 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::error::Flaw;
+use crate::error::{Flaw, quoted};
 pub(crate) use items::Items;
 
 /// Many parsers of consumers fail on deeper values.
 pub(crate) const DEPTH_MAX: usize = 128;
+/// How much text an error shows on each side of a mistake.
+const CONTEXT_BYTES: usize = 20;
 
 /// Validates one value. If it is an object, calls `visit` with the name and the JSON of each field.
-pub(crate) fn for_each_field<'a>(json: &'a str, visit: impl FnMut(&str, &'a str)) -> serde_json::Result<()> {
+pub(crate) fn for_each_field<'a>(json: &'a str, visit: impl FnMut(&str, &'a str)) -> Result<(), Flaw> {
     if !json.trim_ascii_start().starts_with('{') {
         return validate(json);
     }
 
     let mut parser = serde_json::Deserializer::from_str(json);
-    parser.deserialize_map(Fields(visit))?;
-    parser.end()
+    let parsed = parser.deserialize_map(Fields(visit)).and_then(|()| parser.end());
+    parsed.map_err(|error| invalid(&error, json))
 }
 
-pub(crate) fn validate(json: &str) -> serde_json::Result<()> {
-    serde_json::from_str::<IgnoredAny>(json).map(drop)
+pub(crate) fn validate(json: &str) -> Result<(), Flaw> {
+    serde_json::from_str::<IgnoredAny>(json)
+        .map(drop)
+        .map_err(|error| invalid(&error, json))
 }
 
-/// The parser counts its lines from the start of the value.
-impl From<serde_json::Error> for Flaw {
-    fn from(error: serde_json::Error) -> Self {
-        let message = error.to_string();
-        let cause = message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause);
+/// The parser counts lines from the start of the value, so the message shows the text instead.
+fn invalid(error: &serde_json::Error, json: &str) -> Flaw {
+    let message = error.to_string();
+    let cause = message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause);
 
-        Flaw::InvalidJson(match error.line() {
-            0 | 1 => format!("{cause}, at byte {} of the value", error.column()),
-            line => format!("{cause}, in line {line} of the value"),
-        })
-    }
+    let line = json.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
+    let start = line.floor_char_boundary(error.column().saturating_sub(CONTEXT_BYTES));
+    let context = quoted(line[start..line.floor_char_boundary(error.column() + CONTEXT_BYTES)].trim());
+
+    Flaw::InvalidJson(if error.is_eof() {
+        format!("the value is incomplete after {context}")
+    } else {
+        format!("{cause} near {context}")
+    })
 }
 
 /// Removes the spaces between the tokens of a valid value, and checks its depth.
@@ -65,7 +72,9 @@ pub(crate) fn compact(json: &mut Vec<u8>) -> Result<(), Flaw> {
 /// The content of a string, or any other value as it is written.
 pub(crate) fn plain_text(json: &str) -> Result<Cow<'_, str>, Flaw> {
     match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-        Some(content) if content.contains('\\') => Ok(Cow::Owned(serde_json::from_str(json)?)),
+        Some(content) if content.contains('\\') => serde_json::from_str(json)
+            .map(Cow::Owned)
+            .map_err(|error| invalid(&error, json)),
         Some(content) => Ok(Cow::Borrowed(content)),
         None => Ok(Cow::Borrowed(json)),
     }

@@ -23,6 +23,7 @@ mod reader;
 mod rules;
 mod sample;
 mod source;
+pub mod spreadsheet;
 #[cfg(test)]
 mod tests;
 mod time;

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use encoding_rs::{UTF_8, WINDOWS_1252};
 
 use crate::compression::binary_format;
-use crate::csv::{self, Table};
+use crate::csv::{self, Hints, Table};
 use crate::encoding::TextEncoding;
 use crate::error::{Error, quoted};
 use crate::format::{Declared, Format, is_markup};
 use crate::options::Options;
 use crate::reader::Reader;
 use crate::source::{Input, Source, head};
+use crate::spreadsheet::may_be_export;
 use crate::time::{TimeFormat, TimeSurvey};
 
 /// Enough to recognise a binary file or an encoding.
@@ -160,7 +161,11 @@ impl FilePlan {
             }
         }
         if file.format == Format::Csv {
-            file.survey_table(declared, options)?;
+            let hints = Hints {
+                has_tabs: declared.has_tabs,
+                has_marks: may_be_export(&signature),
+            };
+            file.survey_table(hints, options)?;
         }
         Ok(file)
     }
@@ -189,7 +194,7 @@ impl FilePlan {
         })
     }
 
-    fn survey_table(&mut self, declared: &Declared, options: &Options) -> Result<(), Error> {
+    fn survey_table(&mut self, hints: Hints, options: &Options) -> Result<(), Error> {
         let head = self.head()?;
         let text = head.trim_ascii_start();
         if is_markup(text) {
@@ -208,13 +213,7 @@ impl FilePlan {
         }
 
         let open = || Ok(self.encoding.open(&*self.source)?);
-        self.table = Some(csv::survey(
-            &open,
-            &head,
-            declared.has_tabs,
-            options,
-            &mut self.warnings,
-        )?);
+        self.table = Some(csv::survey(&open, &head, hints, options, &mut self.warnings)?);
         if self.warnings.len() > WARNINGS_MAX {
             let further = self.warnings.drain(WARNINGS_MAX..).count();
             self.warnings.push(format!("further warnings: {further}"));

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 use model::record_batch::RecordHeader;
 
-use crate::csv::{Marks, TableReader};
+use crate::csv::{Spans, TableReader};
 use crate::error::{BadItem, Error, Flaw, Position};
 use crate::field::{Field, Search, key_of};
 use crate::format::Format;
@@ -151,8 +151,8 @@ impl Reader {
         let Reader { maker, buffer, .. } = self;
         match (&mut self.items, self.format) {
             (Items::Rows(rows), _) => {
-                let marks = rows.write_row(buffer)?;
-                maker.of_row(buffer, marks, position)
+                let spans = rows.write_row(buffer)?;
+                maker.of_row(buffer, spans, position)
             }
             (_, Format::Lines | Format::Records) => maker.of_bytes(Some(buffer), position),
             (_, Format::CloudEvents) => cloud_event::structured(buffer, position, maker),
@@ -214,21 +214,21 @@ impl RecordMaker {
         Ok(record)
     }
 
-    fn of_row(&mut self, value: &[u8], marks: Marks, position: Position) -> Result<Record, Flaw> {
+    fn of_row(&mut self, value: &[u8], spans: Spans, position: Position) -> Result<Record, Flaw> {
         if value.len() > ITEM_BYTES_MAX {
             return Err(Flaw::LongLine);
         }
 
-        let json = |mark: Range<usize>| {
-            if mark.is_empty() {
+        let json = |span: Range<usize>| {
+            if span.is_empty() {
                 Ok("null")
             } else {
-                utf8(&value[mark])
+                utf8(&value[span])
             }
         };
         let mut record = self.without_value(
-            marks.key.map(json).transpose()?,
-            marks.time.map(json).transpose()?,
+            spans.key.map(json).transpose()?,
+            spans.time.map(json).transpose()?,
             position,
         )?;
         record.value = Some(self.store(value));

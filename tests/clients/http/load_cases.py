@@ -209,6 +209,18 @@ def load_and_produce_read_both_kinds_of_export():
 
 
 @case
+def a_csv_export_is_loaded_with_its_original_values():
+    source, copy = topic(), new_name()
+    rows = [{"@id": text, "n": -1.5, "paid": None} for text in ("01234", "+4930123", "x;=1+1", "'a", ' "b"\r\n-c ')]
+    write(source, [{"value": row} for row in rows])
+
+    with files(a_csv="") as [path]:
+        run("topic", "export", source, path, "--http", base())
+        load(copy, path)
+    assert all_values(copy) == rows, all_values(copy)
+
+
+@case
 def produce_names_files_that_it_would_cut_up_and_times_that_would_expire():
     with own_node() as node:
         name = topic()

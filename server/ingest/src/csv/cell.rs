@@ -134,6 +134,14 @@ pub(super) fn is_plain_integer(cell: &str) -> bool {
     }
 }
 
+/// Whether the cell is a number as a spreadsheet shows it, such as `$1,200`, `12%`, `(8)` or `8-`.
+pub(super) fn is_decorated_number(cell: &str) -> bool {
+    let bare = cell.trim_matches(|sign: char| sign.is_whitespace() || "$€£¥₹%()-".contains(sign));
+    [Decimal::Point, Decimal::Comma]
+        .into_iter()
+        .any(|decimal| Number::guess(bare, decimal).is_some())
+}
+
 /// The JSON of the cell, if it is a boolean.
 pub(super) fn boolean(cell: &str) -> Option<&'static str> {
     ["true", "false"]

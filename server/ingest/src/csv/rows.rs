@@ -66,6 +66,11 @@ impl Rows {
                 self.line.drain(..BYTE_ORDER_MARK.len());
             }
 
+            // A table that was copied from Markdown has a fence around it.
+            if matches!(self.line.trim_ascii_end(), b"```" | b"```csv" | b"```tsv") {
+                continue;
+            }
+
             if memchr(b'"', &self.line).is_some() {
                 self.line.extend_from_slice(ending);
                 self.split_with_quotes()?;

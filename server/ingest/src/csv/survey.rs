@@ -12,6 +12,14 @@ use super::{Column, ColumnType, Decimal, Table};
 use crate::error::{Error, Flaw, quoted};
 use crate::options::Options;
 use crate::source::Input;
+use crate::spreadsheet::unmarked;
+
+/// What is known about a table before it is read.
+#[derive(Clone, Copy)]
+pub(crate) struct Hints {
+    pub(crate) has_tabs: bool,
+    pub(crate) has_marks: bool,
+}
 
 /// What the rows below the header contain.
 #[derive(Default)]
@@ -29,7 +37,7 @@ struct Contents {
 pub(crate) fn survey(
     open: &dyn Fn() -> Result<Input, Error>,
     head: &Bytes,
-    has_tabs: bool,
+    hints: Hints,
     options: &Options,
     warnings: &mut Vec<String>,
 ) -> Result<Table, Error> {
@@ -38,7 +46,7 @@ pub(crate) fn survey(
         return Err(Error::NoRows);
     }
 
-    let (mut table, width) = find_layout(head, has_tabs, options, warnings)?;
+    let (mut table, width) = find_layout(head, hints, options, warnings)?;
     let mut rows = Rows::new(open()?, table.separator);
     rows.skip_to_line(table.first_line)?;
 
@@ -63,7 +71,7 @@ pub(crate) fn survey(
         contents = Contents::read(&mut table.rows(open()?)?, &table)?;
     }
 
-    table.columns = name_columns(&table.header_cells, options).map_err(|flaw| flaw.at_line(header_line))?;
+    table.columns = name_columns(&table, options).map_err(|flaw| flaw.at_line(header_line))?;
     table.empty_rows = rows.empty_rows;
     contents.add_warnings(warnings);
 
@@ -92,7 +100,7 @@ pub(crate) fn looks_like_table(head: &Bytes) -> bool {
 /// Returns a table without columns, and the usual number of cells in a row.
 fn find_layout(
     head: &Bytes,
-    has_tabs: bool,
+    hints: Hints,
     options: &Options,
     warnings: &mut Vec<String>,
 ) -> Result<(Table, usize), Error> {
@@ -102,10 +110,10 @@ fn find_layout(
         _ => 1 + u64::from(announced.is_some()),
     };
 
-    let declared = (has_tabs && head.contains(&b'\t')).then_some(b'\t');
+    let declared = (hints.has_tabs && head.contains(&b'\t')).then_some(b'\t');
     let layout = match options.separator.or(announced).or(declared) {
         Some(separator) => Layout::with(head, first_line, separator),
-        None => Layout::find(head, first_line, if has_tabs { b'\t' } else { b',' }),
+        None => Layout::find(head, first_line, if hints.has_tabs { b'\t' } else { b',' }),
     };
 
     if options.header.is_none()
@@ -125,6 +133,7 @@ fn find_layout(
         empty_rows: 0,
         first_line,
         total_line: None,
+        has_marks: hints.has_marks,
         has_header: options.header != Some(Header::Absent),
         header_cells: Vec::new(),
         columns: Vec::new(),
@@ -142,15 +151,17 @@ fn read_header(rows: &mut Rows) -> Result<Vec<String>, Error> {
     Ok(row.cells().map(|cell| cell.trim().to_owned()).collect())
 }
 
-fn name_columns(header: &[String], options: &Options) -> Result<Vec<Column>, Flaw> {
+fn name_columns(table: &Table, options: &Options) -> Result<Vec<Column>, Flaw> {
     let mut names = BTreeSet::new();
     let mut columns = Vec::new();
 
-    for (index, cell) in header.iter().enumerate() {
+    for (index, cell) in table.header_cells.iter().enumerate() {
         let name = if cell.is_empty() {
             format!("column{}", index + 1)
         } else {
-            cell.clone()
+            unmarked(cell)
+                .filter(|_| table.has_marks)
+                .unwrap_or_else(|| cell.clone())
         };
         if !names.insert(name.clone()) {
             return Err(Flaw::RepeatedName(quoted(name)));

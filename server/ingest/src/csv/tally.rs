@@ -1,7 +1,7 @@
 //! Counts what the cells of a column can be, and decides the types and the decimal mark from that.
 
 use super::ColumnType;
-use super::cell::{Decimal, Number, boolean, is_missing, is_plain_integer};
+use super::cell::{Decimal, Number, boolean, is_decorated_number, is_missing, is_plain_integer};
 use crate::error::{Error, quoted};
 
 /// After this many more texts than numbers, the rest of a column can change neither its type nor a warning.
@@ -29,7 +29,9 @@ struct Reading {
 #[derive(Clone)]
 struct Example {
     line: u64,
+    /// In quotes.
     cell: String,
+    is_decorated: bool,
 }
 
 /// The decimal mark of a table.
@@ -66,6 +68,7 @@ impl Tally {
         let example = || Example {
             line,
             cell: quoted(cell),
+            is_decorated: is_decorated_number(cell),
         };
         let fits_point = Number::guess(cell, Decimal::Point).is_some();
         let fits_comma = Number::guess(cell, Decimal::Comma).is_some();
@@ -95,13 +98,19 @@ impl Tally {
 
     /// Says why a column is text although most of its cells are numbers.
     pub(super) fn warning(&self, name: &str, choice: Choice) -> Option<String> {
-        let Example { line, cell } = self.spoiler(choice)?;
+        let Example {
+            line,
+            cell,
+            is_decorated,
+        } = self.spoiler(choice)?;
         let other = choice.decimal.other();
 
         let advice = if self.reading(other).texts == 0 {
             "if it is a number, name the decimal mark with `decimal`"
         } else if self.is_mostly_numbers(choice.decimal) {
             "`types` sets the type of a column"
+        } else if *is_decorated {
+            "for sums, save its numbers without currency, percent signs and brackets, and with a leading minus"
         } else {
             return None;
         };

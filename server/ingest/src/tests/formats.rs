@@ -55,6 +55,7 @@ fn items_come_from_the_named_array() {
 #[test]
 fn broken_json_is_refused_with_its_place() {
     read("", "", "[{\"a\":1},\n{\"a\":}]").fails_with("line 2, item 2: invalid JSON");
+    read(JSON, "", "{\n\"a\": [NaN,\n1]}").fails_with("[NaN,");
     for data in ["{a:1}", "{\"a\":1", "[1,2", "[{},]", "[{} {}]", "{\"a\":1 2}", "{},{}"] {
         read("text/plain", "", data).fails_with("invalid JSON");
     }

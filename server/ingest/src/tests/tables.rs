@@ -28,6 +28,7 @@ fn each_way_to_save_a_table_gives_the_same_records() {
         "shop,total,open\rKöln,19.90,true\rRome,-5,false\r",
         "shop;total;open\nKöln;19,90;true\n;;\n  \nRome;−5;false\n",
         "shop;total;open\nKöln;19.90;true\nRome;-5;false\n",
+        "```csv\nshop,total,open\nKöln,19.90,true\nRome,-5,false\n```\n",
         "sep=;\nshop;total;open\nKöln;19,90;true\nRome;-5;false\n",
         "shop\ttotal\topen\nKöln\t19.90\ttrue\nRome\t-5\tfalse\n",
         "shop|total|open|\nKöln|19.90|true|\nRome|-5|false|\n",
@@ -273,6 +274,23 @@ fn a_row_of_totals_is_left_out_only_if_it_has_the_sums() {
             .keys(),
         ["BP", "Shell", "Total"]
     );
+}
+
+#[test]
+fn a_column_of_formatted_amounts_is_reported() {
+    for cell in ["$1,200.50", "19,99\u{a0}€", "12%", "(8)", "8-"] {
+        column(',', "", &[cell]).1.warns("for sums");
+    }
+}
+
+#[test]
+fn only_the_apostrophes_of_an_export_are_removed() {
+    let table = "\"'@a\"\r\n\"'007\"\r\n\"x;'=1\"\r\n\"''a\"\r\n\"'s-Hertogenbosch\"\r\n";
+    assert_eq!(
+        read(CSV, "key=@a", format!("\u{feff}{table}")).keys(),
+        ["007", "x;=1", "'a", "'s-Hertogenbosch"]
+    );
+    assert_eq!(read(CSV, "key='@a", table).keys()[0], "'007");
 }
 
 #[test]
