@@ -86,7 +86,10 @@ fn record(
         return Err(Flaw::MissingAttribute(name));
     }
 
-    let is_json = |data: &[u8]| may_be_json(&attributes) && utf8(data).is_ok_and(|text| json::validate(text).is_ok());
+    let is_json = |data: &[u8]| match value_of(&attributes, CONTENT_TYPE) {
+        Some(_) => may_be_json(&attributes),
+        None => utf8(data).is_ok_and(|text| json::validate(text).is_ok()),
+    };
     let mut record = match data {
         Some(mut data) if is_json(&data) => maker.of_json(&mut data, position)?,
         other => maker.of_bytes(other.as_deref(), position)?,

@@ -12,6 +12,9 @@ const BUFFER_BYTES: usize = 64 << 10;
 const DAMAGE_MARK: u8 = 0xff;
 /// Western words do not have this many accented letters in a row. Russian, Greek and Chinese ones look as if they did.
 const FOREIGN_RUN_BYTES: usize = 4;
+/// Windows-1252 can have valid UTF-8 by accident: `ß“` is a letter of the N'Ko script.
+const ACCIDENTS_MAX: usize = 10_000;
+const INVALID_PER_ACCIDENT_MIN: usize = 5;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TextEncoding {
@@ -38,18 +41,25 @@ impl TextEncoding {
         }
     }
 
-    /// Chooses between UTF-8 and Windows-1252. A text with both valid and invalid sequences is damaged UTF-8.
+    /// Chooses between UTF-8 and Windows-1252. A text with a Western character in UTF-8 is UTF-8, however damaged.
     pub(crate) fn of_content(mut input: Input) -> Result<Self, Error> {
         let mut block = Vec::new();
-        let mut is_ascii = true;
+        let mut valid = 0;
+        let mut invalid = 0;
         let mut is_foreign = false;
 
         while input.by_ref().take(BUFFER_BYTES as u64).read_to_end(&mut block)? > 0 {
             if !block.is_ascii() {
-                if block.utf8_chunks().any(|chunk| !chunk.valid().is_ascii()) {
-                    return Ok(TextEncoding::unmarked(UTF_8));
+                for chunk in block.utf8_chunks() {
+                    invalid += chunk.invalid().len();
+                    for character in chunk.valid().chars().filter(|character| !character.is_ascii()) {
+                        valid += 1;
+                        if valid > ACCIDENTS_MAX || matches!(character, '\u{a0}'..='\u{17f}' | '\u{2010}'..='\u{20ac}')
+                        {
+                            return Ok(TextEncoding::unmarked(UTF_8));
+                        }
+                    }
                 }
-                is_ascii = false;
                 is_foreign |= block
                     .split(|byte| *byte < 0xc0)
                     .any(|run| run.len() >= FOREIGN_RUN_BYTES);
@@ -58,10 +68,13 @@ impl TextEncoding {
             block.drain(..block.len().saturating_sub(3));
         }
 
+        if invalid <= INVALID_PER_ACCIDENT_MIN * valid {
+            return Ok(TextEncoding::unmarked(UTF_8));
+        }
         if is_foreign {
             return Err(Error::UnknownEncoding);
         }
-        Ok(TextEncoding::unmarked(if is_ascii { UTF_8 } else { WINDOWS_1252 }))
+        Ok(TextEncoding::unmarked(WINDOWS_1252))
     }
 
     /// Reads the source as UTF-8, without its byte order mark. The result is not validated.

@@ -127,6 +127,8 @@ pub enum Flaw {
         "the time {0} is not in the years 1970 to 9999, so a record cannot have it; without `time`, it stays in the value"
     )]
     TimeOutOfRange(String),
+    #[error("an exported record must be a JSON object; export the records to a .jsonl or .json file")]
+    NoRecord,
     #[error("the CloudEvent has no attribute \"{0}\"")]
     MissingAttribute(&'static str),
     #[error("\"data_base64\" of the CloudEvent is not base64")]

@@ -29,7 +29,7 @@ pub enum Format {
     Form,
     /// Structured events: one, or an array.
     CloudEvents,
-    /// Each line describes a whole record, as in an export. The reader passes it on as it is.
+    /// Each line, or each item of an array, describes a whole record, as in an export. The reader passes it on as it is.
     Records,
 }
 

@@ -71,10 +71,13 @@ pub(crate) struct RecordMaker {
 
 impl Reader {
     pub(crate) fn open(file: &FilePlan, options: &Options) -> Result<Self, Error> {
-        let input = file.open()?;
+        let mut input = file.open()?;
         let items = match (&file.table, file.format) {
             (Some(table), _) => Items::Rows(Box::new(TableReader::open(input, table, options)?)),
             (None, Format::Json | Format::CloudEvents) => Items::Json(json::Items::new(input, options.items.clone())),
+            (None, Format::Records) if input.fill_buf()?.starts_with(b"[") => {
+                Items::Json(json::Items::new(input, None))
+            }
             (None, Format::Lines) => Items::Lines(Lines::keeping_cr(input)),
             (None, _) => Items::Lines(Lines::new(input)),
         };
@@ -154,7 +157,16 @@ impl Reader {
                 let spans = rows.write_row(buffer)?;
                 maker.of_row(buffer, spans, position)
             }
-            (_, Format::Lines | Format::Records) => maker.of_bytes(Some(buffer), position),
+            (_, Format::Lines) => maker.of_bytes(Some(buffer), position),
+            (_, Format::Records) => {
+                if !buffer.trim_ascii_start().starts_with(b"{") {
+                    return Err(Flaw::NoRecord);
+                }
+                json::validate(utf8(buffer)?)?;
+                // The other spaces stay, because those in a value are stored.
+                buffer.retain(|byte| !matches!(byte, b'\r' | b'\n'));
+                maker.of_bytes(Some(buffer), position)
+            }
             (_, Format::CloudEvents) => cloud_event::structured(buffer, position, maker),
             (_, Format::Form) => {
                 form::write_object(std::mem::take(buffer).trim_ascii(), buffer)?;

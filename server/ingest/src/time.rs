@@ -46,8 +46,8 @@ pub(crate) struct TimeSurvey {
     open_date: Option<String>,
     /// The last number such as 202401311000.
     date_number: Option<String>,
-    /// How often the day of those numbers has changed.
-    date_number_days: u64,
+    /// How often that number has changed.
+    date_numbers: u64,
     order: Option<TimeFormat>,
     pub(crate) unit: Option<Unit>,
     pub(crate) is_settled: bool,
@@ -216,22 +216,20 @@ impl TimeSurvey {
 
     fn add_number(&mut self, number: &Number<'_>) {
         self.unit = self.unit.or(number.likely_unit());
-        let Some(day) = number.leading_date() else {
-            self.date_number = None;
+        if !number.may_be_date() {
+            // After several dates, it is more likely a mark for a missing one.
+            self.date_number.take_if(|_| self.date_numbers < HOURLY_DATES_MIN);
             self.is_settled = self.open_date.is_none();
-            return;
-        };
-
-        if !self.date_number.as_ref().is_some_and(|last| last.starts_with(day)) {
+        } else if self.date_number.as_deref() != Some(number.whole) {
             self.date_number = Some(number.whole.to_owned());
-            self.date_number_days += 1;
+            self.date_numbers += 1;
         }
     }
 
     /// The order of day and month, if the times need one.
     pub(crate) fn finish(self) -> Result<Option<TimeFormat>, Error> {
         if let Some(number) = self.date_number
-            && (number.len() > 10 || self.date_number_days >= HOURLY_DATES_MIN)
+            && (number.len() > 10 || self.date_numbers >= HOURLY_DATES_MIN)
         {
             return Err(Error::OpenNumber(number));
         }
@@ -260,16 +258,15 @@ impl<'a> Number<'a> {
         }
     }
 
-    /// The digits of the date, if the number can be a date and a time of day, such as 2024013110.
-    fn leading_date(&self) -> Option<&'a str> {
+    /// Whether the number can be a date and a time of day, such as 2024013110.
+    fn may_be_date(&self) -> bool {
         let has =
             |digits: std::ops::Range<usize>, first: &str, last: &str| (first..=last).contains(&&self.whole[digits]);
-        let is_date = matches!(self.whole.len(), 10 | 12)
+        matches!(self.whole.len(), 10 | 12)
             && has(0..4, "1970", "2099")
             && has(4..6, "01", "12")
             && has(6..8, "01", "31")
-            && has(8..10, "00", "24");
-        is_date.then(|| &self.whole[..8])
+            && has(8..10, "00", "24")
     }
 
     fn millis(&self, unit: Unit) -> Option<i64> {

@@ -19,6 +19,7 @@ use crate::time::is_date;
 
 const SEPARATORS: [u8; 4] = [b'|', b',', b';', b'\t'];
 const SAMPLE_ROWS_MAX: usize = 500;
+const DETAIL_ROWS_MAX: usize = 30;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Header {
@@ -161,6 +162,16 @@ impl Layout {
             let is_apart = row.empty_rows_above < header.empty_rows_above;
             row.is_comment || row.is_labelled || is_apart || is_typed || (row.filled == 1 && header.filled > 2)
         };
+        // Lines such as `Account,4711` look like a table too, but are clearly narrower than the real one or apart from it.
+        let begins_table = |(at, row): (usize, &SampledRow)| {
+            let is_distinct = row.empty_rows_above < header.empty_rows_above || header.filled > 3;
+            let is_detail = row.filled <= 2 && is_distinct && index <= DETAIL_ROWS_MAX;
+            row.filled > 1 && !row.is_comment && !row.is_labelled && !is_detail && self.is_header_by_types(at)
+        };
+        if self.rows[..index].iter().enumerate().any(begins_table) {
+            return None;
+        }
+
         let has_rows = index + 1 < self.rows.len();
         (has_rows && header.has_only_names() && self.rows[..index].iter().all(is_title)).then_some(index)
     }
@@ -206,8 +217,12 @@ impl SampledRow {
         let Some(next) = below.first() else {
             return false;
         };
-        let is_alike =
-            |(own, other): (&Content, &Content)| own == other && matches!(own, Content::Number | Content::Date);
+        let years = self.cells.iter().filter(|cell| **cell == Content::Year).count();
+        let is_alike = |column: (&Content, &Content)| match column {
+            (Content::Year, Content::Number) => years == 1,
+            (Content::Year | Content::Number, Content::Year | Content::Number) | (Content::Date, Content::Date) => true,
+            _ => false,
+        };
         self.cells.iter().zip(&next.cells).any(is_alike) && !self.names_a_value_of(next)
     }
 }

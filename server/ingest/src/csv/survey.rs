@@ -261,7 +261,7 @@ impl Contents {
         }
         if let Some(line) = self.total_line {
             warnings.push(format!(
-                "line {line} is labelled as a total, but has no sum of the rows above it, so it becomes a record"
+                "line {line} is labelled as a total, but most of its numbers are not the sums of the rows above it, so it becomes a record"
             ));
         }
     }

@@ -180,7 +180,16 @@ pub(super) fn choose_decimal(columns: &[&Tally], separator: u8) -> Result<Choice
         return Err(example.refusal());
     }
 
-    let has_comma = shows_comma || (!shows_point && open(Decimal::Comma).is_some());
+    // The points may be those of outline numbers, such as 1.1 and 1.2.
+    if separator == b';'
+        && shows_point
+        && !shows_comma
+        && let Some(example) = open(Decimal::Comma)
+    {
+        return Err(example.refusal());
+    }
+
+    let has_comma = shows_comma || open(Decimal::Comma).is_some();
     if separator == b';' && has_comma {
         return Ok(Choice {
             decimal: Decimal::Comma,

@@ -17,30 +17,34 @@ const LABELS: [&str; 8] = [
 /// A spreadsheet adds the numbers before it rounds them.
 const RELATIVE_ERROR_MAX: f64 = 1e-4;
 
+/// Only an empty cell can be before the label.
 pub(super) fn has_total_label(row: Row<'_>) -> bool {
-    let mut labels = row.cells().take(2).map(|cell| cell.strip_suffix(':').unwrap_or(cell));
-    labels.any(|label| LABELS.iter().any(|known| known.eq_ignore_ascii_case(label)))
+    let first = row.cells().find(|cell| !cell.is_empty()).unwrap_or_default();
+    let label = first.strip_suffix(':').unwrap_or(first);
+    LABELS.iter().any(|known| known.eq_ignore_ascii_case(label))
 }
 
-/// Whether a number in this line is the sum of those above it. Total is also the name of a company.
+/// Whether most numbers in this line are the sums of those above them. Total is also the name of a company.
 pub(super) fn has_sum(mut rows: Rows, width: usize, line: u64) -> Result<bool, Error> {
     let mut sums = vec![[0.0; 2]; width];
+    let mut numbers = 0;
+    let mut matches = 0;
 
     while rows.advance()? {
         let is_total = rows.line_number == line;
         let Ok(row) = rows.row() else { continue };
 
         for (sums, cell) in sums.iter_mut().zip(row.cells()) {
-            for (sum, decimal) in sums.iter_mut().zip([Decimal::Point, Decimal::Comma]) {
-                let number = value(cell, decimal).unwrap_or(0.0);
-                if is_total && (*sum - number).abs() < number.abs() * RELATIVE_ERROR_MAX {
-                    return Ok(true);
-                }
-                *sum += number;
+            let readings = [Decimal::Point, Decimal::Comma].map(|decimal| value(cell, decimal).unwrap_or(0.0));
+            if is_total && readings != [0.0; 2] {
+                let is_sum = |(sum, number): (&f64, f64)| (sum - number).abs() < number.abs() * RELATIVE_ERROR_MAX;
+                numbers += 1;
+                matches += usize::from(sums.iter().zip(readings).any(is_sum));
             }
+            *sums = [sums[0] + readings[0], sums[1] + readings[1]];
         }
     }
-    Ok(false)
+    Ok(2 * matches > numbers)
 }
 
 fn value(cell: &str, decimal: Decimal) -> Option<f64> {

@@ -176,6 +176,8 @@ fn a_cloud_event_gives_the_same_record_in_both_modes() {
             ("host", "h"),
         ];
         let attributes = cloud_event::headers(headers.into_iter().map(|(name, value)| (name, value.as_bytes())));
+        let broken = cloud_event::binary(attributes.clone(), b"{", &options("").unwrap());
+        assert_eq!(broken.is_err(), content_type == JSON);
         let binary = cloud_event::binary(attributes, body, &options("").unwrap()).unwrap();
 
         assert_eq!(structured.keys(), ["k"]);

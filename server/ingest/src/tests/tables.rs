@@ -294,6 +294,40 @@ fn only_the_apostrophes_of_an_export_are_removed() {
 }
 
 #[test]
+fn rows_of_data_are_not_left_out_as_titles_or_totals() {
+    assert_eq!(
+        read(CSV, "key=id", "id,qty,\nA,1,\nB,2,\nC,unknown,check\nD,4,\n").keys(),
+        ["A", "B", "C", "D"]
+    );
+    assert_eq!(read(CSV, "", "a,b\n1,2\na,b,c\n3,4,5\n6,7,8\n").bad_items.len(), 3);
+    assert_eq!(
+        read(CSV, "key=a", "Owner,Ann\nAccount,4711\n\na,b,c\n3,4,5\n6,7,8\n").keys(),
+        ["3", "6"]
+    );
+    for table in [
+        "rank,firm,n\n1,BP,10\n2,Shell,20\n3,Total,99\n",
+        "firm,rank,n\nBP,1,10\nShell,2,20\nTotal,3,99\n",
+    ] {
+        assert_eq!(read(CSV, "key=firm", table).keys(), ["BP", "Shell", "Total"]);
+    }
+    for table in ["Rome,1850\nOslo,700\n", "2023,Ann\n2024,Bob\n"] {
+        read(CSV, "", table).fails_with("`header=none`");
+    }
+}
+
+#[test]
+fn one_column_or_character_does_not_decide_against_the_rest() {
+    read(CSV, "", "pos;kg\n1.1;1,250\n1.2;2,500\n").fails_with("`decimal=,`");
+
+    let text = "„Gruß“ für Müller, Jäger, Böhm und Köhler aus Köln";
+    let table = format!("a\n\"{text}\"\n");
+    assert_eq!(
+        read(CSV, "key=a", encoding_rs::WINDOWS_1252.encode(&table).0).keys(),
+        [text]
+    );
+}
+
+#[test]
 fn quotes_inside_of_cells_stay() {
     assert_eq!(read(CSV, "", "a,b\n5\" nail,1\n").values(), r#"{"a":"5\" nail","b":1}"#);
     assert_eq!(

@@ -93,7 +93,7 @@ fn a_time_that_can_mean_several_things_is_refused() {
         read_times("", &[text]).has_bad_item("time_format");
     }
     read_times("", &["202401312200"]).fails_with("time_format");
-    read_times("", &["2024013022", "2024013122", "2024020122"]).fails_with("time_format");
+    read_times("", &["2024013100", "2024013101", "2024013102", "9999999999"]).fails_with("time_format");
     read_times("", &["1706738400", "1706738400000"]).has_bad_item("line 3");
     read_times("", &["1969-12-31"]).has_bad_item("1970");
     read_times("", &[""]).has_bad_item("empty");

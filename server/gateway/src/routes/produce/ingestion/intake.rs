@@ -338,10 +338,6 @@ impl Checked {
 
 fn parse_exported(line: &[u8]) -> Result<NewRecord<'_>, serde_json::Error> {
     let text = std::str::from_utf8(line).map_err(serde_json::Error::custom)?;
-    // Serde would accept an array and assign the fields by position.
-    if !text.trim_ascii_start().starts_with('{') {
-        return Err(serde_json::Error::custom("expected a JSON object"));
-    }
     NewRecord::parse(text)
 }
 
