@@ -115,7 +115,7 @@ def load_writes_nothing_if_a_late_record_is_bad():
 
     said = load(name, "-", "--on-error", "skip", data='{"id":1}\n{\n{}\n')
     assert "line 2: invalid JSON" in said and "line 3: " in said and "1 record written" in said and "2 skipped" in said, said
-    load(name, "-", "--on-error", "skip", data="{}", code=1)
+    assert MISSING in load(name, "-", "--on-error", "skip", data="{}", code=1)
 
     name = new_name()
     assert "--time-format dmy" in load(name, "-", "--time", "day", data="day\n1/2/2024\n", code=1)
@@ -161,7 +161,9 @@ def an_interrupted_load_goes_on_without_repeats():
             said = started[0].communicate(timeout=SECONDS_MAX)[1]
         assert started[0].returncode == 1 and "may be" in said, said
 
-        load(name, path, "--resume", said.split("--resume ")[1].split()[0])
+        point = said.split("--resume ")[1].split()[0]
+        assert "cannot resume" in load(name, "-", "--format", "ndjson", "--resume", point, data="7\n" + path.read_text(), code=1)
+        load(name, path, "--resume", point)
         assert all_values(name) == list(range(MANY))
 
         name = topic()
@@ -189,7 +191,7 @@ def load_and_produce_read_both_kinds_of_export():
         rows = read(name, "?key_format=base64&value_format=base64")["records"]
         return [{field: value for field, value in row.items() if field != "offset"} for row in rows]
 
-    with own_node() as node:
+    with own_node({"transaction.state.log.num.partitions": 3}) as node:
         source = topic(3, **KEEPS)
         rows = [{"value": {"a": 1.5}}, {"value": "json"}, {"value": "7", "value_format": "text"}, {"value": None}]
         rows += [{"value": "AP8=", "value_format": "base64", "headers": [{"name": "h", "value_base64": "/w=="}]}]
@@ -206,6 +208,11 @@ def load_and_produce_read_both_kinds_of_export():
             assert "--repartition" in load(smaller, "-", "--records", data=export, code=1)
             load(smaller, "-", "--records", "--repartition", data=export)
             assert len(content(smaller)) == len(rows)
+
+        name = new_name()
+        load(name, "-", "--records", data=call("GET", f"/api/v1/topics/{source}/export?format=json").body)
+        assert content(name) == content(source)
+        load(new_name(), "-", "--records", "--config", "max.message.bytes=3000000", data=json.dumps({"value": "x" * 2_000_000}))
 
 
 @case

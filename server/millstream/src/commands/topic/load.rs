@@ -50,6 +50,12 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: LoadArgs) -> anyhow::Result
     }
     if !load.has_topic {
         load.create_topic().await?;
+        if checking::needs_created_topic(&args) {
+            tokio::select! {
+                checked = checking::ask_node(&args, &load.files, &mut load.sender) => checked?,
+                () = stop.requested() => bail!("interrupted; nothing was written"),
+            }
+        }
     }
     load.write(&stop).await?;
     load.report()
@@ -138,7 +144,7 @@ impl Load {
     }
 
     async fn write(&mut self, stop: &Stop) -> anyhow::Result<()> {
-        let mut resume = self.args.resume.clone().unwrap_or_default();
+        let mut resume = self.args.resume.unwrap_or_default();
         let total = self.checked.records;
         ensure!(
             resume.records <= total,
@@ -149,7 +155,7 @@ impl Load {
         let args = self.args.clone();
         let files = self.files.clone();
         let sorted = self.checked.sorted.take();
-        let mut parts = Parts::make(resume.records, move |out| match sorted {
+        let mut parts = Parts::make(resume, move |out| match sorted {
             Some(sorted) => sorted.read(out),
             None => checking::read_again(&args, &files, out),
         });
@@ -165,6 +171,7 @@ impl Load {
                 return Err(cause);
             }
             resume.records += part.origins.len() as u64;
+            resume.checksum = Some(part.checksum);
             progress.show(resume.records);
         }
 

@@ -101,7 +101,7 @@ pub(crate) struct LoadArgs {
     pub(super) replicas: Option<u16>,
     /// Configuration value of a new topic (repeatable).
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
-    configs: Vec<(String, String)>,
+    pub(super) configs: Vec<(String, String)>,
     #[command(flatten)]
     pub(super) output: OutputArgs,
     #[command(flatten)]

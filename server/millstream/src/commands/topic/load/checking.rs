@@ -13,6 +13,7 @@ use serde_json::value::RawValue;
 use super::LoadArgs;
 use super::files::{Files, Origin};
 use super::parts::{PartWriter, Parts};
+use super::resume::Resume;
 use super::sending::Sender;
 use super::sorted::Sorted;
 use super::summary::{SKIP_ADVICE, tell_skipped};
@@ -38,7 +39,7 @@ enum Judge {
     Node,
     /// A new topic has only the rules that this command gives it.
     NewTopic(Rules, Timestamp),
-    /// The node skips bad records when they are written.
+    /// The node judges them later, or has done so before an interruption.
     Nobody,
 }
 
@@ -48,26 +49,23 @@ pub(super) async fn check(
     sender: &mut Sender,
     has_topic: bool,
 ) -> anyhow::Result<Checked> {
-    let is_encoded_by_node = args.has_records() || args.key_format.is_some() || args.value_format.is_some();
-    let judge = if args.resume.is_some() || (args.skips_errors() && !args.dry_run) {
+    let is_postponed = !has_topic && needs_created_topic(args);
+    let judge = if is_postponed || args.resume.is_some() || (args.skips_errors() && !args.dry_run) {
         Judge::Nobody
-    } else if has_topic || is_encoded_by_node || args.skips_errors() {
+    } else if has_topic || is_encoded_by_node(args) || args.skips_errors() {
         Judge::Node
     } else {
         let configs = args.new_topic_configs();
         Judge::NewTopic(Rules::new(|key| configs.get(key).map(String::as_str)), now())
     };
 
-    let mut parts = Parts::make(0, {
+    let parts = Parts::make(Resume::default(), {
         let args = args.clone();
         let files = files.clone();
         move |out| files.with_progress("checking", || read(&args, &files, &judge, out))
     });
-    while let Some(part) = parts.next().await {
-        sender.check(&part).await?;
-    }
 
-    let checked = parts.finish().await?;
+    let checked = sender.check(parts).await?;
     ensure!(
         checked.records > 0 || checked.skipped == 0,
         "every item is bad, so nothing was written"
@@ -78,6 +76,26 @@ pub(super) async fn check(
         checked.partitions
     );
     Ok(checked)
+}
+
+/// A node knows the --config of a new topic only once that exists.
+pub(super) fn needs_created_topic(args: &LoadArgs) -> bool {
+    is_encoded_by_node(args) && !args.configs.is_empty() && !args.dry_run && !args.skips_errors()
+}
+
+/// Has the node check the records that `check` has counted.
+pub(super) async fn ask_node(args: &Arc<LoadArgs>, files: &Arc<Files>, sender: &mut Sender) -> anyhow::Result<()> {
+    let args = args.clone();
+    let files = files.clone();
+    sender
+        .check(Parts::make(Resume::default(), move |out| {
+            files.with_progress("checking", || read_again(&args, &files, out))
+        }))
+        .await
+}
+
+fn is_encoded_by_node(args: &LoadArgs) -> bool {
+    args.has_records() || args.key_format.is_some() || args.value_format.is_some()
 }
 
 /// Adds the values that the check has counted.

@@ -2,23 +2,29 @@
 //!
 //! The same values from the same start always give the same parts. A resumed load relies on that to repeat its last request.
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 use bytes::Bytes;
+use model::checksum::crc32c_append;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::files::Origin;
+use super::resume::Resume;
 
 /// The last value of a part can exceed it.
 const PART_BYTES: usize = 4 << 20;
 const PART_RECORDS_MAX: usize = 20_000;
 /// With it, the node takes no first line for the signature of a file or an encoding.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+/// With LF alone, a CR at the end of a value would count as a part of the line's end.
+const LINE_END: &[u8] = b"\r\n";
 
 pub(super) struct Part {
     /// One value on each line.
     pub(super) body: Bytes,
     pub(super) origins: Vec<Origin>,
+    /// Of all lines up to the end of this part.
+    pub(super) checksum: u32,
 }
 
 pub(super) struct Parts<T> {
@@ -30,18 +36,25 @@ pub(super) struct PartWriter {
     parts: mpsc::Sender<Part>,
     /// The values that are still to be left out.
     skip: u64,
+    skipped_checksum: Option<u32>,
+    checksum: u32,
     body: Vec<u8>,
     origins: Vec<Origin>,
 }
 
 impl<T: Send + 'static> Parts<T> {
-    /// Leaves out the first `skip` values that `fill` adds.
-    pub(super) fn make(skip: u64, fill: impl FnOnce(&mut PartWriter) -> anyhow::Result<T> + Send + 'static) -> Self {
+    /// Leaves out the values before `start`.
+    pub(super) fn make(
+        start: Resume,
+        fill: impl FnOnce(&mut PartWriter) -> anyhow::Result<T> + Send + 'static,
+    ) -> Self {
         let (sender, parts) = mpsc::channel(1);
         let thread = spawn_blocking(move || {
             let mut writer = PartWriter {
                 parts: sender,
-                skip,
+                skip: start.records,
+                skipped_checksum: start.checksum,
+                checksum: 0,
                 body: Vec::new(),
                 origins: Vec::new(),
             };
@@ -66,6 +79,11 @@ impl PartWriter {
     pub(super) fn add(&mut self, origin: Origin, value: &[u8]) -> anyhow::Result<()> {
         if self.skip > 0 {
             self.skip -= 1;
+            self.checksum = crc32c_append(crc32c_append(self.checksum, value), LINE_END);
+            ensure!(
+                self.skip > 0 || self.skipped_checksum.is_none_or(|expected| expected == self.checksum),
+                "cannot resume, because the files or the options differ from those of the interrupted load"
+            );
             return Ok(());
         }
 
@@ -74,8 +92,7 @@ impl PartWriter {
             self.body.extend_from_slice(BYTE_ORDER_MARK);
         }
         self.body.extend_from_slice(value);
-        // A CR at the end of the value would otherwise count as a part of the line's end.
-        self.body.extend_from_slice(b"\r\n");
+        self.body.extend_from_slice(LINE_END);
         self.origins.push(origin);
 
         if self.body.len() >= PART_BYTES || self.origins.len() >= PART_RECORDS_MAX {
@@ -89,7 +106,9 @@ impl PartWriter {
             return Ok(());
         }
 
+        self.checksum = crc32c_append(self.checksum, &self.body[BYTE_ORDER_MARK.len()..]);
         let part = Part {
+            checksum: self.checksum,
             body: std::mem::take(&mut self.body).into(),
             origins: std::mem::take(&mut self.origins),
         };

@@ -1,5 +1,11 @@
-//! The point at which an interrupted load goes on: `40000`, or `40000:20000-1769853600000-9f3c…` if the node has not said whether it has
-//! the next 20,000 records. The text after the colon is the idempotency key of that request.
+//! The point at which an interrupted load goes on.
+//!
+//! ```text
+//!   40000 .9f3c1a2b :20000-1769853600000-5d0e…
+//!   │      │         └─ the idempotency key of the next 20,000 records, if the node has not said whether it has them
+//!   │      └─ the checksum of the records that are done, which a user who has counted them leaves out
+//!   └─ their number
+//! ```
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,10 +17,11 @@ use model::Timestamp;
 /// A cluster keeps a key for ten minutes. One is left for the request itself.
 const KEY_AGE_MS_MAX: i64 = 9 * 60 * 1000;
 
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(super) struct Resume {
     /// The records that the topic has taken or refused.
     pub(super) records: u64,
+    pub(super) checksum: Option<u32>,
     pub(super) open_part: Option<PartKey>,
 }
 
@@ -28,14 +35,18 @@ pub(super) struct PartKey {
 impl Resume {
     pub(super) fn advice(&self, total: u64) -> String {
         let done = self.records;
+        let point = self
+            .checksum
+            .map_or(done.to_string(), |checksum| format!("{done}.{checksum:08x}"));
+
         match self.open_part {
             None if done == 0 => "nothing was written".to_owned(),
             None => format!(
-                "{done} of {total} records are done; to go on without repeats, run the same command with --resume {done}"
+                "{done} of {total} records are done; to go on without repeats, run the same command with --resume {point}"
             ),
             Some(key) => format!(
                 "{done} of {total} records are done, and the next {} may be; to go on without repeats, run the same command within five \
-                 minutes with --resume {done}:{key}",
+                 minutes with --resume {point}:{key}",
                 key.records
             ),
         }
@@ -60,9 +71,15 @@ impl FromStr for Resume {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const EXPECTED: &str = "expected a number of records, or the text that the interrupted load has printed";
 
-        let (records, key) = text.split_once(':').unzip();
+        let (point, key) = text.split_once(':').unzip();
+        let point = point.unwrap_or(text);
+        let (records, checksum) = point.split_once('.').unzip();
+
         Ok(Resume {
-            records: records.unwrap_or(text).parse().map_err(|_| EXPECTED)?,
+            checksum: checksum
+                .map(|digits| u32::from_str_radix(digits, 16).map_err(|_| EXPECTED))
+                .transpose()?,
+            records: records.unwrap_or(point).parse().map_err(|_| EXPECTED)?,
             open_part: key.map(|key| PartKey::parse(key).ok_or(EXPECTED)).transpose()?,
         })
     }
@@ -111,6 +128,7 @@ mod tests {
     fn the_printed_point_is_read_again_unless_it_is_cut_off() {
         let resume = Resume {
             records: 40,
+            checksum: Some(7),
             open_part: Some(PartKey::new(20).unwrap()),
         };
         let advice = resume.advice(100);

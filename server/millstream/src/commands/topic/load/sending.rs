@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::LoadArgs;
 use super::arguments::with_flags;
 use super::files::Files;
-use super::parts::Part;
+use super::parts::{Part, Parts};
 use super::resume::PartKey;
 use super::summary::{SKIP_ADVICE, tell_skipped};
 
@@ -68,9 +68,12 @@ impl Sender {
         }
     }
 
-    /// Asks whether the topic would take the part.
-    pub(super) async fn check(&mut self, part: &Part) -> anyhow::Result<()> {
-        self.send(part, true).await
+    /// Asks whether the topic would take the parts.
+    pub(super) async fn check<T: Send + 'static>(&mut self, mut parts: Parts<T>) -> anyhow::Result<T> {
+        while let Some(part) = parts.next().await {
+            self.send(&part, true).await?;
+        }
+        parts.finish().await
     }
 
     /// `open_part` is the key with which an earlier process has sent this part.
