@@ -34,6 +34,25 @@ pub(crate) struct LatestRecords {
     hasher: RandomState,
 }
 
+/// One way in which a key may be stored.
+pub(crate) struct KeyForm {
+    pub(crate) bytes: Bytes,
+    /// Whether a header must name the key's schema, or must not. The text `2` is also Avro for 25.
+    pub(crate) has_schema_header: Option<bool>,
+}
+
+impl KeyForm {
+    fn matches(&self, record: &Record) -> bool {
+        let has_header = || {
+            record
+                .headers
+                .iter()
+                .any(|header| header.key == schemas::Part::Key.header())
+        };
+        record.key.as_ref() == Some(&self.bytes) && self.has_schema_header.is_none_or(|wanted| wanted == has_header())
+    }
+}
+
 impl LatestRecords {
     pub(crate) fn new(keys_max: usize) -> Self {
         LatestRecords {
@@ -49,7 +68,7 @@ impl LatestRecords {
     pub(crate) async fn find(
         &self,
         reader: &Reader<'_>,
-        keys: &[Bytes],
+        keys: &[KeyForm],
     ) -> Result<Option<(PartitionIndex, Record)>, Problem> {
         let selected = reader.select_online(None, &From::Earliest).await?;
         if let Some(index) = selected.offline.first() {
@@ -61,7 +80,7 @@ impl LatestRecords {
 
         let uncommitted = reader.with_isolation(Isolation::ReadUncommitted);
         let (ends, epochs) = uncommitted.locate(&selected.online, OffsetSpec::Latest).await?;
-        let hashes = Vec::from_iter(keys.iter().map(|key| KeyHash(self.hasher.hash_one(key))));
+        let hashes = Vec::from_iter(keys.iter().map(|key| KeyHash(self.hasher.hash_one(&key.bytes))));
         let mut lookups = Vec::with_capacity(ends.len());
         for (index, end) in ends {
             let lookup = PartitionLookup {

@@ -150,6 +150,13 @@ def a_key_with_a_schema_is_found_whichever_version_has_written_it():
     put(name, base64.b64encode(b"\x06\x00").decode(), "by header", "?key_format=base64", headers=[header])
     assert found({"id": 3}) == "by header"
 
+    # In Avro, 25 has the same byte as the text "2".
+    name = topic()
+    guid = register(f"{name}-key", '"int"')["guid"]
+    header["value_base64"] = base64.b64encode(bytes.fromhex("01" + guid.replace("-", ""))).decode()
+    put(name, "2", "of 25", headers=[header])
+    assert [found(25), found(2)] == ["of 25", None]
+
 
 @case
 def the_command_prints_the_value_as_it_is_stored():

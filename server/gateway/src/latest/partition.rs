@@ -7,13 +7,12 @@
 
 use std::hash::BuildHasher;
 
-use bytes::Bytes;
 use client::{FetchLimits, Fetched, Start};
 use model::record_batch::Record;
 use model::{LeaderEpoch, Offset, Timestamp};
 
-use super::LatestRecords;
 use super::index::{IndexPosition, IndexView, KeyHash, KeyLocation, LogId};
+use super::{KeyForm, LatestRecords};
 use crate::problem::Problem;
 use crate::read::{Error, Reader};
 
@@ -24,7 +23,7 @@ const FETCH_RECORDS_MAX: usize = 65_536;
 pub(super) struct PartitionLookup<'a> {
     pub(super) shared: &'a LatestRecords,
     pub(super) reader: &'a Reader<'a>,
-    pub(super) keys: &'a [Bytes],
+    pub(super) keys: &'a [KeyForm],
     pub(super) hashes: &'a [KeyHash],
     pub(super) log: LogId,
     /// As of the start of the lookup.
@@ -207,7 +206,7 @@ impl PartitionLookup<'_> {
     }
 
     fn has_key(&self, record: &Record) -> bool {
-        record.key.as_ref().is_some_and(|key| self.keys.contains(key))
+        self.keys.iter().any(|key| key.matches(record))
     }
 
     fn leader_behind(&self, offset: Offset) -> Problem {

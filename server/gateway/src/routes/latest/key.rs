@@ -15,6 +15,7 @@ use serde_json::value::RawValue;
 use crate::decoded::serde_for;
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
+use crate::latest::KeyForm;
 use crate::problem::Problem;
 use crate::schema_reading::ID_PREFIX_BYTES;
 
@@ -24,7 +25,7 @@ pub(super) async fn stored_forms(
     topic: &TopicName,
     key: &str,
     format: ReadFormat,
-) -> Result<Vec<Bytes>, Problem> {
+) -> Result<Vec<KeyForm>, Problem> {
     if format == ReadFormat::Json && !is_json(key) {
         return Err(invalid(
             "is not JSON; put text in double quotes, or use key_format=text",
@@ -43,10 +44,15 @@ pub(super) async fn stored_forms(
         None => Bytes::copy_from_slice(key.as_bytes()),
     };
 
-    let mut forms = vec![plain];
+    let mut forms = Vec::new();
     if format == ReadFormat::Schema {
         forms.extend(by_schemas(gateway, topic, key).await?);
     }
+    let has_schema_header = (!forms.is_empty()).then_some(false);
+    forms.push(KeyForm {
+        bytes: plain,
+        has_schema_header,
+    });
     Ok(forms)
 }
 
@@ -61,7 +67,7 @@ async fn by_serde(gateway: &Gateway, serde: &Bound, key: &str) -> Result<Bytes, 
 }
 
 /// The right to read a topic includes that to see its subjects.
-async fn by_schemas(gateway: &Gateway, topic: &TopicName, key: &str) -> Result<Vec<Bytes>, Problem> {
+async fn by_schemas(gateway: &Gateway, topic: &TopicName, key: &str) -> Result<Vec<KeyForm>, Problem> {
     let subject = schemas::Part::Key.subject(topic.as_str());
     let sources: Vec<Source> = match gateway.plugins.registry.load(&[Wanted::Subject(subject.clone())]).await {
         Ok(store) => {
@@ -79,7 +85,7 @@ async fn by_schemas(gateway: &Gateway, topic: &TopicName, key: &str) -> Result<V
 }
 
 /// Leaves out the versions that the key does not fit.
-fn encode(sources: Vec<Source>, readings: &[String]) -> Result<Vec<Bytes>, Problem> {
+fn encode(sources: Vec<Source>, readings: &[String]) -> Result<Vec<KeyForm>, Problem> {
     let mut forms = Vec::new();
     for source in sources {
         let schema = source.schema()?;
@@ -90,8 +96,14 @@ fn encode(sources: Vec<Source>, readings: &[String]) -> Result<Vec<Bytes>, Probl
 
         // A producer may put the id into a header instead, together with the one byte that names Protobuf's first message.
         let is_protobuf = source.version.content.format == schemas::Format::Protobuf;
-        forms.push(framed.slice(ID_PREFIX_BYTES + usize::from(is_protobuf)..));
-        forms.push(framed);
+        forms.push(KeyForm {
+            bytes: framed.slice(ID_PREFIX_BYTES + usize::from(is_protobuf)..),
+            has_schema_header: Some(true),
+        });
+        forms.push(KeyForm {
+            bytes: framed,
+            has_schema_header: None,
+        });
     }
     Ok(forms)
 }
