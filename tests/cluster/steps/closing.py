@@ -39,6 +39,7 @@ def close_across_a_kill(pipelines, nodes, after_kill=lambda: None):
     """Kills the last of the nodes."""
     victim = nodes[-1]
     pipelines.apply(DAYS)
+    pipelines.settle("days")
     # The open transaction keeps the request unfinished.
     pipelines.writer.begin(views(range(30)))
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", victim.http_port)) as connection:

@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::causes::describe;
 use model::{Offset, Timestamp};
 use plugin::closing::{ClosingId, ClosingProgress, ClosingRequest, StageEnds};
-use plugin::pipeline::{DeployedPipeline, PipelineName, StoredPipeline};
+use plugin::pipeline::{DeployedPipeline, PipelineName, REPARTITION_SUFFIX, StoredPipeline};
 use plugin::running::{Deployed, TaskPhase, TaskStatus};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -56,9 +56,18 @@ impl Plugins {
         let pipeline = self.running_pipeline(name)?;
         let stages = self.stage_ends(&pipeline).await?;
 
+        // The request has no ends for a topic that a route writes, although other producers can add records there.
+        let may_have_grown = pipeline.stages.iter().zip(&stages).any(|(stage, found)| {
+            found.ends.contains(&None) && !stage.deployment.input.as_str().ends_with(REPARTITION_SUFFIX)
+        });
+
         // Without new records, a repeat must not fire the timers that a module has set since.
         let mut record = StoredPipeline::clone(&pipeline.record);
-        if record.closing.as_ref().is_some_and(|last| last.stages == stages) {
+        if record
+            .closing
+            .as_ref()
+            .is_some_and(|last| last.stages == stages && !(last.is_finished && may_have_grown))
+        {
             return Ok(());
         }
 
