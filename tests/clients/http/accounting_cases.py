@@ -515,8 +515,7 @@ def a_value_from_a_fast_clock_that_hides_later_ones_is_a_fault():
 @case
 def times_in_seconds_or_as_digits_of_a_date_are_a_fault():
     events = source()
-    # What a Kafka client stores for 1,798,441,200 seconds. Over HTTP, that number would be read as seconds.
-    send(events, ("a", {"at": 202612280700}, "1970-01-21T19:34:01.200Z"))
+    send(events, ("a", {"at": 202612280700}, 1_798_441_200))
     for source_of_time, cause in (("record", "probably seconds"), ("field:at", "look like dates")):
         with Processor(events, **counting(upload("window-aggregates"), MINUTES), time=source_of_time) as minutes:
             assert cause in faults(minutes)["unclear_time_unit"]["detail"]

@@ -249,12 +249,12 @@ def the_parts_of_a_pipeline_name_it():
 
 
 @case
-def a_unix_time_can_have_any_unit():
+def a_time_to_seek_to_can_have_any_unit():
     seconds = 1_700_000_000
     for factor in (1, 10**3, 10**6, 10**9):
         name, given = topic(**KEEPS), seconds * factor
-        written = write(name, [{"value": step, "timestamp": (seconds + step) * factor} for step in (-1, 0, 1)])
-        assert written[1]["timestamp"] == seconds * 1000, written
+        write(name, [{"value": step, "timestamp": (seconds + step) * 1000} for step in (-1, 0, 1)])
+        assert write(topic(**KEEPS), [{"value": 1, "timestamp": seconds}])[0]["timestamp"] == seconds
 
         assert committed(new_group(name, to="time", time=given)) == [1]
         assert get(f"topics/{name}/timeline?since={given}")["since"] == seconds * 1000

@@ -3523,7 +3523,7 @@ export interface components {
             key_schema?: components["schemas"]["RecordSchema"] | null;
             /**
              * Format: int64
-             * @description Marks the copy of a record that was read. Its `timestamp` is then always in milliseconds. The copy gets a new offset.
+             * @description Marks the copy of a record that was read. The copy gets a new offset.
              */
             offset?: number | null;
             /**

@@ -236,7 +236,7 @@ fn time_schema() -> Object {
 }
 
 fn read_time(time: &Value) -> Result<Timestamp, Problem> {
-    let millis = time_field::parse(&time.to_string());
+    let millis = time_field::position(&time.to_string());
     let invalid = || Problem::field("time", "must be milliseconds since 1970 or an RFC 3339 time");
     millis.and_then(Timestamp::from_wire).ok_or_else(invalid)
 }

@@ -35,6 +35,14 @@ pub(super) fn time(name: &str, text: Option<&str>) -> Result<Option<Timestamp>, 
     text.map(|text| parse_time(text).ok_or_else(invalid)).transpose()
 }
 
+/// Like [`time`], but a number is always milliseconds.
+pub(super) fn record_timestamp(text: Option<&str>) -> Result<Option<Timestamp>, Problem> {
+    match text.and_then(|text| Timestamp::from_wire(text.parse().ok()?)) {
+        None => time("timestamp", text),
+        millis => Ok(millis),
+    }
+}
+
 pub(super) fn period(
     since: Option<&str>,
     until: Option<&str>,

@@ -199,7 +199,7 @@ impl ProduceParameters {
         let key = self.key.as_deref().map_or(Ok(None), |key| raw_key(key, key_format));
         let mut drafts = vec![Ok(ProduceRecord {
             partition: positions::partition(self.partition)?,
-            timestamp: positions::time("timestamp", self.timestamp.as_deref())?,
+            timestamp: positions::record_timestamp(self.timestamp.as_deref())?,
             key: key.map_err(|error| Problem::invalid(format!("`key` {error}")))?,
             value: Some(value),
             headers,

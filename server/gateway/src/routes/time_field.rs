@@ -1,4 +1,4 @@
-//! A time in a request body: a Unix time, or an RFC 3339 string.
+//! A time in a request body: milliseconds since 1970, or an RFC 3339 string.
 
 use plugin::calendar::parse_millis;
 use plugin::given_time;
@@ -8,21 +8,29 @@ use serde_json::value::RawValue;
 #[cfg(test)]
 use utoipa::openapi::schema::{KnownFormat, Object, ObjectBuilder, SchemaFormat, SchemaType, Type};
 
-pub(super) const INVALID: &str = "`timestamp` must be an integer of milliseconds since 1970 or an RFC 3339 string";
-/// The digits of the milliseconds from 2001 to 2286.
-const USUAL_DIGITS: usize = 13;
-
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i64>, D::Error> {
-    let json = Option::<&RawValue>::deserialize(deserializer)?;
-    json.map(|json| parse(json.get()).ok_or_else(|| Error::custom(INVALID)))
-        .transpose()
+    let Some(json) = Option::<&RawValue>::deserialize(deserializer)?.map(RawValue::get) else {
+        return Ok(None);
+    };
+    let from_text = || parse_millis(&serde_json::from_str::<String>(json).ok()?);
+    match json.parse().ok().or_else(from_text) {
+        None => Err(Error::custom(
+            "`timestamp` must be an integer of milliseconds since 1970 or an RFC 3339 string",
+        )),
+        millis => Ok(millis),
+    }
 }
 
-/// Returns milliseconds since 1970.
-pub(super) fn parse(json: &str) -> Option<i64> {
-    match json.parse() {
-        // Nearly every record has such a timestamp, and finding the unit takes 128-bit arithmetic.
-        Ok(millis) if json.len() == USUAL_DIGITS => Some(millis),
+/// Like [`deserialize`], for a time to seek to.
+pub(super) fn deserialize_position<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i64>, D::Error> {
+    let json = Option::<&RawValue>::deserialize(deserializer)?;
+    let invalid = || Error::custom("`timestamp` must be a Unix time or an RFC 3339 string");
+    json.map(|json| position(json.get()).ok_or_else(invalid)).transpose()
+}
+
+/// A time to seek to can have any unit. A record's timestamp cannot, because programs rely on getting back what they have written.
+pub(super) fn position(json: &str) -> Option<i64> {
+    match json.parse::<i64>() {
         Ok(_) => given_time::parse(json),
         Err(_) => parse_millis(&serde_json::from_str::<String>(json).ok()?),
     }

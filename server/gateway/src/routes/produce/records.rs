@@ -54,11 +54,9 @@ pub(crate) struct NewRecord<'a> {
     /// Kafka's Java client, and records without a key are spread across partitions.
     #[schema(minimum = 0)]
     partition: Option<i32>,
-    #[serde(borrow, default)]
+    #[serde(default, deserialize_with = "time_field::deserialize")]
     #[schema(schema_with = time_field::schema)]
-    timestamp: Option<&'a RawValue>,
-    #[serde(skip)]
-    timestamp_ms: Option<i64>,
+    timestamp: Option<i64>,
     /// Replaces the request's `key_format` for this record.
     key_format: Option<Format>,
     /// Replaces the request's `value_format` for this record.
@@ -67,7 +65,7 @@ pub(crate) struct NewRecord<'a> {
     key_schema: Option<Box<RecordSchema>>,
     /// With the format `schema`: the value's schema, by default the latest version of the subject `TOPIC-value`.
     value_schema: Option<Box<RecordSchema>>,
-    /// Marks the copy of a record that was read. Its `timestamp` is then always in milliseconds. The copy gets a new offset.
+    /// Marks the copy of a record that was read. The copy gets a new offset.
     offset: Option<i64>,
     /// With `offset`, marks the output of `topic consume -o json`. The formats then default to `text`.
     topic: Option<String>,
@@ -238,12 +236,6 @@ impl<'a> NewRecord<'a> {
         if record.topic.is_some() && record.offset.is_none() {
             return Err(Error::custom("a record cannot choose its `topic`"));
         }
-
-        if let Some(json) = record.timestamp.map(RawValue::get) {
-            let copied = record.offset.and_then(|_| json.parse().ok());
-            let millis = copied.or_else(|| time_field::parse(json));
-            record.timestamp_ms = Some(millis.ok_or_else(|| Error::custom(time_field::INVALID))?);
-        }
         Ok(record)
     }
 
@@ -262,7 +254,7 @@ impl<'a> NewRecord<'a> {
             Some(index) => Some(PartitionIndex::from_wire(index).ok_or("`partition` must not be negative")?),
             None => None,
         };
-        let timestamp = match self.timestamp_ms {
+        let timestamp = match self.timestamp {
             // Kafka marks a record without a timestamp with -1.
             Some(-1) if self.offset.is_some() => Some(Timestamp::from_millis(-1)),
             Some(millis) => Some(Timestamp::from_wire(millis).ok_or("`timestamp` must not be before 1970")?),

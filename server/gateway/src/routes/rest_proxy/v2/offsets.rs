@@ -28,7 +28,7 @@ struct Row {
     #[serde(default, deserialize_with = "jackson::quotable")]
     offset: Option<i64>,
     metadata: Option<String>,
-    #[serde(default, deserialize_with = "time_field::deserialize")]
+    #[serde(default, deserialize_with = "time_field::deserialize_position")]
     timestamp: Option<i64>,
 }
 
