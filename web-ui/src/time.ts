@@ -14,6 +14,11 @@ export function parseMillis(text: string | null | undefined): Millis | null {
   return Number.isSafeInteger(number) ? number : BigInt(text);
 }
 
+/** A time for a request. The server reads ten digits as seconds, so those milliseconds are sent as a date. */
+export function requestTime(millis: Millis | string): string {
+  return String(millis).replace(/\b\d{10}$/, (digits) => new Date(Number(digits)).toISOString());
+}
+
 export function compareMillis(a: Millis, b: Millis): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

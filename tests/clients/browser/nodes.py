@@ -22,6 +22,8 @@ SETTINGS = {
     "auto.leader.rebalance.enable": "false",
     # browser.js maps this name to the loopback address.
     "millstream.http.allowed.hosts": "millstream.test",
+    # The first import creates them all.
+    "transaction.state.log.num.partitions": "3",
 }
 
 with Cluster(SETTINGS) as cluster:

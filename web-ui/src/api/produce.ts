@@ -27,7 +27,7 @@ function recordJson({ partition, timestamp, key, value, headers }: NewRecord): s
   }));
   const parts = [payloadMembers("key", key), payloadMembers("value", value), `"headers":${JSON.stringify(written)}`];
   if (partition !== undefined) parts.push(`"partition":${partition}`);
-  // `offset` marks a copy. Without it, the server would take the unit of the timestamp from its length.
+  // `offset` marks a copy, which can also keep the -1 of a record without a timestamp.
   if (timestamp !== undefined) parts.push(`"timestamp":${timestamp},"offset":0`);
   return `{${parts.join(",")}}`;
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 
 vi.hoisted(() => vi.stubGlobal("document", { baseURI: "http://node.test/ui/" }));
-const { readRecord, readRecordsPage, recordsUrl } = await import("./records");
+const { readRecord, readRecordsPage, recordsUrl, topicUrl } = await import("./records");
 
 const record = (rest: string) => `{"partition":2,"offset":9007199254740991,"timestamp":12,${rest},"headers":[]}`;
 
@@ -69,4 +69,9 @@ it("the URL contains the query", () => {
     "http://node.test/api/v1/topics/a%20b/records?partition=0&from=offset%3A5&limit=10&key_format=auto&value_format=auto",
   );
   expect(recordsUrl({ topic: "t", format: "base64" })).toMatch(/\?key_format=base64&value_format=base64$/);
+});
+
+it("milliseconds with as many digits as seconds are sent as a date", () => {
+  const sent = topicUrl("a", "search", { since: 1_700_000_000, until: 1_700_000_000_000, from: "offset:1700000000" });
+  expect(decodeURIComponent(sent)).toContain("since=1970-01-20T16:13:20.000Z&until=1700000000000&from=offset:1700000000");
 });

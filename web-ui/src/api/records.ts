@@ -1,7 +1,7 @@
 // Reads records. Keys and values stay text from the response to the page, so no number is rounded.
 import { elements, integerOf, members, stringOf } from "../json/text";
 import { stringifySearch } from "../search";
-import { type Millis, NO_TIMESTAMP, parseMillis } from "../time";
+import { type Millis, NO_TIMESTAMP, parseMillis, requestTime } from "../time";
 import { serverUrl } from "./client";
 import { problemOfResponse } from "./problem";
 import { send } from "./session";
@@ -122,7 +122,12 @@ export function readRecordsPage(text: string, format: PayloadFormat): RecordsPag
 
 /** The URL of a route below a topic. */
 export function topicUrl(topic: string, route: string, query: Record<string, unknown> = {}): string {
-  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/${route}${stringifySearch(query)}`);
+  const sent = { ...query };
+  for (const name of ["since", "until", "from"]) {
+    const given = String(query[name]);
+    if (/^(time:)?\d+$/.test(given)) sent[name] = requestTime(given);
+  }
+  return serverUrl(`/api/v1/topics/${encodeURIComponent(topic)}/${route}${stringifySearch(sent)}`);
 }
 
 export function formatParameters(format: PayloadFormat) {

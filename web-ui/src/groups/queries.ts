@@ -48,7 +48,8 @@ export function groupQuery(group: string, range?: GroupSearch["range"]) {
 }
 
 export async function previewReset(group: string, request: ResetRequest, signal: AbortSignal): Promise<Reset> {
-  const body = { ...request, dry_run: true };
+  const time = typeof request.time === "number" ? new Date(request.time).toJSON() : request.time;
+  const body = { ...request, time, dry_run: true };
   const preview = await responseBody(api.POST("/api/v1/groups/{group}/reset", { params: { path: { group } }, body, signal }));
   for (const change of preview.partitions) {
     assertExact(change.old);

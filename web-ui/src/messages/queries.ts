@@ -3,6 +3,7 @@ import { keepPreviousData, queryOptions } from "@tanstack/react-query";
 import { api, responseBody } from "../api/client";
 import { fetchText, formatParameters, type Isolation, type PayloadFormat, readRecord, recordUrl } from "../api/records";
 import { fetchSearchStep } from "../api/search";
+import { requestTime } from "../time";
 import { type MessagesSearch, periodStart } from "./search";
 
 const TIMELINE_BUCKETS = 72;
@@ -35,7 +36,8 @@ export function timelineQuery(topic: string, { partition, within }: MessagesSear
 /** Ends now, or at the last message if that is so long ago that all messages would be in a few bars. */
 async function fetchTimeline(topic: string, partition: number | undefined, since: number | undefined, signal: AbortSignal) {
   const read = async (until?: number) => {
-    const query = { partition, since: since?.toString(), until: until?.toString(), buckets: TIMELINE_BUCKETS };
+    const end = until === undefined ? undefined : requestTime(until);
+    const query = { partition, since: since?.toString(), until: end, buckets: TIMELINE_BUCKETS };
     const timeline = await responseBody(
       api.GET("/api/v1/topics/{topic}/timeline", { params: { path: { topic }, query }, signal }),
     );

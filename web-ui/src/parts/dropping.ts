@@ -1,10 +1,11 @@
 // Accepts a file that is dropped anywhere on the page.
-import { useEffect, useState } from "react";
+import { useLayoutEffect, useState } from "react";
 
 /** Returns whether a file is being dragged over the page. Without `onFile`, a drop does nothing. */
 export function useDroppedFile(onFile?: (file: File) => void): boolean {
   const [isOver, setOver] = useState(false);
-  useEffect(() => {
+  // The listeners must exist as soon as the page invites a drop.
+  useLayoutEffect(() => {
     const stop = new AbortController();
     const handle = (event: DragEvent) => {
       if (!event.dataTransfer?.types.includes("Files")) return;

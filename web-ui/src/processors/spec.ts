@@ -1,5 +1,5 @@
 // Converts the deploy form to a request. The server validates the request again.
-import { timeOfField } from "../time";
+import { requestTime, timeOfField } from "../time";
 import { parseDuration } from "../units";
 import { applies, type Config, type Draft, type FieldName, type TextName } from "./draft";
 import type { Parameter } from "./fields";
@@ -88,7 +88,7 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
 }
 
 export function startOf({ from, fromValue }: Draft): string {
-  if (from === "time") return `time:${timeOfField(fromValue, "utc") ?? ""}`;
+  if (from === "time") return `time:${requestTime(timeOfField(fromValue, "utc") ?? "")}`;
   return from === "offset" ? `offset:${fromValue}` : from;
 }
 
