@@ -27,7 +27,7 @@ ALL_IN_SYNC = {"min.insync.replicas": 3}
 RETRY_SECONDS_MAX = 180
 ORDER = {"id": 7, "note": "größe=M & 100% wool+silk", "total": 19.99}
 FETCH = "fetch(process.argv[1], {method: 'POST', body: process.argv[2]}).then(({ok}) => process.exit(ok ? 0 : 1))"
-SYSLOG_NG = harness.TESTS / ".cache/syslog-ng/root/usr"
+SYSLOG_NG = harness.TESTS / ".cache/syslog-ng/unpacked/usr"
 # The options of the `http` destination for each topic.
 SYSLOG_DESTINATIONS = {
     "plain": 'url("{}")',

@@ -240,7 +240,12 @@ async fn every_change_needs_a_content_type_that_forces_a_preflight() {
                 "Content-Type: text/plain\r\n",
                 "Content-Type: application/x-www-form-urlencoded\r\n",
             ] {
-                let (status, _, body) = server.call(method, &target, headers, "{}").await;
+                // `ingest` takes any type, unless a web page sends it.
+                let mut headers = headers.to_owned();
+                if path.ends_with("/ingest") {
+                    headers.push_str("Sec-Fetch-Site: cross-site\r\n");
+                }
+                let (status, _, body) = server.call(method, &target, &headers, "{}").await;
                 assert_eq!(status, 415, "{method} {path} {headers}: {body}");
             }
         }
