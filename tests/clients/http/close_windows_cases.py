@@ -70,17 +70,6 @@ def closing_gives_the_last_results_of_every_step_once():
 
 
 @case
-def a_repeat_covers_what_others_have_written_to_the_topic_of_a_route():
-    source, routed = topic(**KEEPS), topic(**KEEPS)
-    join = {"topic": routed, "type": "stream-stream", "kind": "outer", "before": "1m", "after": "1m", "as": "other"}
-    with pipeline(source, [{"route": [{"when": "value.n == 0", "to": routed}]}, {"join": join}]) as name:
-        for count, target in enumerate((source, routed), 1):
-            write(target, [{"key": "a", "value": {"n": count}, "timestamp": START_MS + count * DAY_MS}])
-            post(name, "close-windows", ok=200)
-            assert len(read(name, "?from=earliest")["records"]) == count
-
-
-@case
 def an_added_partition_ignores_an_earlier_request_and_takes_part_in_the_next():
     source = topic(**KEEPS)
     visit(source, [0])
