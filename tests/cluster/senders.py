@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import datetime
+import gzip
 import itertools
 import json
 import os
@@ -54,9 +55,15 @@ def everyday_senders_need_only_the_url(cluster, admin):
     text = json.dumps(ORDER, ensure_ascii=False)
     curl = ["curl", "--fail", "--noproxy", "*", url]
     form = {name: str(value) for name, value in ORDER.items()}
+    table = cluster.directory / "orders.csv"
+    table.write_text(f"{','.join(form)}\n{','.join(form.values())}\n", "utf-8")
     senders = {
         "curl -d": (lambda: run(*curl, "-d", text), [ORDER]),
         "curl -d with a form": (lambda: run(*curl, "-d", "id=7", "-d", "city=Oslo"), [{"id": "7", "city": "Oslo"}]),
+        "curl -F": (lambda: run(*curl, "-F", f"file=@{table}"), [ORDER]),
+        "curl -F with fields": (lambda: run(*curl, "-F", f"note={ORDER['note']}"), [{"note": ORDER["note"]}]),
+        "requests with a file": (lambda: post(url, files={"file": gzip.compress(text.encode())}).raise_for_status(), [ORDER]),
+        "requests with a format": (lambda: post(f"{url}?format=csv", files={"f": (None, table.read_bytes())}).raise_for_status(), [ORDER]),
         "fetch": (lambda: run("node", "--eval", FETCH, url, text), [ORDER]),
         "fetch with an array": (lambda: run("node", "--eval", FETCH, url, f"[{text}, {text}]"), [ORDER] * 2),
         "requests": (lambda: post(url, json=ORDER).raise_for_status(), [ORDER]),

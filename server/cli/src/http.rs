@@ -2,6 +2,7 @@
 //!
 //! Responses are limited in size and time. An event stream may stay open indefinitely.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -14,6 +15,7 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use model::ErrorCode;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::credentials::Credentials;
 use crate::options::{ClusterArgs, Session};
@@ -249,10 +251,14 @@ impl HttpClient {
         let whole = async {
             let response = self.request(Method::POST, path, payload, "application/json").await?;
             let status = response.status();
-            Ok((
-                status,
-                serde_json::from_slice(&collect(response).await?).unwrap_or_default(),
-            ))
+            let body = collect(response).await?;
+
+            // A dry run quotes records, and `Value` cannot hold all JSON, such as half of a surrogate pair.
+            let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(&body).unwrap_or_default();
+            let readable = fields
+                .into_iter()
+                .filter_map(|(name, json)| Some((name, json.get().parse::<Value>().ok()?)));
+            Ok((status, readable.collect()))
         };
         self.within(self.timeout, whole).await
     }

@@ -133,6 +133,14 @@ pub enum SubjectNameStrategy {
     TopicRecord,
 }
 
+impl SchemaValidation {
+    /// Whether the check needs more of a schema than its id.
+    #[must_use]
+    pub fn needs_parsing(self) -> bool {
+        self.checks_payload || self.strategy != SubjectNameStrategy::Topic
+    }
+}
+
 impl TopicSettings {
     /// Resolves a topic's settings from its overrides and the broker's defaults.
     ///
@@ -141,6 +149,12 @@ impl TopicSettings {
     #[must_use]
     pub fn resolve(overrides: &Configs, broker: &BrokerSettings) -> TopicSettings {
         Self::read(overrides, &broker.topic_default_texts)
+    }
+
+    /// For the values that DescribeConfigs returns, which include the broker's defaults.
+    #[must_use]
+    pub fn of_described(configs: &Configs) -> TopicSettings {
+        Self::read(configs, &Configs::new())
     }
 
     pub(crate) fn read(overrides: &Configs, defaults: &Configs) -> TopicSettings {

@@ -130,6 +130,9 @@ pub(crate) struct RecordProblem {
     pub(crate) retryable: bool,
     /// True if the record may have been written despite the error.
     pub(crate) outcome_open: bool,
+    /// The record may be valid. The plugin has trapped on too many others to be asked.
+    #[serde(skip)]
+    pub(crate) is_unchecked: bool,
     #[serde(skip)]
     pub(crate) status: StatusCode,
 }
@@ -330,6 +333,7 @@ impl From<Problem> for RecordProblem {
             kafka_error: problem.0.kafka_error,
             retryable: problem.status() == StatusCode::SERVICE_UNAVAILABLE,
             outcome_open: false,
+            is_unchecked: false,
             detail: problem.0.detail,
         }
     }
@@ -437,6 +441,7 @@ impl From<client::RecordError> for RecordProblem {
             kafka_error: Some(error.code.name()),
             retryable: error.code.is_retriable() && error.code != ErrorCode::UnknownTopicOrPartition,
             outcome_open: error.outcome_open,
+            is_unchecked: false,
             status: status_of(error.code),
         }
     }
@@ -449,7 +454,10 @@ impl RecordProblem {
             ItemError::Refused(_) => "refused_by_plugin",
             ItemError::Trapped(_) | ItemError::NotTried => "plugin_trapped",
         };
-        RecordProblem::refused(code, format!("{what}: {error}"))
+        RecordProblem {
+            is_unchecked: *error == ItemError::NotTried,
+            ..RecordProblem::refused(code, format!("{what}: {error}"))
+        }
     }
 
     /// The record is invalid.
@@ -466,6 +474,7 @@ impl RecordProblem {
             kafka_error: None,
             retryable: false,
             outcome_open: false,
+            is_unchecked: false,
             status: StatusCode::UNPROCESSABLE_ENTITY,
         }
     }

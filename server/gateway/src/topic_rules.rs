@@ -29,7 +29,7 @@ impl TopicRules {
         let since = Instant::now();
         let resource = ConfigResource::Topic(topic.clone());
         let entries = client.describe_configs(&CallContext::node(), &resource, None).await?;
-        let rules = Rules::new(|key| entries.iter().find(|entry| entry.name == key)?.value.as_deref());
+        let rules = Rules::new(entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))));
 
         let mut known = self.lock();
         if known.len() >= TOPICS_MAX {

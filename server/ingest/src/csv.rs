@@ -149,6 +149,14 @@ impl Table {
             .ok_or_else(|| self.unknown_column(field.parameter(), field.name()))
     }
 
+    /// `None` if the date and the time of day have a column each.
+    fn index_of_time(&self, field: &Field) -> Result<Option<usize>, Error> {
+        match (self.index_of(field), field.halves()) {
+            (Err(_), Some([date, time])) => self.index_of(&date).and(self.index_of(&time)).map(|_| None),
+            (found, _) => found.map(Some),
+        }
+    }
+
     /// Concatenated files repeat their header. With one column, such a row is as likely a value.
     fn is_header_again(&self, rows: &Rows) -> bool {
         self.header_cells.len() > 1 && rows.raw_cells().eq(self.header_cells.iter().map(String::as_bytes))
@@ -248,7 +256,12 @@ impl Column {
         match kind {
             _ if cell::is_missing(cell) => out.extend_from_slice(self.empty.unwrap_or_default().as_bytes()),
             ColumnType::Text => json::write_string(cell, out),
-            ColumnType::Number => Number::parse(cell, decimal).ok_or_else(wrong_type)?.write_json(out),
+            ColumnType::Number => match Number::parse(cell, decimal) {
+                Some(number) => number.write_json(out),
+                None => Number::parse(&cell::plain_amount(cell), decimal)
+                    .ok_or_else(wrong_type)?
+                    .write_json(out),
+            },
             ColumnType::Boolean => {
                 // A column of digits is never guessed to be booleans, but `types` or a schema can say so.
                 let word = match cell {
@@ -275,7 +288,10 @@ impl TableReader {
             table: table.clone(),
             rows: table.rows(input)?,
             key_column: options.key.as_ref().map(|field| table.index_of(field)).transpose()?,
-            time_column: options.time.as_ref().map(|field| table.index_of(field)).transpose()?,
+            time_column: options
+                .time
+                .as_ref()
+                .map_or(Ok(None), |field| table.index_of_time(field))?,
         })
     }
 

@@ -24,7 +24,7 @@ pub enum Error {
     Unsupported(&'static str),
     #[error("the content type {0} is not supported; send JSON or CSV, or set `format`")]
     UnsupportedType(String),
-    #[error("a multipart form cannot be read; send the file as the whole body, as curl does with --data-binary @FILE")]
+    #[error("the content type of the multipart form names no boundary; let the HTTP library set that header")]
     Multipart,
     #[error(
         "the body is declared as a form, but is neither a form nor JSON; send the header \"content-type: text/csv\" for a table, or \
@@ -32,7 +32,8 @@ pub enum Error {
     )]
     NoForm,
     #[error(
-        "the text is neither UTF-8 nor Western European; name its encoding, such as `encoding=windows-1251` or `encoding=shift_jis`"
+        "the text is not UTF-8, and parts of it do not look Western European; name its encoding, such as `encoding=windows-1252`, \
+         `encoding=windows-1251` or `encoding=shift_jis`"
     )]
     UnknownEncoding,
     #[error("the table has no rows below its header")]
@@ -43,7 +44,9 @@ pub enum Error {
     NoHeader(u64),
     #[error("line {line}: {cell} can be a fraction or have a thousands separator; set `decimal=.` or `decimal=,`")]
     OpenDecimal { line: u64, cell: String },
-    #[error("no date shows whether the day or the month is first in {0}; set `time_format=dmy` or `time_format=mdy`")]
+    #[error(
+        "no date shows the order of day, month and year in {0}; set `time_format=dmy`, `time_format=mdy` or a pattern"
+    )]
     OpenDateOrder(String),
     #[error(
         "{0} can be a Unix time or a date without separators; set `time_format` to s, to ms, or to a pattern such as %Y%m%d%H%M"
@@ -107,6 +110,9 @@ pub enum Flaw {
     },
     #[error("there is no field {name}, which `{parameter}` names")]
     MissingField { parameter: &'static str, name: String },
+    /// The value lacks a field that the records inside it may have.
+    #[error("{missing}; {advice}")]
+    Wrapper { missing: Box<Flaw>, advice: String },
     #[error("the key cannot be written: {0}")]
     InvalidKey(String),
     #[error("the time is empty")]

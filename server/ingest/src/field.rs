@@ -35,6 +35,19 @@ impl Field {
         Field { parameter, paths }
     }
 
+    /// The two fields of a name such as `date,time`.
+    pub(crate) fn halves(&self) -> Option<[Field; 2]> {
+        let (first, second) = self.name().split_once(',')?;
+        Some([first, second].map(|name| Field::new(self.parameter, name.trim())))
+    }
+
+    /// Its JSON in this value.
+    pub(crate) fn find<'a>(&self, value: &'a str) -> Result<&'a str, Flaw> {
+        let mut search = Search::new(Some(self));
+        for_each_field(value, |name, json| search.offer(name, json))?;
+        Ok(search.finish()?.unwrap_or_default())
+    }
+
     pub(crate) fn parameter(&self) -> &'static str {
         self.parameter
     }

@@ -27,6 +27,7 @@ pub mod spreadsheet;
 #[cfg(test)]
 mod tests;
 mod time;
+mod trend;
 
 pub use compression::{Compression, binary_format};
 pub use csv::{ColumnType, Decimal, Table};
@@ -38,3 +39,4 @@ pub use reader::{Chunk, ITEM_BYTES_MAX, Reader, Record};
 pub use rules::{Rules, Violation};
 pub use sample::{Sample, SampledColumn};
 pub use source::{Input, Source};
+pub use trend::TimeTrend;

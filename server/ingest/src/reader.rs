@@ -1,5 +1,6 @@
 //! Reads the records of one file, a chunk at a time.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
@@ -14,6 +15,7 @@ use crate::json::{self, plain_text, utf8};
 use crate::lines::Lines;
 use crate::options::Options;
 use crate::plan::FilePlan;
+use crate::sample::wrapper_advice;
 use crate::time::{TimeReader, TimeSurvey};
 use crate::{cloud_event, form};
 
@@ -62,6 +64,8 @@ enum Items {
 pub(crate) struct RecordMaker {
     key: Option<Field>,
     time: Option<Field>,
+    /// The date and the time of day, which count if no field has the whole name.
+    time_halves: Option<[Field; 2]>,
     has_json_keys: bool,
     times: TimeReader,
     survey: Option<TimeSurvey>,
@@ -182,6 +186,7 @@ impl RecordMaker {
         RecordMaker {
             key: options.key.clone(),
             time: options.time.clone(),
+            time_halves: options.time.as_ref().and_then(Field::halves),
             has_json_keys: options.has_json_keys,
             times: TimeReader::new(
                 options.time_format.clone(),
@@ -209,9 +214,20 @@ impl RecordMaker {
             })?;
         }
 
-        let key = key.finish()?;
-        let time = time.finish()?;
-        let mut record = self.without_value(key, time, position)?;
+        let explain = |missing| match wrapper_advice(text).filter(|_| position == Position::of_line(1)) {
+            Some(advice) => Flaw::Wrapper {
+                missing: Box::new(missing),
+                advice,
+            },
+            None => missing,
+        };
+        let key = key.finish().map_err(explain)?;
+        let time = match (time.finish(), &self.time_halves) {
+            (Err(_), Some(halves)) => Some(Cow::Owned(joined_time(halves, text)?)),
+            (found, _) => found.map_err(explain)?.map(Cow::Borrowed),
+        };
+
+        let mut record = self.without_value(key, time.as_deref(), position)?;
         json::compact(value)?;
         record.value = Some(self.store(value));
         Ok(record)
@@ -226,9 +242,12 @@ impl RecordMaker {
         Ok(record)
     }
 
-    fn of_row(&mut self, value: &[u8], spans: Spans, position: Position) -> Result<Record, Flaw> {
+    fn of_row(&mut self, value: &mut Vec<u8>, spans: Spans, position: Position) -> Result<Record, Flaw> {
         if value.len() > ITEM_BYTES_MAX {
             return Err(Flaw::LongLine);
+        }
+        if self.time.is_some() && spans.time.is_none() {
+            return self.of_json(value, position);
         }
 
         let json = |span: Range<usize>| {
@@ -287,4 +306,14 @@ impl RecordMaker {
         self.block.extend_from_slice(bytes);
         self.block.split().freeze()
     }
+}
+
+/// A JSON string with the date and the time of day. An empty time of day is midnight.
+fn joined_time([date, time]: &[Field; 2], value: &str) -> Result<String, Flaw> {
+    let date = date.find(value)?;
+    let time = time.find(value)?;
+    if date == "null" || time == "null" {
+        return Ok(date.to_owned());
+    }
+    Ok(serde_json::Value::from(format!("{} {}", plain_text(date)?, plain_text(time)?)).to_string())
 }

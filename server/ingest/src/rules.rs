@@ -2,12 +2,12 @@
 //!
 //! A broker checks one batch at a time, so it would refuse a record when others are already written.
 
+use std::time::Duration;
+
+use config::{SchemaValidation, TimestampType, TopicSettings};
 use model::record_batch::{HEADER_BYTES, RecordHeader};
 use model::{Timestamp, rfc3339};
 use schemas::{Framed, Part};
-
-/// Kafka's default of `max.message.bytes`.
-const BATCH_BYTES_DEFAULT: usize = 1_048_588;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rules {
@@ -17,8 +17,8 @@ pub struct Rules {
     retention_ms: Option<i64>,
     before_ms_max: Option<i64>,
     after_ms_max: Option<i64>,
-    keys_need_schema: bool,
-    values_need_schema: bool,
+    /// For keys and for values. Without a registry, these rules check only that some schema is named.
+    pub schema_validation: [Option<SchemaValidation>; 2],
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -38,30 +38,21 @@ pub enum Violation {
 }
 
 impl Rules {
-    /// `config` returns the value of a topic's key.
-    pub fn new<'a>(config: impl Fn(&str) -> Option<&'a str>) -> Self {
-        let limit = |key| {
-            config(key)
-                .and_then(|text| text.parse::<i64>().ok())
-                .filter(|limit| *limit >= 0)
-        };
-        let policy = config("cleanup.policy").unwrap_or("delete");
-        let needs_schema = |by_id, by_payload| config(by_id) == Some("true") || config(by_payload) == Some("payload");
+    /// Times have only the limits that are given, because a topic that is created for a file has none.
+    pub fn new(configs: impl IntoIterator<Item = (String, String)>) -> Self {
+        let unlimited = [("retention.ms", -1), ("message.timestamp.after.max.ms", i64::MAX)];
+        let unlimited = unlimited.map(|(key, value)| (key.to_owned(), value.to_string()));
+        let topic = TopicSettings::of_described(&unlimited.into_iter().chain(configs).collect());
+        let millis = |limit: Option<Duration>| i64::try_from(limit?.as_millis()).ok();
 
         Rules {
-            batch_bytes_max: config("max.message.bytes")
-                .and_then(|text| text.parse().ok())
-                .unwrap_or(BATCH_BYTES_DEFAULT),
-            is_compacted: policy.contains("compact"),
-            keeps_timestamps: config("message.timestamp.type") != Some("LogAppendTime"),
-            retention_ms: limit("retention.ms").filter(|_| policy.contains("delete")),
-            before_ms_max: limit("message.timestamp.before.max.ms"),
-            after_ms_max: limit("message.timestamp.after.max.ms"),
-            keys_need_schema: needs_schema("confluent.key.schema.validation", "millstream.key.schema.validation"),
-            values_need_schema: needs_schema(
-                "confluent.value.schema.validation",
-                "millstream.value.schema.validation",
-            ),
+            batch_bytes_max: topic.max_message_bytes as usize,
+            is_compacted: topic.cleanup_policy.compact,
+            keeps_timestamps: topic.timestamp_type == TimestampType::CreateTime,
+            retention_ms: millis(topic.retention).filter(|_| topic.cleanup_policy.delete),
+            before_ms_max: millis(topic.timestamp_before_max),
+            after_ms_max: millis(topic.timestamp_after_max),
+            schema_validation: topic.schema_validation,
         }
     }
 
@@ -83,11 +74,9 @@ impl Rules {
             return Err(Violation::NoKey);
         }
 
-        for (part, is_needed, data) in [
-            (Part::Key, self.keys_need_schema, key),
-            (Part::Value, self.values_need_schema, value),
-        ] {
-            let Some(data) = data.filter(|_| is_needed) else {
+        let parts = [(Part::Key, key), (Part::Value, value)];
+        for ((part, data), validation) in parts.into_iter().zip(self.schema_validation) {
+            let Some(data) = validation.and(data) else {
                 continue;
             };
             let header = headers.iter().rfind(|header| header.key == part.header());

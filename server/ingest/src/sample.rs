@@ -79,22 +79,17 @@ impl Sample {
             return None;
         }
 
-        let mut array = None;
         let mut export_fields = 0;
-        self.for_each_field(|name, json| {
+        self.for_each_field(|name, _| {
             export_fields += usize::from(matches!(name, "partition" | "offset" | "timestamp" | "headers"));
-            if array.is_none() && json.starts_with("[{") {
-                array = Some(quoted(name));
-            }
         });
 
         if export_fields > 0 && export_fields == 4 * self.records.len() {
             return Some("the data looks like exported records, but each becomes a value; `format=records` restores their keys and times".to_owned());
         }
-        let array = array.filter(|_| count == 1)?;
-        Some(format!(
-            "the whole object is one record; for one record from each item of {array}, name that array with `items`"
-        ))
+        let only = self.records.first().filter(|_| count == 1)?;
+        let advice = wrapper_advice(utf8(only.value.as_ref()?).ok()?)?;
+        Some(format!("all the data is one record; {advice}"))
     }
 
     fn for_each_field<'a>(&'a self, mut visit: impl FnMut(&str, &'a str)) {
@@ -107,6 +102,37 @@ impl Sample {
             let _ = for_each_field(value, &mut visit);
         }
     }
+}
+
+/// How to get at the records that one value seems to contain.
+pub(crate) fn wrapper_advice(value: &str) -> Option<String> {
+    if ["\"{\\\"", "\"[{"].iter().any(|start| value.starts_with(start)) {
+        return Some("it is a string that contains JSON, so the sender may have encoded it twice".to_owned());
+    }
+
+    let mut array = None;
+    let mut fields = 0;
+    let mut collections = 0;
+    let visit = |name: &str, json: &str| {
+        fields += 1;
+        collections += usize::from(json.starts_with(['{', '[']));
+        if array.is_none()
+            && json
+                .strip_prefix('[')
+                .is_some_and(|items| items.trim_ascii_start().starts_with('{'))
+        {
+            array = Some(quoted(name));
+        }
+    };
+    for_each_field(value, visit).ok()?;
+
+    if let Some(array) = array {
+        return Some(format!(
+            "for one record from each item of {array}, name that array with `items`"
+        ));
+    }
+    (fields > 1 && collections == fields)
+        .then(|| "if it is a table, save it as an array of objects, in pandas with orient=\"records\"".to_owned())
 }
 
 fn shared_type(values: &[&str]) -> ColumnType {

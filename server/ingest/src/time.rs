@@ -198,10 +198,13 @@ impl TimeSurvey {
         }
 
         match Spelled::parse(text).map(|spelled| spelled.day) {
-            Some(Day::Numbers(numbers)) if !numbers.has_short_year => {
+            Some(Day::Numbers(numbers)) => {
                 match (numbers.day_first(), numbers.month_first()) {
-                    (Some(_), None) => self.order = Some(TimeFormat::DayFirst),
                     (None, Some(_)) => self.order = Some(TimeFormat::MonthFirst),
+                    _ if numbers.has_short_year => {
+                        self.open_date.get_or_insert_with(|| quoted(text));
+                    }
+                    (Some(_), None) => self.order = Some(TimeFormat::DayFirst),
                     // The countries that write points put the day first.
                     (Some(_), Some(_)) if numbers.has_points => self.order = Some(TimeFormat::DayFirst),
                     (one, other) if one != other && self.open_date.is_none() => self.open_date = Some(quoted(text)),

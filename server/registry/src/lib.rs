@@ -6,8 +6,10 @@ mod catalog;
 mod ledger_file;
 mod registry;
 mod remote;
+mod validation;
 mod writing;
 
 pub use catalog::{Inquirer, MemoryCatalog, NodeCatalog};
 pub use registry::{Registry, Wanted};
 pub use remote::Remote;
+pub use validation::SchemaCheck;

@@ -1,5 +1,6 @@
 """The route `ingest`. The unit tests of the reader cover the formats themselves."""
 
+import base64
 import gzip
 import json
 import resource
@@ -144,6 +145,26 @@ def ingest_with_an_idempotency_key_writes_once():
     ingest(name, TABLE.replace("5", "6"), "key=shop", CSV, key).problem(422, "idempotency_key_reused")
     assert len(stored(name)) == 2
 
+    call("DELETE", f"/api/v1/topics/{name}", ok=204)
+    call("POST", "/api/v1/topics", {"name": name, "partitions": 3}, ok=201)
+    ingest(name, TABLE, "key=shop", CSV, key, ok=200)
+    assert len(stored(name)) == 2
+
+
+@case
+def ingest_checks_the_schemas_of_exported_records_before_it_writes():
+    name = topic(**{"millstream.value.schema.validation": "payload"})
+    register(f"{name}-value", ZIP_SCHEMA)
+    ingest(name, "zip,n\n80331,1\n", "value_format=schema", CSV, ok=200)
+    good = base64.b64decode(values(read(name, "?value_format=base64"))[0])
+
+    for count, bad, words in [(1, b"\0\x7f" + good[2:], "not registered"), (2, good[:-2], "does not fit")]:
+        body = json.dumps([{"value": base64.b64encode(value).decode(), "value_format": "base64"} for value in (good, bad)])
+        for is_dry_run in ("true", "false"):
+            assert words in ingest(name, body, f"format=records&dry_run={is_dry_run}", ok=422).text
+        assert len(stored(name)) == count
+        assert ingest(name, body, "format=records&on_error=skip", None, {"idempotency-key": str(count)}, ok=200).json["written"] == 1
+
 
 @case
 def a_binary_cloud_event_keeps_its_attributes_on_both_routes():
@@ -163,6 +184,9 @@ def mistakes_of_senders_get_the_remedy():
         assert f"/api/v1/topics/{name}/ingest" in call("POST", records(name), body, ok=400).json["detail"]
     assert "--data-binary" in ingest(name, TABLE.replace("\n", ""), "", CSV, ok=400).text
     assert "content-type: text/csv" in ingest(name, TABLE, "", "application/x-www-form-urlencoded", ok=415).text
+    part = f'--a\r\ncontent-disposition: form-data; name="f"; filename="a.csv"\r\n\r\n{TABLE}\r\n'
+    for body, words in [(part, "cannot be read"), (f"{part}{part}--a--\r\n", "one file in each request")]:
+        assert words in ingest(name, body, "", "multipart/form-data; boundary=a", ok=400).text
     assert "gzip" in ingest(name, gzip.compress(TABLE.encode())[:-9], "", CSV, ok=400).text
     assert stored(name) == []
 
@@ -172,7 +196,7 @@ def mistakes_of_senders_get_the_remedy():
 @case
 def a_foreign_page_cannot_ingest_without_a_preflight():
     name = topic()
-    for content_type in (None, "text/plain", "application/x-www-form-urlencoded"):
+    for content_type in (None, "text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=a"):
         for page, status in [
             ({"origin": "https://other.example"}, 403),
             ({"origin": "null"}, 403),

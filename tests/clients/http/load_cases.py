@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 import server
 from api import KEEPS, TOPICS, base, call, case, own_node, read, topic, values, write
-from ingest_cases import MARCH_1, MARCH_2, ROWS, TABLE, ZIP_SCHEMA, stored
+from ingest_cases import MARCH_1, MARCH_2, ROWS, TABLE, ZIP_SCHEMA, ingest, stored
 from plugin_files import upload
 from registry import register
 from validator_cases import MISSING, bind
@@ -172,6 +172,37 @@ def an_interrupted_load_goes_on_without_repeats():
 
 
 @case
+def a_count_of_the_topic_resumes_a_load_whose_validator_has_skipped_records():
+    name = bind(topic())
+    # The first part has 20,000 lines, of which the topic takes all but three.
+    data = "{}\n" * 3 + "".join(f'{{"id":{number}}}\n' for number in range(20_000))
+    assert "cannot resume" in load(name, "-", "--on-error", "skip", "--resume", "7", data=data, code=1)
+    load(name, "-", "--on-error", "skip", "--resume", "19997", data=data)
+    assert [value["id"] for value in all_values(name)] == [19_997, 19_998, 19_999]
+
+
+@case
+def a_sort_reverses_rows_of_one_time_only_in_a_file_that_is_newest_first():
+    def table(days):
+        return "day,n\n" + "".join(f"2024-03-0{day},{number}\n" for number, day in enumerate(days))
+
+    for days, expected in [("2211", [3, 2, 1, 0]), ("2112", [1, 2, 0, 3]), ("11", [0, 1])]:
+        name = topic(**KEEPS)
+        ingest(name, table(days), "time=day&sort=true", ok=200)
+        with files(a_csv=table("33"), b_csv=table(days)) as paths:
+            assert "keeps the records" in load(name, *paths, "--time", "day", "--sort")
+        assert [value["n"] for value in all_values(name)] == [*expected, *expected, 0, 1], days
+
+
+@case
+def load_takes_json_that_many_parsers_refuse():
+    name = topic()
+    texts = [r'{"cut":"\ud83d"}', '{"n":1e400}']
+    load(name, "-", data="\n".join(texts))
+    assert [value for _, _, value in stored(name)] == texts
+
+
+@case
 def load_shows_its_progress_on_a_terminal():
     screen, terminal = pty.openpty()
     command = [server.binary(), "topic", "load", new_name(), "-", "--http", base()]
@@ -216,15 +247,16 @@ def load_and_produce_read_both_kinds_of_export():
 
 
 @case
-def a_csv_export_is_loaded_with_its_original_values():
+def an_export_is_loaded_with_its_original_values():
     source, copy = topic(), new_name()
     rows = [{"@id": text, "n": -1.5, "paid": None} for text in ("01234", "+4930123", "x;=1+1", "'a", ' "b"\r\n-c ')]
     write(source, [{"value": row} for row in rows])
 
-    with files(a_csv="") as [path]:
-        run("topic", "export", source, path, "--http", base())
-        load(copy, path)
-    assert all_values(copy) == rows, all_values(copy)
+    with files(a_csv="", a_json="", a_jsonl="") as paths:
+        for path in paths:
+            assert "wrote 5 records" in run("topic", "export", source, path, "--http", base())
+        load(copy, *paths)
+    assert all_values(copy) == rows * 3, all_values(copy)
 
 
 @case

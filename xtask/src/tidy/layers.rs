@@ -60,13 +60,16 @@ const LAYERS: &[Layer] = &[
     deterministic("streams", &["model", "plugin"]),
     deterministic("pipeline", &["model", "plugin", "expression", "streams"]),
     deterministic("schemas", &[]),
-    deterministic("ingest", &["model", "expression", "schemas"]),
+    deterministic("ingest", &["model", "config", "expression", "schemas"]),
     shell("schema-attributes", &[]),
     shell("wasm", &["model", "plugin"]),
     shell("tls", &["model", "config"]),
     shell("network", &["model", "protocol", "security", "config", "tls"]),
     shell("client", &["model", "protocol", "security", "tls", "network"]),
-    shell("registry", &["model", "plugin", "schemas", "security", "client"]),
+    shell(
+        "registry",
+        &["model", "config", "plugin", "schemas", "security", "client"],
+    ),
     shell(
         "broker",
         &[

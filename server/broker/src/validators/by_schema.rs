@@ -2,18 +2,16 @@
 //!
 //! A batch is judged by the schemas in memory. Only if that refuses a record does the broker catch up with the registry, and judge again.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use config::{SchemaValidation, SubjectNameStrategy};
+use config::SchemaValidation;
 use model::ErrorCode;
 use model::record_batch::{Batch, BatchError, Compression, DecompressionLimit, RecordReader, RecordView};
 
-use registry::Registry;
-use schemas::store::in_context;
-use schemas::{Framed, Part, Schema, SchemaKey};
+use registry::{Registry, SchemaCheck};
+use schemas::{Framed, Part};
 use storage::{AppendError, ValidatedBatch};
 
 use super::{Validators, unavailable};
@@ -21,8 +19,6 @@ use crate::errors::Refusal;
 use crate::partitions::Partition;
 
 const REFUSED_MAX: usize = 1024;
-/// The schemas of one batch that are remembered.
-const SCHEMAS_MAX: usize = 64;
 const BATCH_TIME_MAX: Duration = Duration::from_secs(10);
 /// A connection's other requests wait meanwhile.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -36,16 +32,6 @@ struct Check {
     partition: Arc<Partition>,
     batch: Bytes,
     wanted: Wanted,
-}
-
-/// The check of the keys or of the values in one batch.
-struct PartCheck<'a> {
-    of: &'a Check,
-    part: Part,
-    wanted: SchemaValidation,
-    /// The last schema that has passed, and what checks the payload. Most batches have only one.
-    passed: Option<(SchemaKey, Option<Arc<Schema>>)>,
-    parsed: BTreeMap<SchemaKey, Arc<Schema>>,
 }
 
 #[derive(Default)]
@@ -68,7 +54,7 @@ impl Validators {
             };
             let key = prefixes[at].shared().and_then(|it| Some(Framed::of(&it, None)?.key));
             let subject = part.subject(partition.topic().as_str());
-            !needs_parsing(wanted)
+            !wanted.needs_parsing()
                 && store.alias(&subject).is_none()
                 && key.is_some_and(|key| store.holders(key, &subject).any(|it| *it.subject == subject))
         };
@@ -124,17 +110,13 @@ impl Validators {
     async fn run(&self, check: &Check) -> Result<Verdict, Refusal> {
         let is_plain = Batch::split_first(&check.batch)
             .is_ok_and(|it| matches!(it.0.header.attributes.compression(), Ok(Compression::None)));
-        if is_plain && check.wanted.iter().flatten().all(|it| !needs_parsing(*it)) {
+        if is_plain && check.wanted.iter().flatten().all(|it| !it.needs_parsing()) {
             return check.judge();
         }
         let (check, permit) = (check.clone(), self.slots.clone().acquire_owned().await);
         let judged = tokio::task::spawn_blocking(move || (check.judge(), permit).0).await;
         judged.map_err(|_| unavailable("the check was aborted"))?
     }
-}
-
-fn needs_parsing(wanted: SchemaValidation) -> bool {
-    wanted.checks_payload || wanted.strategy != SubjectNameStrategy::Topic
 }
 
 impl Check {
@@ -151,27 +133,20 @@ impl Check {
 
     /// `None` if it takes too long.
     fn read(&self, limit: DecompressionLimit) -> Result<Option<Verdict>, BatchError> {
-        let check = |part, wanted: Option<_>| {
-            Some(PartCheck {
-                of: self,
-                part,
-                wanted: wanted?,
-                passed: None,
-                parsed: BTreeMap::new(),
-            })
-        };
+        let check =
+            |part, wanted: Option<_>| Some(SchemaCheck::new(&self.registry, self.partition.topic(), part, wanted?));
         let mut parts = [check(Part::Key, self.wanted[0]), check(Part::Value, self.wanted[1])];
         let deadline = self
             .wanted
             .iter()
             .flatten()
-            .any(|it| needs_parsing(*it))
+            .any(|it| it.needs_parsing())
             .then(|| Instant::now() + BATCH_TIME_MAX);
         let mut reader = RecordReader::new(Batch::split_first(&self.batch)?.0, limit)?;
         let (mut verdict, mut index) = (Verdict::default(), 0);
         while let Some(record) = reader.next_record()? {
             for part in parts.iter_mut().flatten() {
-                if let Err(reason) = part.judge(&record, &mut verdict.has_unknown_schema) {
+                if let Err(reason) = judge_part(part, &record, &mut verdict.has_unknown_schema) {
                     verdict.refused.push((index, reason));
                     break;
                 }
@@ -188,101 +163,13 @@ impl Check {
     }
 }
 
-impl PartCheck<'_> {
-    #[inline]
-    fn judge(&mut self, record: &RecordView<'_>, is_unknown: &mut bool) -> Result<(), String> {
-        let Some(data) = (if self.part == Part::Key {
-            record.key
-        } else {
-            record.value
-        }) else {
-            return Ok(());
-        };
-        let header = record
-            .headers
-            .filter(|it| it.key == self.part.header())
-            .last()
-            .and_then(|it| it.value);
-        match Framed::of(data, header) {
-            Some(framed) if self.passes_again(&framed) => Ok(()),
-            Some(framed) => self.judge_framed(&framed, is_unknown),
-            None => Err(format!(
-                "the {} names no schema, which this topic requires; write it with a schema registry's serializer",
-                self.part.name()
-            )),
-        }
-    }
+#[inline]
+fn judge_part(check: &mut SchemaCheck<'_>, record: &RecordView<'_>, is_unknown: &mut bool) -> Result<(), String> {
+    let part = check.part();
+    let Some(data) = (if part == Part::Key { record.key } else { record.value }) else {
+        return Ok(());
+    };
 
-    #[inline]
-    fn passes_again(&self, data: &Framed<'_>) -> bool {
-        let passed = self.passed.as_ref().filter(|it| it.0 == data.key);
-        passed.is_some_and(|(_, schema)| schema.as_ref().is_none_or(|it| it.check(data).is_ok()))
-    }
-
-    #[inline(never)]
-    fn judge_framed(&mut self, data: &Framed<'_>, is_unknown: &mut bool) -> Result<(), String> {
-        let (topic, part, key) = (self.of.partition.topic().as_str(), self.part.name(), data.key);
-        let usual = self.part.subject(topic);
-        let schema = needs_parsing(self.wanted).then(|| self.schema(key, &usual)).transpose();
-        let schema = schema.inspect_err(|_| *is_unknown = true)?;
-        let name = || {
-            schema
-                .as_ref()
-                .and_then(|it| it.record_name(Some(data)))
-                .ok_or_else(|| format!("{key} has no name for a subject"))
-        };
-        let subject = match self.wanted.strategy {
-            SubjectNameStrategy::Topic => usual,
-            SubjectNameStrategy::Record => name()?,
-            SubjectNameStrategy::TopicRecord => format!("{topic}-{}", name()?),
-        };
-        // A reason must not quote a schema that belongs to another topic, which the producer may have no right to.
-        let mut is_own = self.wanted.strategy == SubjectNameStrategy::Topic;
-        let is_registered = self.of.registry.known().is_some_and(|store| {
-            let subject = store
-                .alias(&subject)
-                .inspect(|_| is_own = false)
-                .unwrap_or_else(|| subject.clone());
-            store
-                .holders(key, &subject)
-                .any(|it| *it.subject == in_context(schemas::store::context_of(&it.subject), &subject))
-        });
-        if !is_registered {
-            *is_unknown = true;
-            let subject = match self.wanted.strategy {
-                SubjectNameStrategy::Topic => format!("subject {subject}"),
-                SubjectNameStrategy::Record => "the subject with its record's name".to_owned(),
-                SubjectNameStrategy::TopicRecord => format!("the subject with `{topic}-` and its record's name"),
-            };
-            return Err(format!("the {part} has {key}, which is not registered under {subject}"));
-        }
-        let schema = schema.filter(|_| self.wanted.checks_payload);
-        schema
-            .iter()
-            .try_for_each(|it| it.check(data))
-            .map_err(|error| match is_own {
-                true => format!("the {part} does not fit {key}: {error}"),
-                false => format!("the {part} does not fit {key}"),
-            })?;
-        // With a strategy by name, each Protobuf message of a schema has its own subject.
-        self.passed = (self.wanted.strategy == SubjectNameStrategy::Topic).then_some((key, schema));
-        Ok(())
-    }
-
-    fn schema(&mut self, key: SchemaKey, subject: &str) -> Result<Arc<Schema>, String> {
-        if let Some(known) = self.parsed.get(&key) {
-            return Ok(known.clone());
-        }
-        let source = self
-            .of
-            .registry
-            .known()
-            .and_then(|store| Some(store.source(store.holders(key, subject).next()?)));
-        let source = source.ok_or_else(|| format!("the {} has {key}, which is not registered", self.part.name()))?;
-        let schema = source.schema().map_err(|_| format!("{key} cannot be parsed"))?;
-        if self.parsed.len() >= SCHEMAS_MAX {
-            self.parsed.clear();
-        }
-        Ok(self.parsed.entry(key).or_insert(schema).clone())
-    }
+    let header = record.headers.filter(|header| header.key == part.header()).last();
+    check.judge(data, header.and_then(|header| header.value), is_unknown)
 }

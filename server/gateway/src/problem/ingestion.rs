@@ -16,6 +16,10 @@ impl Problem {
 
     /// Only a problem that `on_error=skip` would skip gets a line.
     pub(crate) fn of_item(position: Position, cause: RecordProblem) -> Self {
+        if cause.is_unchecked {
+            return Problem::of_record(cause).with_advice("correct the plugin or the data before you try again");
+        }
+
         let is_about_content = cause.is_about_content();
         let mut problem = Problem::of_record(cause);
         if is_about_content {
@@ -71,10 +75,11 @@ impl RecordProblem {
 
     /// Whether the record itself is the cause, unlike a missing right or a missing schema.
     pub(crate) fn is_about_content(&self) -> bool {
-        matches!(
-            self.status,
-            StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNPROCESSABLE_ENTITY
-        )
+        !self.is_unchecked
+            && matches!(
+                self.status,
+                StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNPROCESSABLE_ENTITY
+            )
     }
 }
 

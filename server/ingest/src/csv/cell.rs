@@ -1,7 +1,10 @@
 //! Reads numbers, booleans and missing values from cells.
 
+use std::borrow::Cow;
+
+const CURRENCY_SIGNS: [char; 5] = ['$', '€', '£', '¥', '₹'];
 /// They are null in a column of numbers or booleans, and text in any other.
-const MISSING: [&str; 5] = ["NA", "N/A", "NULL", "NaN", "#N/A"];
+const MISSING: [&str; 8] = ["NA", "N/A", "NULL", "NaN", "#N/A", "nil", "None", r"\N"];
 /// A plain space is not among them, because phone numbers have it.
 const NEUTRAL_GROUP_MARKS: [&str; 4] = ["\u{a0}", "\u{202f}", "'", "’"];
 
@@ -134,12 +137,22 @@ pub(super) fn is_plain_integer(cell: &str) -> bool {
     }
 }
 
-/// Whether the cell is a number as a spreadsheet shows it, such as `$1,200`, `12%`, `(8)` or `8-`.
-pub(super) fn is_decorated_number(cell: &str) -> bool {
-    let bare = cell.trim_matches(|sign: char| sign.is_whitespace() || "$€£¥₹%()-".contains(sign));
+/// Rewrites an amount as accountants write it: `-$8`, `($8)`, `-8 €` and `8-` all become `-8`.
+pub(super) fn plain_amount(cell: &str) -> Cow<'_, str> {
+    let is_sign = |sign: char| sign.is_whitespace() || CURRENCY_SIGNS.contains(&sign);
+    let bare = cell.trim_matches(is_sign);
+    let in_brackets = bare.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+
+    match in_brackets.or(bare.strip_suffix('-')).or(bare.strip_prefix('-')) {
+        Some(magnitude) => format!("-{}", magnitude.trim_matches(is_sign)).into(),
+        None => bare.into(),
+    }
+}
+
+pub(super) fn is_number(cell: &str) -> bool {
     [Decimal::Point, Decimal::Comma]
         .into_iter()
-        .any(|decimal| Number::guess(bare, decimal).is_some())
+        .any(|decimal| Number::guess(cell, decimal).is_some())
 }
 
 /// The JSON of the cell, if it is a boolean.

@@ -55,7 +55,7 @@ pub(crate) fn survey(
     } else {
         vec![String::new(); width]
     };
-    let header_line = rows.line_number;
+    table.columns = name_columns(&table, options).map_err(|flaw| flaw.at_line(rows.line_number))?;
 
     let mut contents = Contents::read(&mut rows, &table)?;
     if contents.rows == 0 {
@@ -71,7 +71,6 @@ pub(crate) fn survey(
         contents = Contents::read(&mut table.rows(open()?)?, &table)?;
     }
 
-    table.columns = name_columns(&table, options).map_err(|flaw| flaw.at_line(header_line))?;
     table.empty_rows = rows.empty_rows;
     contents.add_warnings(warnings);
 
@@ -215,7 +214,7 @@ impl Contents {
             .rposition(|name| !name.is_empty())
             .map_or(width, |last| last + 1);
         let mut contents = Contents {
-            tallies: vec![Tally::default(); width],
+            tallies: table.columns.iter().map(|column| Tally::new(column.kind)).collect(),
             ..Contents::default()
         };
         let mut has_had_total = false;

@@ -1,7 +1,7 @@
 //! Counts what the cells of a column can be, and decides the types and the decimal mark from that.
 
 use super::ColumnType;
-use super::cell::{Decimal, Number, boolean, is_decorated_number, is_missing, is_plain_integer};
+use super::cell::{Decimal, Number, boolean, is_missing, is_number, is_plain_integer, plain_amount};
 use crate::error::{Error, quoted};
 
 /// After this many more texts than numbers, the rest of a column can change neither its type nor a warning.
@@ -10,6 +10,8 @@ const TEXT_LEAD_MAX: u64 = 1000;
 #[derive(Clone, Default)]
 pub(super) struct Tally {
     pub(super) is_used: bool,
+    /// Whether `types` or a schema makes it a column of numbers, which can then have currency signs.
+    takes_amounts: bool,
     /// The cells that are neither empty nor missing.
     values: u64,
     booleans: u64,
@@ -31,7 +33,8 @@ struct Example {
     line: u64,
     /// In quotes.
     cell: String,
-    is_decorated: bool,
+    is_amount: bool,
+    is_percentage: bool,
 }
 
 /// The decimal mark of a table.
@@ -43,6 +46,13 @@ pub(super) struct Choice {
 }
 
 impl Tally {
+    pub(super) fn new(given_type: Option<ColumnType>) -> Self {
+        Tally {
+            takes_amounts: given_type == Some(ColumnType::Number),
+            ..Tally::default()
+        }
+    }
+
     #[inline]
     pub(super) fn add(&mut self, cell: &str, line: u64) {
         self.is_used |= !cell.is_empty();
@@ -53,6 +63,8 @@ impl Tally {
 
         if is_plain_integer(cell) {
             self.values += 1;
+        } else if self.takes_amounts {
+            self.add_other(&plain_amount(cell), line);
         } else {
             self.add_other(cell.trim_ascii(), line);
         }
@@ -68,7 +80,8 @@ impl Tally {
         let example = || Example {
             line,
             cell: quoted(cell),
-            is_decorated: is_decorated_number(cell),
+            is_amount: is_number(&plain_amount(cell)),
+            is_percentage: cell.strip_suffix('%').is_some_and(|rest| is_number(rest.trim_end())),
         };
         let fits_point = Number::guess(cell, Decimal::Point).is_some();
         let fits_comma = Number::guess(cell, Decimal::Comma).is_some();
@@ -101,7 +114,8 @@ impl Tally {
         let Example {
             line,
             cell,
-            is_decorated,
+            is_amount,
+            is_percentage,
         } = self.spoiler(choice)?;
         let other = choice.decimal.other();
 
@@ -109,8 +123,10 @@ impl Tally {
             "if it is a number, name the decimal mark with `decimal`"
         } else if self.is_mostly_numbers(choice.decimal) {
             "`types` sets the type of a column"
-        } else if *is_decorated {
-            "for sums, save its numbers without currency, percent signs and brackets, and with a leading minus"
+        } else if *is_amount {
+            "for sums, `types=COLUMN:number` reads its amounts without the currency"
+        } else if *is_percentage {
+            "for sums, save its numbers without percent signs"
         } else {
             return None;
         };

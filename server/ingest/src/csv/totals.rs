@@ -1,6 +1,6 @@
 //! Recognises a row of totals at the end of a table. As a record, it would double every sum.
 
-use super::cell::{Decimal, Number};
+use super::cell::{Decimal, Number, plain_amount};
 use super::rows::{Row, Rows};
 use crate::error::Error;
 
@@ -49,6 +49,6 @@ pub(super) fn has_sum(mut rows: Rows, width: usize, line: u64) -> Result<bool, E
 
 fn value(cell: &str, decimal: Decimal) -> Option<f64> {
     let mut json = Vec::new();
-    Number::parse(cell, decimal)?.write_json(&mut json);
+    Number::parse(&plain_amount(cell), decimal)?.write_json(&mut json);
     std::str::from_utf8(&json).ok()?.parse().ok()
 }

@@ -120,7 +120,7 @@ fn data_that_cannot_be_read_is_named() {
     read("", "", b"PAR1\x15\x04").fails_with("Parquet");
     read("", "", b"\x01\0\0\x02").fails_with("binary");
     read("application/xml", "", "<a/>").fails_with("application/xml");
-    read("multipart/form-data; boundary=a", "", "--a").fails_with("--data-binary");
+    read("multipart/form-data", "", "--a").fails_with("no boundary");
     read(JSON, "", " \n").fails_with("empty");
     read(JSON, "types=a:text", "{}").fails_with("`types` cannot be used");
 }
@@ -186,4 +186,15 @@ fn a_cloud_event_gives_the_same_record_in_both_modes() {
         assert_eq!(structured.records, [binary]);
     }
     read("application/cloudevents-batch+json", "", r#"[{"id":"7"}]"#).has_bad_item("no attribute \"source\"");
+}
+
+#[test]
+fn a_value_that_wraps_the_records_gets_the_way_to_them() {
+    for (data, advice) in [
+        (r#"{"type": "a", "features": [ {"id": 1}]}"#, "item of \"features\""),
+        (r#"{"a":{"0":1,"1":2},"b":{"0":3,"1":4}}"#, "an array of objects"),
+        (r#""[{\"id\":1}]""#, "encoded it twice"),
+    ] {
+        read(JSON, "key=id", data).has_bad_item(advice);
+    }
 }

@@ -7,11 +7,8 @@ use crate::rules::batch_bytes;
 use crate::{Rules, Violation};
 
 fn rules(configs: &'static str) -> Rules {
-    Rules::new(|key| {
-        configs
-            .split(' ')
-            .find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='))
-    })
+    let pairs = configs.split(' ').filter_map(|pair| pair.split_once('='));
+    Rules::new(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())))
 }
 
 #[test]

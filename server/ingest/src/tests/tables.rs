@@ -342,3 +342,24 @@ fn a_long_header_cannot_multiply_the_data_without_limit() {
     options.output_bytes_max = 10_000;
     read_all(CSV, Ok(options), vec![source("a".repeat(1000) + &"\n1".repeat(20))]).fails_with("limit of 10000 bytes");
 }
+
+#[test]
+fn a_column_that_is_set_to_numbers_takes_amounts() {
+    let amounts = |separator, cells| column(separator, "types=b:number", cells);
+    assert_eq!(
+        amounts(',', &["$1,200.50", "-$8", "($8)", "$ (8)", "$-8", "8-", ""]).0,
+        "1200.50 -8 -8 -8 -8 -8 null"
+    );
+    assert_eq!(amounts(';', &["1.200 €", "-19,99\u{a0}€"]).0, "1200 -19.99");
+
+    amounts(';', &["1.200 €"]).1.fails_with("`decimal=,`");
+    for cell in [&["12%"], &["(-8)"], &["$"]] {
+        amounts(',', cell).1.has_bad_item("not of the type number");
+    }
+}
+
+#[test]
+fn the_nulls_of_programs_are_missing_numbers() {
+    assert_eq!(column(',', "", &["7", "nil", "None", r"\N"]).0, "7 null null null");
+    assert_eq!(column(',', "", &["Gold", "None"]).0, r#""Gold" "None""#);
+}

@@ -41,6 +41,10 @@ fn the_usual_spellings_need_no_format() {
         "31-JAN-24 22:00",
         "2024-01-31T23:00+01:00[Europe/Berlin]",
         "Wed Jan 31 2024 23:00:00 GMT+0100 (CET)",
+        "Wed Jan 31 22:00:00 2024",
+        "Wed Jan 31 22:00:00 UTC 2024",
+        "Thu Feb  1 01:00:00 2024 +0300",
+        "1/31/24 22:00",
         "1706738400",
         "1706738400000",
         "1706738400000000",
@@ -85,13 +89,14 @@ fn a_time_that_can_mean_several_things_is_refused() {
         "2024",
         "20240131",
         "20240131220000",
-        "24/01/31",
+        "Wed Jan 31 22:00:00 CST 2024",
         "2024-01-31 22:00 CST",
         "2024-02-30",
         "soon",
     ] {
         read_times("", &[text]).has_bad_item("time_format");
     }
+    read_times("", &["24/01/31", "31/01/24"]).fails_with("time_format");
     read_times("", &["202401312200"]).fails_with("time_format");
     read_times("", &["2024013100", "2024013101", "2024013102", "9999999999"]).fails_with("time_format");
     read_times("", &["1706738400", "1706738400000"]).has_bad_item("line 3");
@@ -120,4 +125,16 @@ fn a_format_and_a_zone_replace_the_guess() {
     }
     read_times("time_format=%Y%m%d", &["31.01.2024"]).has_bad_item("does not match");
     read_times("time_zone=Berlin", &["2024-01-31"]).fails_with("`time_zone` must be");
+}
+
+#[test]
+fn the_date_and_the_time_of_day_can_have_a_column_each() {
+    for (content_type, data) in [
+        (CSV, "on,at\n2/1/2024,10:30 PM\n2/13/2024,\n"),
+        (JSON, r#"{"at":"22:30","on":"2024-02-01"}"#),
+        (CSV, "on,at,\"on,at\"\na,b,2024-02-01 22:30\n"),
+    ] {
+        assert_first(&read(content_type, "time=on,at", data), "2024-02-01T22:30:00Z");
+    }
+    read(CSV, "time=on,at", "on\n2024-02-01\n").fails_with("`time` names \"at\"");
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   2024-01-31T10:00:05.5+01:00    2024/01/31 10:00    2024-01    20240131T100005Z
 //!   31.01.2024    1/31/2024 10:00 PM    Jan 31, 2024    Jan 2024
-//!   Wed, 31 Jan 2024 10:00:05 GMT    31/Jan/2024:10:00:05 +0100
+//!   Wed, 31 Jan 2024 10:00:05 GMT    31/Jan/2024:10:00:05 +0100    Wed Jan 31 10:00:05 UTC 2024
 //! ```
 //! Abbreviations of zones, such as CST, have several meanings and are not read.
 
@@ -64,6 +64,10 @@ struct Rest<'a>(&'a [u8]);
 
 impl Spelled {
     pub(super) fn parse(text: &str) -> Option<Self> {
+        Spelled::parse_date_first(text).or_else(|| Spelled::parse_date_first(&with_year_before_time(text)?))
+    }
+
+    fn parse_date_first(text: &str) -> Option<Self> {
         let mut rest = Rest(text.as_bytes());
         if rest.name(&WEEKDAYS).is_some() {
             rest.skip(b", ");
@@ -278,4 +282,18 @@ impl Rest<'_> {
     fn skip(&mut self, bytes: &[u8]) {
         while self.one_of(bytes).is_some() {}
     }
+}
+
+/// C's `ctime`, `date` and git write the year after the time of day, with a zone on either side.
+fn with_year_before_time(text: &str) -> Option<String> {
+    let words = Vec::from_iter(text.split_ascii_whitespace().take(7));
+    let ([weekday, month, day, time], rest) = words.split_first_chunk()?;
+    let is_year = |word: &str| Rest(word.as_bytes()).digit_count() == 4;
+
+    let (year, zone) = match *rest {
+        [year] if is_year(year) => (year, ""),
+        [year, zone] | [zone, year] if is_year(year) => (year, zone),
+        _ => return None,
+    };
+    Some(format!("{weekday} {month} {day} {year} {time} {zone}"))
 }

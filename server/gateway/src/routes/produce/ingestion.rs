@@ -7,8 +7,10 @@
 //! can cure is 503.
 
 mod intake;
+mod multipart;
 mod reading;
 mod report;
+mod schema_validation;
 mod sender;
 mod writing;
 
@@ -45,7 +47,7 @@ pub(crate) struct IngestParameters {
     items: Option<String>,
     /// The column or dotted path that gives each record its key.
     key: Option<String>,
-    /// The column or dotted path that gives each record its timestamp. By default, records get the current time.
+    /// The column or dotted path that gives each record its timestamp, or two such as `date,time`. By default, records get the current time.
     time: Option<String>,
     /// The unit of Unix times (`s`, `ms`, `us`, `ns`), the order in dates (`dmy`, `mdy`), or a strftime pattern.
     time_format: Option<String>,
@@ -86,7 +88,7 @@ pub(crate) enum OnError {
 /// Write a file or plain JSON
 ///
 /// The body is the data: JSON, JSON Lines, CSV, lines of text, a form or CloudEvents. It can be compressed with gzip or zstd, and
-/// have 64 MiB after decompression. All of it is checked before any record is written.
+/// have 64 MiB after decompression. A multipart form can carry one such file. All of it is checked before any record is written.
 #[schema_attributes::operation(
     tag = "records",
     operation_id = "ingest",
@@ -123,15 +125,18 @@ pub(crate) async fn ingest(
 }
 
 async fn respond(to: Destination, wanted: IngestParameters, request: Request) -> Result<Response, Problem> {
-    let sender = Sender::of(request.headers(), &wanted);
+    let mut sender = Sender::of(request.headers(), &wanted);
     let key = idempotency::key_of(request.headers())?.filter(|_| !wanted.dry_run);
     let target = request.uri().clone();
 
     // Many clients read no response until they have sent the whole body, so it is read before anything is refused.
-    let mut body = read_body(request, &to.gateway, &sender)
+    let mut body = read_body(request, &to.gateway, &wanted, &mut sender)
         .await
         .map_err(with_advice_on_size)?;
-    let key = key.map(|key| writing::transactional_key(&to, &key, &target, &sender, &body));
+    let key = match key {
+        Some(key) => Some(Box::pin(writing::transactional_key(&to, &key, &target, &sender, &body)).await?),
+        None => None,
+    };
     let checked = check(&to, &wanted, sender, &mut body).await;
 
     match key {
@@ -141,10 +146,20 @@ async fn respond(to: Destination, wanted: IngestParameters, request: Request) ->
     }
 }
 
-async fn read_body(request: Request, gateway: &Gateway, sender: &Sender) -> Result<DataBody, Problem> {
-    let body = DataBody::read(request, gateway).await?;
+async fn read_body(
+    request: Request,
+    gateway: &Gateway,
+    wanted: &IngestParameters,
+    sender: &mut Sender,
+) -> Result<DataBody, Problem> {
+    let mut body = DataBody::read(request, gateway).await?;
     if sender.event_attributes.is_some() {
         return Ok(body);
+    }
+
+    if let Some(boundary) = sender.boundary.take() {
+        body.charge_records(multipart::COPIES_MAX * body.bytes.len()).await?;
+        (body.bytes, sender.declared) = Box::pin(multipart::content(body.bytes, boundary, wanted)).await?;
     }
     body.unpacked(gateway).await
 }

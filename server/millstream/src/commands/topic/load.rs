@@ -37,6 +37,8 @@ use parts::Parts;
 use progress::Progress;
 use sending::{Interruption, Sender};
 
+const WRONG_COUNT: &str = "cannot resume, because a load of these files never stops at that number of records";
+
 pub(crate) async fn run(cluster: &ClusterArgs, args: LoadArgs) -> anyhow::Result<()> {
     let args = Arc::new(args);
     let stop = Stop::on_signal()?;
@@ -84,11 +86,14 @@ impl Load {
             "cannot resume, because topic {} does not exist",
             args.topic
         );
-        if has_topic && args.describes_topic() && args.resume.is_none() {
+        if has_topic && args.resume.is_none() {
             tell(&format!(
-                "warning: topic {} exists, so --partitions, --replicas and --config do not change it",
+                "topic {} exists, and keeps the records that it has",
                 args.topic
             ));
+            if args.describes_topic() {
+                tell("warning: --partitions, --replicas and --config do not change an existing topic");
+            }
         }
 
         if args.has_value_schema() && !args.has_records() {
@@ -152,6 +157,12 @@ impl Load {
             resume.records
         );
 
+        // A count of the topic's records lacks those that the node has skipped. Dry runs of the same parts find where it ends.
+        let mut unmatched = 0;
+        if self.args.skips_errors() && resume.checksum.is_none() {
+            unmatched = std::mem::take(&mut resume.records);
+        }
+
         let args = self.args.clone();
         let files = self.files.clone();
         let sorted = self.checked.sorted.take();
@@ -162,7 +173,11 @@ impl Load {
 
         let mut progress = Progress::new("writing", total);
         while let Some(part) = parts.next().await {
-            if let Err(Interruption { cause, open_part }) =
+            if unmatched > 0 {
+                ensure!(!stop.is_requested(), "interrupted; nothing was written");
+                let accepted = self.sender.count_accepted(&part).await?;
+                unmatched = unmatched.checked_sub(accepted).context(WRONG_COUNT)?;
+            } else if let Err(Interruption { cause, open_part }) =
                 self.sender.write(&part, resume.open_part.take(), stop).await
             {
                 resume.open_part = open_part;
@@ -175,6 +190,7 @@ impl Load {
             progress.show(resume.records);
         }
 
+        ensure!(unmatched == 0, WRONG_COUNT);
         parts.finish().await.inspect_err(|_| tell(&resume.advice(total)))?;
         ensure!(
             resume.records == total,
@@ -191,7 +207,7 @@ impl Load {
     fn report(&self) -> anyhow::Result<()> {
         let written = self.sender.written;
         ensure!(
-            written > 0 || self.sender.skipped == 0,
+            written > 0 || self.sender.skipped == 0 || self.args.resume.is_some_and(|resume| resume.records > 0),
             "the topic has refused every record, so nothing was written"
         );
 

@@ -196,7 +196,7 @@ async fn warn_of_retention(Session { client, context }: &Session, topic: &TopicN
         return;
     };
 
-    let rules = Rules::new(|key| entries.iter().find(|entry| entry.name == key)?.value.as_deref());
+    let rules = Rules::new(entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))));
     if let Err(Violation::Expired(time)) = rules.check_time(earliest, now()) {
         tell(&format!(
             "warning: the timestamp {} is older than the topic's retention, so such records can be deleted within minutes; to keep \

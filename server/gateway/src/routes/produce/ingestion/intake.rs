@@ -4,15 +4,15 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use client::ProduceRecord;
 use client::clock::now;
-use ingest::{BadItem, Plan, Position, Record, Rules, Sample};
+use ingest::{BadItem, Plan, Position, Record, Rules, Sample, TimeTrend};
 use model::record_batch::RecordHeader;
 use model::{ErrorCode, Timestamp};
 use processors::coders::{NewRow, Role};
 use schemas::Part;
 use serde::de::{Error as _, IgnoredAny};
 
-use super::IngestParameters;
 use super::report::{Found, Ingested, SampledRecord};
+use super::{IngestParameters, schema_validation};
 use crate::bodies::DataBody;
 use crate::format::Format;
 use crate::problem::{Problem, RecordProblem};
@@ -62,8 +62,10 @@ impl<'a> Intake<'a> {
             found => Some(found?.partitions.len()),
         };
 
-        let (rules, has_current_rules) = match gateway.topic_rules.recent(&to.topic) {
-            _ if partitions.is_none() => (Rules::new(|_| None), true),
+        // Only `check_rules` asks again before it refuses a record.
+        let recent = gateway.topic_rules.recent(&to.topic);
+        let (rules, has_current_rules) = match recent.filter(|rules| rules.schema_validation == [None; 2]) {
+            _ if partitions.is_none() => (Rules::new([]), true),
             Some(rules) => (rules, false),
             None => (
                 Box::pin(gateway.topic_rules.current(&gateway.client, &to.topic)).await?,
@@ -112,6 +114,9 @@ impl<'a> Intake<'a> {
             self.encode(items).await?
         };
         self.check_rules(&mut drafts).await?;
+        if self.rules.schema_validation != [None; 2] {
+            drafts = Box::pin(schema_validation::check(self.to, self.rules.schema_validation, drafts)).await?;
+        }
         self.validate(&mut drafts).await?;
 
         self.checked.records.reserve(drafts.len());
@@ -325,8 +330,17 @@ impl<'a> Intake<'a> {
 }
 
 impl Checked {
-    /// Records with the same time keep their order.
     fn sort_by_time(&mut self) {
+        let mut trend = TimeTrend::default();
+        for time in self.records.iter().filter_map(|record| record.timestamp) {
+            trend.add(time);
+        }
+        if trend.is_newest_first() {
+            self.positions.reverse();
+            self.records.reverse();
+            return;
+        }
+
         let mut order: Vec<(Option<Timestamp>, usize)> =
             self.records.iter().map(|record| record.timestamp).zip(0..).collect();
         order.sort_unstable();

@@ -10,6 +10,8 @@ use crate::routes::produce::{event_attributes, record_headers};
 
 pub(super) struct Sender {
     pub(super) declared: Declared,
+    /// Present if the body is a multipart form.
+    pub(super) boundary: Option<String>,
     /// Present if the request is one CloudEvent in binary mode.
     pub(super) event_attributes: Option<Vec<RecordHeader>>,
     /// For every record.
@@ -29,6 +31,7 @@ impl Sender {
 
         let mut sender = Sender {
             event_attributes: event_attributes(headers).filter(|_| declared.format() != Some(Format::CloudEvents)),
+            boundary: text(CONTENT_TYPE).and_then(|content_type| multer::parse_boundary(content_type).ok()),
             declared,
             headers: record_headers(headers),
         };

@@ -83,13 +83,13 @@ pub(super) async fn write_once(
     performed.await?
 }
 
-pub(super) fn transactional_key(
+pub(super) async fn transactional_key(
     to: &Destination,
     key: &str,
     target: &Uri,
     sender: &Sender,
     body: &DataBody,
-) -> TransactionalKey {
+) -> Result<TransactionalKey, Problem> {
     // They only show a caller that it has reused its own key. SHA-256 of the whole body would cost more than reading it.
     let checksums: Vec<u8> = body
         .bytes
@@ -102,11 +102,13 @@ pub(super) fn transactional_key(
         content.extend([&header.key[..], header.value.as_deref().unwrap_or_default()]);
     }
 
-    // As for `records`, a key belongs to its topic. No header can contain the line end.
-    TransactionalKey::new(
+    // As for `records`, a key belongs to its topic, and not to a later one of that name. No header can contain the line end.
+    let topic_id = to.gateway.client.describe_topic(&to.context, &to.topic).await?.id;
+    let key = format!("{topic_id}\n{key}");
+    Ok(TransactionalKey::new(
         &to.gateway.idempotency_keys,
         &to.context,
-        &format!("{}\n{key}", to.topic),
+        &key,
         &content,
-    )
+    ))
 }

@@ -39,7 +39,7 @@ pub(crate) struct LoadArgs {
     /// Column or dotted path that gives each record its key.
     #[arg(short, long, value_name = "FIELD")]
     pub(super) key: Option<String>,
-    /// Column or dotted path that gives each record its timestamp. Default: records get the current time.
+    /// Column or dotted path that gives each record its timestamp, or two such as date,time. Default: the current time.
     #[arg(short, long, value_name = "FIELD")]
     pub(super) time: Option<String>,
     /// Write the records in time order, which windows need. This keeps a copy of them in TMPDIR.

@@ -55,8 +55,7 @@ pub(super) async fn check(
     } else if has_topic || is_encoded_by_node(args) || args.skips_errors() {
         Judge::Node
     } else {
-        let configs = args.new_topic_configs();
-        Judge::NewTopic(Rules::new(|key| configs.get(key).map(String::as_str)), now())
+        Judge::NewTopic(Rules::new(args.new_topic_configs()), now())
     };
 
     let parts = Parts::make(Resume::default(), {

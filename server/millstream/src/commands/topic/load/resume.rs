@@ -19,7 +19,7 @@ const KEY_AGE_MS_MAX: i64 = 9 * 60 * 1000;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(super) struct Resume {
-    /// The records that the topic has taken or refused.
+    /// The records that the topic has taken or refused. Without a checksum, only those that it has taken.
     pub(super) records: u64,
     pub(super) checksum: Option<u32>,
     pub(super) open_part: Option<PartKey>,
@@ -57,8 +57,8 @@ impl Resume {
             return Ok(());
         };
         bail!(
-            "the cluster no longer knows the outcome of the last request; the load has written either {0} or {1} records, so count \
-             them with `millstream topic search --count`, and pass --resume {0} or --resume {1}",
+            "the cluster no longer knows the outcome of the last request; count the records that the load has added with \
+             `millstream topic search --count`, and pass that number; if none were skipped, it is --resume {} or --resume {}",
             self.records,
             self.records.saturating_add(key.records)
         )

@@ -76,6 +76,13 @@ impl Sender {
         parts.finish().await
     }
 
+    /// Asks how many records of the part the topic would take.
+    pub(super) async fn count_accepted(&mut self, part: &Part) -> anyhow::Result<u64> {
+        let skipped_before = self.skipped;
+        self.send(part, true).await?;
+        Ok((part.origins.len() as u64).saturating_sub(self.skipped - skipped_before))
+    }
+
     /// `open_part` is the key with which an earlier process has sent this part.
     pub(super) async fn write(
         &mut self,

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 
 use anyhow::Context;
-use ingest::Position;
+use ingest::{Position, TimeTrend};
 use memmap2::MmapMut;
 use model::Timestamp;
 
@@ -27,6 +27,8 @@ pub(super) struct Sorted {
     index: BufWriter<File>,
     values: BufWriter<File>,
     values_bytes: u64,
+    /// For each file: where its values start, and how its times run.
+    files: Vec<(u64, TimeTrend)>,
 }
 
 impl Sorted {
@@ -40,11 +42,16 @@ impl Sorted {
             index: file()?,
             values: file()?,
             values_bytes: 0,
+            files: Vec::new(),
         })
     }
 
-    /// The time must not be before 1970.
+    /// The time must not be before 1970, and the files must come in order.
     pub(super) fn add(&mut self, time: Timestamp, origin: Origin, value: &[u8]) -> anyhow::Result<()> {
+        self.files
+            .resize(origin.file + 1, (self.values_bytes, TimeTrend::default()));
+        self.files[origin.file].1.add(time);
+
         let entry = [time.millis().unsigned_abs(), self.values_bytes];
         let head = [
             origin.file as u64,
@@ -64,13 +71,24 @@ impl Sorted {
         Ok(())
     }
 
-    /// Values with the same time keep their order.
+    /// Values with the same time keep their order, unless their file is newest first.
     pub(super) fn read(self, out: &mut PartWriter) -> anyhow::Result<()> {
         let values = map(self.values).context(FAILURE)?;
         let mut index = map(self.index).context(FAILURE)?;
 
         let (entries, _) = index.as_chunks_mut::<{ 2 * NUMBER_BYTES }>();
         entries.sort_unstable_by_key(|entry| u128::from_be_bytes(*entry));
+
+        let time_and_file = |entry: &[u8]| {
+            let [time, start] = numbers(entry);
+            (time, self.files.partition_point(|(first, _)| *first <= start) - 1)
+        };
+        for ties in entries.chunk_by_mut(|one, next| time_and_file(one) == time_and_file(next)) {
+            let (_, file) = time_and_file(&ties[0]);
+            if self.files[file].1.is_newest_first() {
+                ties.reverse();
+            }
+        }
 
         for entry in entries {
             let [_, start] = numbers(entry);
