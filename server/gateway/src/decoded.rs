@@ -74,7 +74,8 @@ impl Renderer<'_> {
         Ok(shown)
     }
 
-    async fn decode(self, part: Part, records: Vec<Record>) -> Result<Vec<Option<Rendered>>, Problem> {
+    /// `None` for each record that names no schema.
+    pub(crate) async fn decode(self, part: Part, records: Vec<Record>) -> Result<Vec<Option<Rendered>>, Problem> {
         let (registry, user) = (
             &self.gateway.plugins.registry,
             SchemaUser::new(&self.gateway.client, self.caller),
@@ -176,7 +177,7 @@ async fn decode(coders: &Coders, bound: &Bound, stored: Vec<Option<Bytes>>) -> V
     let mut show_next = |stored: Bytes| match answers.as_mut().map(Iterator::next) {
         Ok(Some(answer)) => show(&stored, answer),
         Ok(None) => Rendered::bytes(&stored, "the serde returned no result".to_owned()),
-        Err(error) => Rendered::bytes(&stored, error.to_string()),
+        Err(error) => Rendered::unchecked(&stored, error.to_string()),
     };
     let shown = stored.into_iter().map(|it| it.map(&mut show_next).unwrap_or_default());
     shown.collect()
@@ -193,6 +194,7 @@ fn show(stored: &Bytes, decoded: Result<Datum, ItemError>) -> Rendered {
             &bytes,
             "the serde returned bytes that are neither JSON nor text".to_owned(),
         ),
+        Err(error @ ItemError::NotTried) => Rendered::unchecked(stored, error.to_string()),
         Err(error) => Rendered::bytes(stored, error.to_string()),
     }
 }

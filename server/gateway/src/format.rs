@@ -115,6 +115,8 @@ impl Format {
 pub(crate) struct Rendered {
     pub(crate) value: Option<Box<RawValue>>,
     pub(crate) error: Option<String>,
+    /// The error is not about these bytes, which may be valid.
+    pub(crate) is_unchecked: bool,
     pub(crate) base64: Option<String>,
     /// The format that `auto` has chosen.
     pub(crate) format: Option<Format>,
@@ -165,6 +167,14 @@ impl Rendered {
             error: Some(error),
             base64: Some(STANDARD.encode(bytes)),
             ..Rendered::default()
+        }
+    }
+
+    /// Bytes that no serde or schema has tried, with the reason.
+    pub(crate) fn unchecked(bytes: &[u8], error: String) -> Self {
+        Rendered {
+            is_unchecked: true,
+            ..Rendered::bytes(bytes, error)
         }
     }
 }

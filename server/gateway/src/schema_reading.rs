@@ -190,6 +190,7 @@ impl Decoders {
         let (version, schema, json) = match decoded {
             Ok(decoded) => decoded,
             Err(_) if how.is_exact => return Some(Format::Base64.show(Some(stored)).labelled(Format::Base64)),
+            Err(reason) if *page_bytes > PAGE_BYTES_MAX => return Some(Rendered::unchecked(stored, reason)),
             Err(reason) => return Some(Rendered::bytes(stored, reason)),
         };
         let message = schema.message_of(&data);

@@ -153,7 +153,7 @@ impl Search {
                 Order::Newest => start..position,
                 Order::Oldest => position..end,
             };
-            PartitionScan::new(reader.partition(index), self.order, offsets)
+            PartitionScan::new(reader.partition(index), self.order, offsets, end)
         });
         let remaining = Remaining {
             topic_id: selected.topic_id,
@@ -246,6 +246,21 @@ impl Search {
 }
 
 impl Remaining {
+    /// What a finished search must also read to miss no key. Compaction may have removed a key's record before the search
+    /// got there, in favour of one that was written after its start.
+    pub(crate) fn replacements(&self) -> Option<Self> {
+        let scans = Vec::from_iter(self.scans.iter().filter_map(PartitionScan::of_replacements));
+        (!scans.is_empty()).then(|| Remaining { scans, ..self.clone() })
+    }
+
+    /// A partition in which retention or a deletion has passed the search.
+    pub(crate) fn overtaken(&self) -> Option<PartitionIndex> {
+        self.scans
+            .iter()
+            .find(|scan| scan.is_overtaken)
+            .map(PartitionScan::index)
+    }
+
     fn offsets(&self) -> i64 {
         self.scans
             .iter()

@@ -1,17 +1,21 @@
 """Exports of plain values and of the last record of each key, over HTTP and with `topic export`."""
 
+import contextlib
 import csv
+import http.client
 import io
 import json
 import pathlib
 import tempfile
 
-from api import KEEPS, call, case, raw, topic, write
+from api import KEEPS, call, case, connection, own_node, raw, read, records, topic, write
+from cluster import until
 from export_cases import export, lines
 from manual import Page
 from manual_cases import create, equal, reader
 from pipeline_api_cases import millstream
 from raw_transactions import raw_producer
+from registry import register
 
 # More than the node sends with the status.
 MANY = 10_001
@@ -137,3 +141,60 @@ def the_examples_of_the_page_on_exports_work():
         equal(['"total"\n5\n8\n'] * 2, [saved("orders.csv"), saved("download.csv")])
         equal([{"key": "ada", "total": 8}], json.loads(saved("current.json")))
         equal(export("orders").text, saved("orders.jsonl"))
+
+
+@case
+def a_key_that_is_replaced_and_compacted_during_an_export_is_not_missing():
+    keys = [f"key-{number:02}" for number in range(40)]
+    queries = ["", "&latest=true", "&latest=true&order=newest"]
+
+    with own_node({"log.cleaner.backoff.ms": 50}), contextlib.ExitStack() as stack:
+        name = topic(**{"cleanup.policy": "compact", "segment.ms": 1, "min.cleanable.dirty.ratio": 0})
+        # More than fits between the node and a client that does not read.
+        for key in keys:
+            write(name, [{"key": key, "value": "old" * 300_000}])
+
+        responses = []
+        for query in queries:
+            client = stack.enter_context(contextlib.closing(connection()))
+            client.request("GET", f"/api/v1/topics/{name}/export?values=true&with=key{query}")
+            responses.append(client.getresponse())
+        write(name, [{"key": key, "value": "new"} for key in keys])
+
+        def is_compacted():
+            write(name, [{"key": "filler", "value": None}])
+            return read(name, "?limit=1")["records"][0]["value"] == "new"
+
+        until(is_compacted, "the old values are removed")
+        for query, response in zip(queries, responses, strict=True):
+            rows = [json.loads(line) for line in response.read().splitlines()]
+            exported = [row["key"] for row in rows]
+            equal(keys, sorted(exported if query else set(exported)))
+            equal({"old", "new"}, {row["value"][:3] for row in rows})
+
+
+@case
+def an_export_that_a_deletion_passes_fails_and_leaves_no_hole():
+    name = topic()
+    for _ in range(40):
+        write(name, [{"value": "old" * 300_000}])
+
+    with contextlib.closing(connection()) as client:
+        client.request("GET", f"/api/v1/topics/{name}/export")
+        response = client.getresponse()
+        call("DELETE", records(name), {"partitions": [{"partition": 0, "before": 39}]}, ok=200)
+        with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
+            response.read()
+            raise AssertionError("the export looks complete")
+
+
+@case
+def a_key_has_one_last_record_across_the_versions_of_its_schema():
+    name = topic()
+    for kind in ("int", "long"):
+        register(f"{name}-key", f'"{kind}"')
+        write(name, [{"key": 7, "value": kind}], "?key_format=schema")
+
+    register(f"{name}-other", '{"type":"long","note":"another kind of key"}')
+    write(name, [{"key": 7, "key_schema": {"subject": f"{name}-other"}, "value": "other"}], "?key_format=schema")
+    equal([["key", "value"], ["7", "long"], ["7", "other"]], table(name, "&latest=true&with=key"))

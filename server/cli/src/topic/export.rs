@@ -1,5 +1,6 @@
 //! `topic export`: saves the HTTP API's export of a topic.
 
+mod record_count;
 mod target;
 
 use std::path::PathBuf;
@@ -17,6 +18,7 @@ use crate::options::ClusterArgs;
 use crate::output::{counted, tell};
 use crate::stop::Stop;
 use crate::time::time_argument;
+use record_count::RecordCount;
 use target::Target;
 
 const EXPORT_EXAMPLES: &str = "\
@@ -98,7 +100,7 @@ pub(super) async fn run(cluster: &ClusterArgs, args: ExportArgs) -> anyhow::Resu
         stop.as_ref()?.requested().await;
         Some(())
     };
-    let size_bytes = tokio::select! {
+    let records = tokio::select! {
         biased;
         Some(()) = interrupted => bail!("interrupted; {} was not written", args.file.display()),
         saved = save(&api, &path, &args, &mut target) => saved?,
@@ -108,7 +110,7 @@ pub(super) async fn run(cluster: &ClusterArgs, args: ExportArgs) -> anyhow::Resu
     if !target::is_standard_output(&args.file) {
         tell(&format!(
             "wrote {} to {}",
-            counted(size_bytes, "byte"),
+            counted(records, "record"),
             args.file.display()
         ));
     }
@@ -121,7 +123,7 @@ pub(super) async fn run(cluster: &ClusterArgs, args: ExportArgs) -> anyhow::Resu
     Ok(())
 }
 
-/// Returns the number of bytes.
+/// Returns the number of records.
 async fn save(api: &HttpClient, path: &str, args: &ExportArgs, target: &mut Target) -> anyhow::Result<usize> {
     let mut response = api.download(path).await?;
 
@@ -137,7 +139,7 @@ async fn save(api: &HttpClient, path: &str, args: &ExportArgs, target: &mut Targ
         ));
     }
 
-    let mut size_bytes = 0;
+    let mut count = RecordCount::new(args.file_format()?);
     while let Some(frame) = api.while_responsive(response.frame()).await? {
         let frame = frame.context("the export ended early; the node's log has the reason")?;
         let piece = frame.into_data().unwrap_or_default();
@@ -145,9 +147,9 @@ async fn save(api: &HttpClient, path: &str, args: &ExportArgs, target: &mut Targ
         target
             .write(&piece)
             .with_context(|| format!("cannot write {}", args.file.display()))?;
-        size_bytes += piece.len();
+        count.add(&piece);
     }
-    Ok(size_bytes)
+    Ok(count.records())
 }
 
 /// Whether the topic is compacted, or ends with an update of a window. This is only for a hint, so errors count as no.

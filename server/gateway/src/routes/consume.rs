@@ -120,6 +120,8 @@ pub(crate) struct ReadRecord {
     /// The reason the value could not be decoded. If present, `value` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value_error: Option<String>,
+    #[serde(skip)]
+    pub(super) is_value_unchecked: bool,
     /// The value in base64 if it could not be decoded: the stored bytes, or the raw bytes that a serde returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value_base64: Option<String>,
@@ -129,7 +131,7 @@ pub(crate) struct ReadRecord {
 /// The requested key and value formats.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Formats {
-    key: Option<ReadFormat>,
+    pub(super) key: Option<ReadFormat>,
     value: Option<ReadFormat>,
 }
 
@@ -217,6 +219,7 @@ impl ReadRecord {
             value_format: value.format,
             value_schema: value.schema,
             value_error: value.error,
+            is_value_unchecked: value.is_unchecked,
             value_base64: value.base64,
             headers: record.headers.iter().map(Header::show).collect(),
         }

@@ -4,7 +4,7 @@
 //!   find the last record of each key ──► find the fields ──► respond, and write the rows
 //!   (only with `latest`)                 (only if the layout needs them)
 //! ```
-//! Each pass reads the same offsets, so no pass keeps records in memory.
+//! Each pass reads the topic again, so no pass keeps records in memory.
 
 mod columns;
 mod last_records;
@@ -80,9 +80,10 @@ struct Export {
 
 /// Export records
 ///
-/// Streams the matching records that exist when the request starts. An NDJSON file can be written to a topic again. If
-/// reading fails partway, the connection is closed before the end of the body. The header `x-held-back-partitions` lists
-/// the partitions whose newest records are left out, because they are behind an open transaction.
+/// Streams the matching records that exist when the request starts. If compaction has left gaps, newer records follow, so
+/// that no key is missing. An NDJSON file can be written to a topic again. If reading fails partway, the connection is
+/// closed before the end of the body. The header `x-held-back-partitions` lists the partitions whose newest records are
+/// left out, because they are behind an open transaction.
 #[schema_attributes::operation(
     tag = "records",
     operation_id = "export_records",
@@ -177,7 +178,7 @@ impl Export {
         let limit = PAGE_RECORDS_MAX.min(PAGE_CELLS_MAX / self.layout.width().max(1));
         let mut out = String::new();
 
-        for record in self.matches.next_page(&mut self.pass, limit).await? {
+        for record in self.matches.take_page(&mut self.pass, limit).await? {
             match self.format {
                 ExportFormat::Csv => self.layout.write_csv(&mut out, &record)?,
                 ExportFormat::Ndjson => {

@@ -50,7 +50,15 @@ pub(crate) async fn read(
     let keys = key::stored_forms(&gateway, &topic, &wanted.key, key_format).await?;
 
     let reader = Reader::new(&gateway.reads, &context, &topic);
-    let Some((index, record)) = gateway.latest_records.find(&reader, &keys).await? else {
+    let mut found = gateway.latest_records.find(&reader, &keys).await?;
+    if found.is_none() {
+        let texts = key::forms_as_text(&gateway, &topic, &wanted.key, key_format).await?;
+        if !texts.is_empty() {
+            found = gateway.latest_records.find(&reader, &texts).await?;
+        }
+    }
+
+    let Some((index, record)) = found else {
         let detail = format!("topic {topic} has no record with the key {:?}", wanted.key);
         return Err(Problem::not_found("record_not_found", detail));
     };

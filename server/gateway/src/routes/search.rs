@@ -119,6 +119,7 @@ impl Selection {
         gateway: &Gateway,
         reader: &Reader<'_>,
         order: Order,
+        needs_serdes: bool,
     ) -> Result<(Search, Remaining, Formats), Problem> {
         let [key_format, value_format] = [self.key_format, self.value_format].map(|it| it.or(Some(ReadFormat::Auto)));
         let from = positions::start(self.from.as_deref(), self.cursor.as_deref())?;
@@ -130,6 +131,7 @@ impl Selection {
             until,
             key_format,
             value_format,
+            needs_serdes,
         };
         let search = Search {
             partition: positions::partition(self.partition)?,
@@ -160,7 +162,7 @@ pub(crate) async fn search(
     let start = Instant::now();
     let reader = Reader::new(&gateway.reads, &context, &topic).with_isolation(selection.isolation());
     let (limit, wait) = page_bounds(size.limit, size.wait.map_or(WAIT_DEFAULT, Duration::from_millis))?;
-    let (search, mut remaining, formats) = selection.start(&gateway, &reader, Order::Newest).await?;
+    let (search, mut remaining, formats) = selection.start(&gateway, &reader, Order::Newest, false).await?;
     let page = if size.count {
         search.count(&reader, &mut remaining, wait).await?
     } else {

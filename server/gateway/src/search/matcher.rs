@@ -41,6 +41,8 @@ pub(crate) struct Conditions {
     pub(crate) until: Option<Timestamp>,
     pub(crate) key_format: Option<ReadFormat>,
     pub(crate) value_format: Option<ReadFormat>,
+    /// Whether a serde that cannot run fails the search. Otherwise that counts as an error of each record.
+    pub(crate) needs_serdes: bool,
 }
 
 pub(crate) struct Matcher {
@@ -112,8 +114,8 @@ impl Matcher {
             return Ok((records, verdicts));
         }
         let (coders, wanted) = (&self.searches.coders, &self.conditions);
-        let keys = decoded(coders, topic, Part::Key, wanted.key_format, &records).await;
-        let values = decoded(coders, topic, Part::Value, wanted.value_format, &records).await;
+        let keys = decoded(coders, topic, Part::Key, wanted, &records).await?;
+        let values = decoded(coders, topic, Part::Value, wanted, &records).await?;
         let mut decoders = [None, None];
         for (at, (part, format)) in [
             (schemas::Part::Key, wanted.key_format),
@@ -129,7 +131,9 @@ impl Matcher {
         }
         let (matcher, thread) = (self.clone(), self.searches.threads.clone().acquire_owned().await);
         let judging = tokio::task::spawn_blocking(move || {
-            let verdicts = matcher.verdicts(partition, &records, [&keys, &values], decoders, matches_max);
+            let decoded_counts = [keys.len(), values.len()].into_iter().filter(|count| *count > 0);
+            let known = &records[..decoded_counts.fold(records.len(), usize::min)];
+            let verdicts = matcher.verdicts(partition, known, [&keys, &values], decoders, matches_max);
             drop(thread);
             (records, verdicts)
         });
@@ -212,28 +216,40 @@ fn seen<'a>(
     }
 }
 
-/// Returns nothing if no serde applies.
+/// Returns nothing if no serde applies. If the serde gives up after many traps, the records that it has not tried are left out.
 async fn decoded(
     coders: &Coders,
     topic: &TopicName,
     part: Part,
-    format: Option<ReadFormat>,
+    wanted: &Conditions,
     records: &[Record],
-) -> Vec<Decoded> {
+) -> Result<Vec<Decoded>, Error> {
+    let format = if part == Part::Key {
+        wanted.key_format
+    } else {
+        wanted.value_format
+    };
     if serde_for(coders, topic, part, format).is_none() {
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let stored = records
         .iter()
         .map(|it| if part == Part::Key { &it.key } else { &it.value });
-    let shown = show_part(coders, topic, part, None, stored.cloned().collect()).await;
-    let shown = shown.into_iter();
-    shown
-        .map(|it| {
-            it.error
-                .map_or_else(|| Ok(it.value.map(|it| plain_text(&it).into_owned().into())), Err)
-        })
-        .collect()
+    let mut shown = show_part(coders, topic, part, None, stored.cloned().collect()).await;
+
+    match shown.iter().position(|part| part.is_unchecked) {
+        Some(0) if wanted.needs_serdes => {
+            return Err(Error::InvalidFilter(shown[0].error.take().unwrap_or_default()));
+        }
+        Some(0) | None => {}
+        Some(tried) => shown.truncate(tried),
+    }
+
+    let decoded = shown.into_iter().map(|part| match part.error {
+        Some(error) => Err(error),
+        None => Ok(part.value.map(|json| plain_text(&json).into_owned().into())),
+    });
+    Ok(decoded.collect())
 }
 
 /// Matches the text in any case, also as JSON writers escape it: Python stores `é` as `\u00e9`, and PHP `/` as `\/`.

@@ -46,6 +46,12 @@ pub(super) struct PartitionScan {
     order: Order,
     /// The offsets that the cursor has not passed.
     offsets: Range<Offset>,
+    /// The newer offsets that may have replaced records which compaction has removed from `offsets`. `None` if the search
+    /// stops before the end of the log.
+    replacements: Option<Range<Offset>>,
+    has_returned_any: bool,
+    /// Whether a deletion has left a hole between the records that were returned and those that follow.
+    pub(super) is_overtaken: bool,
     found: VecDeque<Found>,
     /// The timestamp at which the last window was left.
     frontier: Option<Timestamp>,
@@ -63,16 +69,28 @@ struct Found {
 }
 
 impl PartitionScan {
-    pub(super) fn new(partition: TopicPartition, order: Order, offsets: Range<Offset>) -> Self {
+    pub(super) fn new(partition: TopicPartition, order: Order, offsets: Range<Offset>, log_end: Offset) -> Self {
         PartitionScan {
             partition,
             order,
+            replacements: (offsets.end == log_end).then_some(log_end..log_end),
             offsets,
+            has_returned_any: false,
+            is_overtaken: false,
             found: VecDeque::new(),
             frontier: None,
             window_offsets: FIRST_WINDOW_OFFSETS,
             fetch_bytes: FETCH_BYTES_MIN,
         }
+    }
+
+    pub(super) fn of_replacements(&self) -> Option<Self> {
+        let offsets = self.replacements.clone().filter(|offsets| !offsets.is_empty())?;
+        let log_end = offsets.end;
+        Some(PartitionScan {
+            has_returned_any: self.has_returned_any,
+            ..PartitionScan::new(self.partition.clone(), self.order, offsets, log_end)
+        })
     }
 
     pub(super) fn index(&self) -> PartitionIndex {
@@ -104,6 +122,7 @@ impl PartitionScan {
     /// Returns the next match, if one has been read, and moves the cursor past it.
     pub(super) fn take(&mut self, tally: &mut Tally) -> Option<Record> {
         let found = self.found.pop_front()?;
+        self.has_returned_any = true;
         *tally += found.tally;
         self.move_to(found.position_after);
         Some(found.record)
@@ -216,7 +235,7 @@ impl PartitionScan {
     }
 
     /// Returns records below the end of the search, and an offset above `from` at which to go on.
-    async fn fetch(&self, reader: &Reader<'_>, from: Offset) -> Result<(Vec<Record>, Offset), Error> {
+    async fn fetch(&mut self, reader: &Reader<'_>, from: Offset) -> Result<(Vec<Record>, Offset), Error> {
         let (client, end) = (reader.client(), self.offsets.end);
         let limits = FetchLimits {
             records_max: end.since(from).min(self.window_offsets).min(FETCH_RECORDS_MAX) as usize,
@@ -229,6 +248,7 @@ impl PartitionScan {
             .await
         {
             Err(client::Error::OutOfRange { log_start, .. }) if from < log_start => {
+                self.is_overtaken |= self.has_returned_any && self.order == Order::Oldest;
                 return Ok((Vec::new(), log_start.min(end)));
             }
             fetched => fetched?,
@@ -236,6 +256,12 @@ impl PartitionScan {
         if fetched.next <= from && fetched.end < end {
             return Err(Error::LeaderBehind(self.partition.clone(), from));
         }
+        if let Some(replacements) = &mut self.replacements
+            && fetched.has_gaps(from)
+        {
+            replacements.end = replacements.end.max(fetched.end);
+        }
+
         fetched
             .records
             .truncate(fetched.records.partition_point(|it| it.offset < end));

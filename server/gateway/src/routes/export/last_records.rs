@@ -24,11 +24,25 @@ pub(super) struct LastRecords {
     room: OwnedSemaphorePermit,
 }
 
-#[derive(Clone, Copy)]
+/// A record that replaces others, or is replaced.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Version {
+    identity: Identity,
+    partition: PartitionIndex,
+    position: LastPosition,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct LastPosition {
     offset: Offset,
     timestamp: Timestamp,
 }
+
+/// No record is later, and none is there.
+const WRITTEN: LastPosition = LastPosition {
+    offset: Offset::MAX,
+    timestamp: Timestamp::from_millis(i64::MAX),
+};
 
 impl LastRecords {
     /// All exports of a node share `room`.
@@ -39,16 +53,15 @@ impl LastRecords {
         }
     }
 
-    /// Takes records in any order.
-    pub(super) fn observe(&mut self, records: &[(PartitionIndex, Record)]) -> Result<(), Problem> {
-        for (partition, record) in records {
-            let Some(identity) = identity(record) else { continue };
-            let position = LastPosition {
-                offset: record.offset,
-                timestamp: record.timestamp,
-            };
-
-            let last = self.positions.entry((identity, *partition)).or_insert(position);
+    /// Takes versions in any order.
+    pub(super) fn observe(&mut self, versions: impl IntoIterator<Item = Version>) -> Result<(), Problem> {
+        for Version {
+            identity,
+            partition,
+            position,
+        } in versions
+        {
+            let last = self.positions.entry((identity, partition)).or_insert(position);
             if last.offset < position.offset {
                 *last = position;
             }
@@ -57,15 +70,24 @@ impl LastRecords {
         self.claim_room()
     }
 
-    pub(super) fn contains(&self, partition: PartitionIndex, record: &Record) -> bool {
-        let Some(identity) = identity(record) else { return true };
-
+    /// True unless a later version was observed.
+    pub(super) fn contains(&self, version: &Version) -> bool {
+        let identity = version.identity;
         let in_all_partitions = (identity, PartitionIndex::new(0))..=(identity, PartitionIndex::new(i32::MAX));
         let last = self
             .positions
             .range(in_all_partitions)
             .max_by_key(|(_, position)| position.timestamp);
-        last.is_some_and(|((_, index), position)| *index == partition && position.offset == record.offset)
+        last.is_none_or(|((_, index), position)| *index == version.partition && *position == version.position)
+    }
+
+    /// From now on, it contains no version of these keys and windows.
+    pub(super) fn note_written(&mut self, versions: &[Version]) {
+        for version in versions {
+            if let Some(last) = self.positions.get_mut(&(version.identity, version.partition)) {
+                *last = WRITTEN;
+            }
+        }
     }
 
     fn claim_room(&mut self) -> Result<(), Problem> {
@@ -86,26 +108,36 @@ impl LastRecords {
     }
 }
 
-fn identity(record: &Record) -> Option<Identity> {
-    let [start, end] = window_of(record);
-    let parts = [record.key.as_ref(), start, end];
-    if parts.iter().all(Option::is_none) {
-        return None;
-    }
+impl Version {
+    /// `None` for a record without key and window.
+    pub(super) fn of(partition: PartitionIndex, record: &Record, key: Option<&[u8]>) -> Option<Self> {
+        let [start, end] = window_of(record).map(|time| time.map(|bytes| &bytes[..]));
+        let parts = [key, start, end];
+        if parts.iter().all(Option::is_none) {
+            return None;
+        }
 
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update(part.map_or(usize::MAX, |bytes| bytes.len()).to_le_bytes());
-        hash.update(part.map_or(&[][..], |bytes| bytes));
+        let mut hash = Sha256::new();
+        for part in parts {
+            hash.update(part.map_or(usize::MAX, <[u8]>::len).to_le_bytes());
+            hash.update(part.unwrap_or_default());
+        }
+        Some(Version {
+            identity: *hash.finalize().first_chunk()?,
+            partition,
+            position: LastPosition {
+                offset: record.offset,
+                timestamp: record.timestamp,
+            },
+        })
     }
-    hash.finalize().first_chunk().copied()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn record(key: &'static str, partition: i32, offset: i64, millis: i64) -> (PartitionIndex, Record) {
+    fn record(key: &'static str, partition: i32, offset: i64, millis: i64) -> Version {
         let record = Record {
             offset: Offset::new(offset),
             timestamp: Timestamp::from_millis(millis),
@@ -113,7 +145,7 @@ mod tests {
             value: None,
             headers: Vec::new(),
         };
-        (PartitionIndex::new(partition), record)
+        Version::of(PartitionIndex::new(partition), &record, record.key.as_deref()).unwrap()
     }
 
     #[test]
@@ -123,11 +155,9 @@ mod tests {
         for _ in 0..records.len() {
             records.rotate_left(1);
             let mut last = LastRecords::new(Arc::new(Semaphore::new(2)));
-            last.observe(&records).unwrap();
+            last.observe(records).unwrap();
 
-            let kept = records
-                .iter()
-                .filter(|(partition, record)| last.contains(*partition, record));
+            let kept = records.iter().filter(|version| last.contains(version));
             assert_eq!(Vec::from_iter(kept), [&record("a", 1, 0, 50)]);
         }
     }
@@ -138,13 +168,13 @@ mod tests {
         let records = [record("a", 0, 0, 0), record("b", 0, 1, 0), record("a", 0, 2, 0)];
 
         let mut first = LastRecords::new(room.clone());
-        first.observe(&records).unwrap();
+        first.observe(records).unwrap();
         assert_eq!(
-            LastRecords::new(room.clone()).observe(&records).unwrap_err().status(),
+            LastRecords::new(room.clone()).observe(records).unwrap_err().status(),
             503
         );
 
         drop(first);
-        LastRecords::new(room).observe(&records).unwrap();
+        LastRecords::new(room).observe(records).unwrap();
     }
 }

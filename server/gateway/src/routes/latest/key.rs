@@ -46,13 +46,39 @@ pub(super) async fn stored_forms(
 
     let mut forms = Vec::new();
     if format == ReadFormat::Schema {
-        forms.extend(by_schemas(gateway, topic, key).await?);
+        forms.extend(by_schemas(gateway, topic, json_readings(key)).await?);
     }
     let has_schema_header = (!forms.is_empty()).then_some(false);
     forms.push(KeyForm {
         bytes: plain,
         has_schema_header,
     });
+    Ok(forms)
+}
+
+/// A serde or a schema may take `80331` both as a number and as a text. These are the forms of the text.
+pub(super) async fn forms_as_text(
+    gateway: &Gateway,
+    topic: &TopicName,
+    key: &str,
+    format: ReadFormat,
+) -> Result<Vec<KeyForm>, Problem> {
+    let mut forms = Vec::new();
+    if format == ReadFormat::Json || !is_json(key) {
+        return Ok(forms);
+    }
+
+    let text = Value::from(key).to_string();
+    if let Some(serde) = serde_for(&gateway.coders, topic, Part::Key, Some(format)) {
+        let answers = gateway.coders.encode(&serde, vec![Datum::Json(text.clone())]).await?;
+        forms.extend(answers.into_iter().flatten().map(|bytes| KeyForm {
+            bytes,
+            has_schema_header: Some(false),
+        }));
+    }
+    if format == ReadFormat::Schema {
+        forms.extend(by_schemas(gateway, topic, vec![text]).await?);
+    }
     Ok(forms)
 }
 
@@ -67,7 +93,7 @@ async fn by_serde(gateway: &Gateway, serde: &Bound, key: &str) -> Result<Bytes, 
 }
 
 /// The right to read a topic includes that to see its subjects.
-async fn by_schemas(gateway: &Gateway, topic: &TopicName, key: &str) -> Result<Vec<KeyForm>, Problem> {
+async fn by_schemas(gateway: &Gateway, topic: &TopicName, readings: Vec<String>) -> Result<Vec<KeyForm>, Problem> {
     let subject = schemas::Part::Key.subject(topic.as_str());
     let sources: Vec<Source> = match gateway.plugins.registry.load(&[Wanted::Subject(subject.clone())]).await {
         Ok(store) => {
@@ -80,7 +106,6 @@ async fn by_schemas(gateway: &Gateway, topic: &TopicName, key: &str) -> Result<V
         Err(error) => return Err(error.into()),
     };
 
-    let readings = json_readings(key);
     tokio::task::spawn_blocking(move || encode(sources, &readings)).await?
 }
 

@@ -74,12 +74,17 @@ async fn the_key_goes_through_the_serde_unless_it_has_another_format() {
     let server = TestServer::open(Limits::default()).await;
     server.bind("one", "key_serde", SERDE).await;
     server
-        .write("one", r#"{"key":7,"value":1},{"key":"ada","value":2}"#)
+        .write(
+            "one",
+            r#"{"key":7,"value":1},{"key":"ada","value":2},{"key":"80331","value":3},{"key":"7","value":4}"#,
+        )
         .await;
 
     for (key, expected) in [
         ("7", Some(1)),
         ("ada", Some(2)),
+        ("80331", Some(3)),
+        ("80331&key_format=json", None),
         ("%22ada%22&key_format=json", Some(2)),
         ("7&key_format=text", None),
         ("%3C7%3E&key_format=text", Some(1)),
