@@ -110,7 +110,6 @@ impl StageEnds {
         ends: &[Offset],
         mut pipeline: impl Iterator<Item = &'a Deployment>,
     ) -> Self {
-        // Besides a repartition topic, that can be the topic of a route that leads to a join.
         let is_fixed = !pipeline.any(|stage| stage.writes_to(&deployment.input));
         StageEnds {
             processor: processor.clone(),

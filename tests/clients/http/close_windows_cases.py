@@ -63,10 +63,28 @@ def closing_gives_the_last_results_of_every_step_once():
             assert not any(step["waiting"] or step["late"] for step in closed["steps"]), closed
 
             visit(source, [29, 48, 49], partition=2)
-            post(name, "close-windows", ok=200)
+            [warning] = post(name, "close-windows", ok=200).json["warnings"]
+            assert "lack records: 1 late;" in warning, warning
             assert results(name) == [26, 6, 2]
             assert [step["late"] for step in status(name)["steps"]] == [0, 1, 0]
             assert "`close-windows` has closed" in millstream("pipeline", "status", name)[0]
+
+
+@case
+def closing_warns_of_rows_that_are_not_in_the_results():
+    source = topic(**KEEPS)
+    write(source, [{"key": key, "value": value, "timestamp": START_MS} for key, value in [("a", 5), ("a", "$8"), (None, 1)]])
+    with pipeline(source, [aggregate("days", "1d", "sum(value)")]) as name:
+        said = "".join(millstream("pipeline", "close-windows", name))
+        assert "lack records: 2 rejected;" in said and results(name) == [5], said
+
+    source = topic(**KEEPS)
+    visit(source, [0])
+    for kind, expected in [("inner", ["1 dropped by a join"]), ("left", [])]:
+        join = {"topic": topic(**KEEPS), "type": "stream-table", "kind": kind, "as": "other"}
+        with pipeline(source, [{"map": {"n": "value"}}, {"join": join}]) as name:
+            warnings = post(name, "close-windows", ok=200).json["warnings"]
+            assert [warning.split(": ")[1].split(";")[0] for warning in warnings] == expected, warnings
 
 
 @case

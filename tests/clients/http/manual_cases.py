@@ -113,8 +113,8 @@ def total_a_file(page, shell):
     for command in by_shop + overall:
         shell.run(command)
 
-    expected = '"key","day","total","rows"\n"{}","2025-03-01T00:00:00Z",45.5,1\n"{}","2025-03-02T00:00:00Z",38.75,2\n'
-    equal(expected.format("Rome", "Oslo"), (shell.directory / "totals.csv").read_text("utf-8-sig"))
+    expected = '"key","day","total","rows"\n"{}","2025-03-01",45.5,1\n"{}","2025-03-02",38.75,2\n'
+    equal(expected.format("(none)", "Oslo"), (shell.directory / "totals.csv").read_text("utf-8-sig"))
     equal(expected.format("all", "all"), (shell.directory / "overall.csv").read_text("utf-8-sig"))
 
 

@@ -1439,9 +1439,10 @@ export interface paths {
         };
         /**
          * Export records
-         * @description Streams the matching records that exist when the request starts. An NDJSON file can be written to a topic again. If
-         *     reading fails partway, the connection is closed before the end of the body. The header `x-held-back-partitions` lists
-         *     the partitions whose newest records are left out, because they are behind an open transaction.
+         * @description Streams the matching records that exist when the request starts. If compaction has left gaps, newer records follow, so
+         *     that no key is missing. An NDJSON file can be written to a topic again. If reading fails partway, the connection is
+         *     closed before the end of the body. The header `x-held-back-partitions` lists the partitions whose newest records are
+         *     left out, because they are behind an open transaction.
          */
         get: operations["export_records"];
         put?: never;
@@ -1464,7 +1465,7 @@ export interface paths {
         /**
          * Write a file or plain JSON
          * @description The body is the data: JSON, JSON Lines, CSV, lines of text, a form or CloudEvents. It can be compressed with gzip or zstd, and
-         *     have 64 MiB after decompression. All of it is checked before any record is written.
+         *     have 64 MiB after decompression. A multipart form can carry one such file. All of it is checked before any record is written.
          */
         post: operations["ingest"];
         delete?: never;
@@ -2623,7 +2624,7 @@ export interface components {
         CalendarUnit: "day" | "week" | "month";
         /** @description The windows of a pipeline are closed. */
         ClosedWindows: {
-            /** @description Names the processors and pipelines upstream that still hold back results. */
+            /** @description What the results may lack: late and rejected records, and those that a pipeline upstream still holds back. */
             warnings: string[];
         };
         /** @description The cluster and its brokers. */
@@ -9259,7 +9260,7 @@ export interface operations {
                 items?: string;
                 /** @description The column or dotted path that gives each record its key. */
                 key?: string;
-                /** @description The column or dotted path that gives each record its timestamp. By default, records get the current time. */
+                /** @description The column or dotted path that gives each record its timestamp, or two such as `date,time`. By default, records get the current time. */
                 time?: string;
                 /** @description The unit of Unix times (`s`, `ms`, `us`, `ns`), the order in dates (`dmy`, `mdy`), or a strftime pattern. */
                 time_format?: string;

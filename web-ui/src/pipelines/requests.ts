@@ -84,7 +84,7 @@ export function control(name: string, action: "pause" | "resume" | "replay"): Pr
 }
 
 /** Resolves when the results are committed. */
-export function closeWindows(name: string): Promise<unknown> {
+export function closeWindows(name: string): Promise<{ warnings: string[] }> {
   return responseBody(api.POST("/api/v1/pipelines/{name}/close-windows", { params: { path: { name } }, headers: { "content-type": "application/json" } }));
 }
 

@@ -269,7 +269,7 @@ pub(crate) async fn replay(
 /// The windows of a pipeline are closed.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ClosedWindows {
-    /// Names the processors and pipelines upstream that still hold back results.
+    /// What the results may lack: late and rejected records, and those that a pipeline upstream still holds back.
     warnings: Vec<String>,
 }
 

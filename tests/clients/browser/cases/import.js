@@ -195,5 +195,11 @@ test("an_import_on_a_new_node_leads_to_complete_daily_totals", (browser) =>
     const [header, ...results] = lines.map((line) => line.replaceAll('"', "").split(","));
     const york = results.filter((cells) => cells.includes("York")).map((cells) => ["day", "net total"].map((name) => cells[header.indexOf(name)]));
     assert.deepEqual(york, days.map((day) => [dateOf(day), `${day}.5`]).reverse());
+
+    const late = { date: dateOf(0), shop: "York", "net total": 1 };
+    assert.ok((await fetch(`${node.base}/api/v1/topics/sales/ingest?key=shop&time=date`, { method: "POST", body: JSON.stringify(late) })).ok);
+    await page.getByRole("button", { name: "Close windows" }).first().click();
+    await press(page.getByRole("dialog"), "Close windows");
+    await checkLayout(page, "daily-incomplete", page.getByRole("dialog").getByText("may lack records: 1 late"));
     await page.close();
   }));
