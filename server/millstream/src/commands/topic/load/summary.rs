@@ -41,7 +41,7 @@ pub(super) fn describe_records(args: &LoadArgs, files: &Files, checked: &Checked
     }
     if checked.out_of_order > 0 && !args.sort {
         tell(&format!(
-            "warning: found {} out of time order, which a window would drop as late, and `topic get` take for the newest; --sort writes them in order",
+            "warning: found {} out of time order; windows and `topic get` need the oldest first, so add --sort",
             counted(checked.out_of_order, "record")
         ));
     }
