@@ -65,8 +65,11 @@ def stage(binary: Path, prefix: Path) -> None:
     """Lays out the files as they are installed below /usr/local."""
     stripped = prefix / "bin/millstream"
     stripped.parent.mkdir(parents=True)
-    # The symbols stay, so that backtraces name their functions. Those of the standard library's generic code would take 20 MB.
-    unwanted = [f"--strip-symbol={it}" for it in ("GCC_except_table*", "_ZN4core*", "_ZN5alloc*", "_ZN*_$LT$core..*", "_ZN*_$LT$alloc..*")]
+    # The symbols stay, so that backtraces name their functions. Those of generic library code would take over 20 MB.
+    generic = ["4core", "5alloc", "9hashbrown", "10serde_core", "5tokio7runtime", "*_$LT$core..", "*_$LT$alloc.."]
+    # Implementations for every type, such as `<T as core::…>` and `<&T as core::…>`.
+    generic += ["*_$LT$?$u20$as$u20$core..", "*_$LT$$RF$?$u20$as$u20$core.."]
+    unwanted = ["--strip-symbol=GCC_except_table*", *(f"--strip-symbol=_ZN{start}*" for start in generic)]
     output("strip", "--strip-debug", "--wildcard", *unwanted, "-o", stripped, binary)
     stripped.chmod(0o755)
     for shell, script in COMPLETIONS.items():
