@@ -7,7 +7,7 @@ mod survey;
 mod tally;
 mod totals;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use schemas::Outline;
@@ -65,6 +65,8 @@ struct Column {
     kind: Option<ColumnType>,
     /// The JSON of an empty cell. `None` leaves the field out, so that it gets the default of its schema.
     empty: Option<&'static str>,
+    /// The signs that its amounts lose when they become numbers.
+    currencies: BTreeSet<char>,
 }
 
 /// Reads the rows of a table whose types are known.
@@ -73,12 +75,16 @@ pub(crate) struct TableReader {
     rows: Rows,
     key_column: Option<usize>,
     time_column: Option<usize>,
+    /// Set if `time_column` has only the date.
+    time_of_day_column: Option<usize>,
 }
 
 /// Where the key and the time are in the JSON of a row. A range is empty if its field was left out.
+#[derive(Default)]
 pub(crate) struct Spans {
     pub(crate) key: Option<Range<usize>>,
     pub(crate) time: Option<Range<usize>>,
+    pub(crate) time_of_day: Option<Range<usize>>,
 }
 
 impl Table {
@@ -112,6 +118,21 @@ impl Table {
         differing.sort();
         differing.dedup();
         differing
+    }
+
+    /// Without their signs, `$5` and `¥500` would look like amounts of one currency.
+    pub(crate) fn check_currencies(tables: &[&mut Table]) -> Result<(), Error> {
+        let mut first_signs = BTreeMap::<&str, char>::new();
+        for column in tables.iter().flat_map(|table| &table.columns) {
+            for &other in &column.currencies {
+                let first = *first_signs.entry(&column.name).or_insert(other);
+                if first != other {
+                    let column = quoted(&column.name);
+                    return Err(Error::MixedCurrencies { column, first, other });
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn unknown_column(&self, parameter: &'static str, name: &str) -> Error {
@@ -149,11 +170,12 @@ impl Table {
             .ok_or_else(|| self.unknown_column(field.parameter(), field.name()))
     }
 
-    /// `None` if the date and the time of day have a column each.
-    fn index_of_time(&self, field: &Field) -> Result<Option<usize>, Error> {
+    /// The column of the time, or that of the date and that of the time of day.
+    fn indexes_of_time(&self, field: Option<&Field>) -> Result<[Option<usize>; 2], Error> {
+        let Some(field) = field else { return Ok([None; 2]) };
         match (self.index_of(field), field.halves()) {
-            (Err(_), Some([date, time])) => self.index_of(&date).and(self.index_of(&time)).map(|_| None),
-            (found, _) => found.map(Some),
+            (Err(_), Some([date, time])) => Ok([Some(self.index_of(&date)?), Some(self.index_of(&time)?)]),
+            (found, _) => Ok([Some(found?), None]),
         }
     }
 
@@ -225,6 +247,7 @@ impl Column {
             prefix,
             kind,
             empty,
+            currencies: BTreeSet::new(),
         }
     }
 
@@ -284,14 +307,13 @@ impl Column {
 
 impl TableReader {
     pub(crate) fn open(input: Input, table: &Table, options: &Options) -> Result<Self, Error> {
+        let [time_column, time_of_day_column] = table.indexes_of_time(options.time.as_ref())?;
         Ok(TableReader {
             table: table.clone(),
             rows: table.rows(input)?,
             key_column: options.key.as_ref().map(|field| table.index_of(field)).transpose()?,
-            time_column: options
-                .time
-                .as_ref()
-                .map_or(Ok(None), |field| table.index_of_time(field))?,
+            time_column,
+            time_of_day_column,
         })
     }
 
@@ -309,7 +331,7 @@ impl TableReader {
     pub(crate) fn write_row(&mut self, out: &mut Vec<u8>) -> Result<Spans, Flaw> {
         out.clear();
         let row = self.rows.row()?.within(self.table.header_cells.len())?;
-        let mut spans = Spans { key: None, time: None };
+        let mut spans = Spans::default();
 
         out.push(b'{');
         for column in &self.table.columns {
@@ -329,7 +351,10 @@ impl TableReader {
                 spans.key = Some(written.clone());
             }
             if self.time_column == Some(column.index) {
-                spans.time = Some(written);
+                spans.time = Some(written.clone());
+            }
+            if self.time_of_day_column == Some(column.index) {
+                spans.time_of_day = Some(written);
             }
         }
         out.pop_if(|byte| *byte == b',');

@@ -45,6 +45,10 @@ pub enum Error {
     #[error("line {line}: {cell} can be a fraction or have a thousands separator; set `decimal=.` or `decimal=,`")]
     OpenDecimal { line: u64, cell: String },
     #[error(
+        "column {column} has amounts in {first} and in {other}, and numbers would lose the difference; load it as text, or save the currency in a column of its own"
+    )]
+    MixedCurrencies { column: String, first: char, other: char },
+    #[error(
         "no date shows the order of day, month and year in {0}; set `time_format=dmy`, `time_format=mdy` or a pattern"
     )]
     OpenDateOrder(String),

@@ -92,6 +92,7 @@ impl Plan {
             return Err(first.unknown_column("types", name));
         }
 
+        Table::check_currencies(&tables)?;
         if tables.len() > 1 {
             for name in Table::unify(&mut tables).iter().take(WARNINGS_MAX) {
                 self.files[0].warnings.push(format!(

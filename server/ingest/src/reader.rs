@@ -214,7 +214,8 @@ impl RecordMaker {
             })?;
         }
 
-        let explain = |missing| match wrapper_advice(text).filter(|_| position == Position::of_line(1)) {
+        let first_value = (position == Position::of_line(1)).then_some(text);
+        let explain = |missing| match first_value.and_then(wrapper_advice) {
             Some(advice) => Flaw::Wrapper {
                 missing: Box::new(missing),
                 advice,
@@ -223,7 +224,7 @@ impl RecordMaker {
         };
         let key = key.finish().map_err(explain)?;
         let time = match (time.finish(), &self.time_halves) {
-            (Err(_), Some(halves)) => Some(Cow::Owned(joined_time(halves, text)?)),
+            (Err(_), Some([date, time])) => Some(joined_time(date.find(text)?, time.find(text)?)?),
             (found, _) => found.map_err(explain)?.map(Cow::Borrowed),
         };
 
@@ -242,12 +243,9 @@ impl RecordMaker {
         Ok(record)
     }
 
-    fn of_row(&mut self, value: &mut Vec<u8>, spans: Spans, position: Position) -> Result<Record, Flaw> {
+    fn of_row(&mut self, value: &[u8], spans: Spans, position: Position) -> Result<Record, Flaw> {
         if value.len() > ITEM_BYTES_MAX {
             return Err(Flaw::LongLine);
-        }
-        if self.time.is_some() && spans.time.is_none() {
-            return self.of_json(value, position);
         }
 
         let json = |span: Range<usize>| {
@@ -257,11 +255,12 @@ impl RecordMaker {
                 utf8(&value[span])
             }
         };
-        let mut record = self.without_value(
-            spans.key.map(json).transpose()?,
-            spans.time.map(json).transpose()?,
-            position,
-        )?;
+        let time = match (spans.time.map(json).transpose()?, spans.time_of_day) {
+            (Some(date), Some(time)) => Some(joined_time(date, json(time)?)?),
+            (whole, _) => whole.map(Cow::Borrowed),
+        };
+
+        let mut record = self.without_value(spans.key.map(json).transpose()?, time.as_deref(), position)?;
         record.value = Some(self.store(value));
         Ok(record)
     }
@@ -309,11 +308,11 @@ impl RecordMaker {
 }
 
 /// A JSON string with the date and the time of day. An empty time of day is midnight.
-fn joined_time([date, time]: &[Field; 2], value: &str) -> Result<String, Flaw> {
-    let date = date.find(value)?;
-    let time = time.find(value)?;
-    if date == "null" || time == "null" {
-        return Ok(date.to_owned());
+fn joined_time<'a>(date: &'a str, time: &str) -> Result<Cow<'a, str>, Flaw> {
+    if date == "null" || matches!(time, "null" | "\"\"") {
+        return Ok(date.into());
     }
-    Ok(serde_json::Value::from(format!("{} {}", plain_text(date)?, plain_text(time)?)).to_string())
+
+    let joined = format!("{} {}", plain_text(date)?, plain_text(time)?);
+    Ok(serde_json::Value::from(joined).to_string().into())
 }

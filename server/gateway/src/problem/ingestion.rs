@@ -117,6 +117,7 @@ impl From<ingest::Error> for Problem {
             E::UnknownEncoding => ambiguous("encoding"),
             E::NoHeader(_) => ambiguous("header"),
             E::OpenDecimal { .. } => ambiguous("decimal"),
+            E::MixedCurrencies { .. } => ambiguous("types"),
             E::OpenDateOrder(_) | E::OpenNumber(_) => ambiguous("time_format"),
         }
     }

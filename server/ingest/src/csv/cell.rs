@@ -149,6 +149,16 @@ pub(super) fn plain_amount(cell: &str) -> Cow<'_, str> {
     }
 }
 
+/// The sign that [`plain_amount`] removes, if the cell is an amount.
+pub(super) fn currency(cell: &str) -> Option<char> {
+    let sign = cell.chars().find(|sign| CURRENCY_SIGNS.contains(sign))?;
+    let amount = plain_amount(cell);
+    [Decimal::Point, Decimal::Comma]
+        .into_iter()
+        .any(|decimal| Number::parse(&amount, decimal).is_some())
+        .then_some(sign)
+}
+
 pub(super) fn is_number(cell: &str) -> bool {
     [Decimal::Point, Decimal::Comma]
         .into_iter()

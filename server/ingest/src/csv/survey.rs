@@ -193,6 +193,7 @@ fn decide_types(
 
     for column in &mut table.columns {
         let tally = &tallies[column.index];
+        column.currencies.clone_from(&tally.currencies);
         match column.kind {
             Some(ColumnType::Number) => tally.check_numbers(choice)?,
             Some(_) => {}

@@ -1,7 +1,9 @@
 //! Counts what the cells of a column can be, and decides the types and the decimal mark from that.
 
+use std::collections::BTreeSet;
+
 use super::ColumnType;
-use super::cell::{Decimal, Number, boolean, is_missing, is_number, is_plain_integer, plain_amount};
+use super::cell::{Decimal, Number, boolean, currency, is_missing, is_number, is_plain_integer, plain_amount};
 use crate::error::{Error, quoted};
 
 /// After this many more texts than numbers, the rest of a column can change neither its type nor a warning.
@@ -12,6 +14,7 @@ pub(super) struct Tally {
     pub(super) is_used: bool,
     /// Whether `types` or a schema makes it a column of numbers, which can then have currency signs.
     takes_amounts: bool,
+    pub(super) currencies: BTreeSet<char>,
     /// The cells that are neither empty nor missing.
     values: u64,
     booleans: u64,
@@ -56,6 +59,10 @@ impl Tally {
     #[inline]
     pub(super) fn add(&mut self, cell: &str, line: u64) {
         self.is_used |= !cell.is_empty();
+        if self.takes_amounts {
+            self.currencies.extend(currency(cell));
+        }
+
         let texts = self.with_point.texts.min(self.with_comma.texts) - self.booleans;
         if 2 * texts > self.values + TEXT_LEAD_MAX {
             return;

@@ -359,6 +359,45 @@ fn a_column_that_is_set_to_numbers_takes_amounts() {
 }
 
 #[test]
+fn a_column_of_numbers_has_one_currency_in_all_files() {
+    let load = |files: &[&str]| {
+        read_all(
+            CSV,
+            options("types=a:number,b:number"),
+            files.iter().map(source).collect(),
+        )
+    };
+
+    load(&["a,b\n1,$5\n2,¥0500\n"]).fails_with("column \"b\" has amounts in $ and in ¥");
+    load(&["a,b\n1,$5\n", "b,a\n7 €,2\n"]).fails_with("in $ and in €");
+    load(&["a,b\n1,$5\n2,ask in €\n"]).has_bad_item("not of the type number");
+    assert_eq!(load(&["a,b\n£1,$5\n2,$6\n"]).values(), r#"{"a":1,"b":5} {"a":2,"b":6}"#);
+}
+
+#[test]
+fn an_empty_time_of_day_is_midnight_whatever_the_schema_stores_for_it() {
+    for hour in [r#""string""#, r#""string","default":"""#, r#"["null","string"]"#] {
+        let schema = format!(
+            r#"{{"type":"record","name":"R","fields":[{{"name":"id","type":"int","default":1}},
+                {{"name":"day","type":"string"}},{{"name":"hour","type":{hour}}}]}}"#
+        );
+        let mut options = options("key=id&time=day,hour").unwrap();
+        options.schema = Schema::parse(schemas::Format::Avro, &schema, &[])
+            .unwrap()
+            .outline(None)
+            .ok();
+
+        let outcome = read_all(
+            CSV,
+            Ok(options),
+            vec![source("id,day,hour\n7,1970-01-02,00:01\n,1970-01-02,\n")],
+        );
+        let times = Vec::from_iter(outcome.all().map(|record| record.timestamp.unwrap().millis()));
+        assert_eq!(times, [86_460_000, 86_400_000], "{hour}");
+    }
+}
+
+#[test]
 fn the_nulls_of_programs_are_missing_numbers() {
     assert_eq!(column(',', "", &["7", "nil", "None", r"\N"]).0, "7 null null null");
     assert_eq!(column(',', "", &["Gold", "None"]).0, r#""Gold" "None""#);
