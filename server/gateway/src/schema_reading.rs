@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::TopicName;
-use model::record_batch::Record;
+use model::record_batch::{Record, RecordHeader};
 use registry::{Registry, Wanted};
 use schemas::store::{Code, Deleted, Source, Version, Which};
 use schemas::{Framed, Part, Schema, SchemaKey, Style};
@@ -70,7 +70,7 @@ impl Decoders {
                 continue;
             }
             keys.extend(framed(record, part).map(|it| it.key));
-            has_header |= header(record, part).is_some();
+            has_header |= schema_header(&record.headers, part).is_some();
         }
         let subject = part.subject(topic.as_str());
         let is_settled = |key: &SchemaKey| {
@@ -235,16 +235,15 @@ fn stored(record: &Record, part: Part) -> Option<&[u8]> {
     }
 }
 
-fn header(record: &Record, part: Part) -> Option<&[u8]> {
-    record
-        .headers
+pub(crate) fn schema_header(headers: &[RecordHeader], part: Part) -> Option<&[u8]> {
+    headers
         .iter()
-        .rfind(|it| it.key == part.header())?
+        .rfind(|header| header.key == part.header())?
         .value
         .as_deref()
 }
 
 #[inline(always)]
 fn framed(record: &Record, part: Part) -> Option<Framed<'_>> {
-    Framed::of(stored(record, part)?, header(record, part))
+    Framed::of(stored(record, part)?, schema_header(&record.headers, part))
 }

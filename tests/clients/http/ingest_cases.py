@@ -190,7 +190,15 @@ def mistakes_of_senders_get_the_remedy():
     assert "gzip" in ingest(name, gzip.compress(TABLE.encode())[:-9], "", CSV, ok=400).text
     assert stored(name) == []
 
-    assert "route `records`" in ingest(name, '{"records":[{"value":1}]}', ok=200).json["warnings"][0]
+    for body, words in [
+        ('{"records":[{"value":1}]}', "route `records`"),
+        ('{"type":"FeatureCollection","features":[{"id":1}]}', "`items`"),
+        ('{"a":{"0":1},"b":{"0":2}}', "pandas"),
+        ('{"partition":0,"offset":0,"timestamp":1,"headers":[]}\n' * 2, "format=records"),
+    ]:
+        [warning] = ingest(name, body, ok=200).json["warnings"]
+        assert words in warning, warning
+    assert ingest(name, '[{"lines":[{"id":1}]},{"lines":[]}]', ok=200).json["warnings"] == []
 
 
 @case

@@ -11,6 +11,8 @@ pub(crate) enum Error {
     #[error("{0}")]
     InvalidFilter(String),
     #[error("{0}")]
+    SerdeUnavailable(String),
+    #[error("{0}")]
     UnknownPartition(String),
     #[error("the cursor belongs to another topic, or {0} was deleted and created again; start a new read")]
     ForeignCursor(model::TopicName),

@@ -239,7 +239,7 @@ async fn decoded(
 
     match shown.iter().position(|part| part.is_unchecked) {
         Some(0) if wanted.needs_serdes => {
-            return Err(Error::InvalidFilter(shown[0].error.take().unwrap_or_default()));
+            return Err(Error::SerdeUnavailable(shown[0].error.take().unwrap_or_default()));
         }
         Some(0) | None => {}
         Some(tried) => shown.truncate(tried),

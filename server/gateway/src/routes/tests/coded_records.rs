@@ -292,5 +292,8 @@ async fn a_serde_that_cannot_run_hides_nothing_and_writes_nothing() {
         status == 200 && body.contains(r#""value_base64":"PDE+""#) && body.contains("`unwelcome` is set"),
         "{body}"
     );
+
+    let (status, body) = server.read("one/export?text=1").await;
+    assert!(status == 503 && body.contains("plugin_unavailable"), "{body}");
     assert_eq!(server.node.log_end("one"), 1);
 }

@@ -62,9 +62,7 @@ impl<'a> Intake<'a> {
             found => Some(found?.partitions.len()),
         };
 
-        // Only `check_rules` asks again before it refuses a record.
-        let recent = gateway.topic_rules.recent(&to.topic);
-        let (rules, has_current_rules) = match recent.filter(|rules| rules.schema_validation == [None; 2]) {
+        let (rules, has_current_rules) = match gateway.topic_rules.recent(&to.topic) {
             _ if partitions.is_none() => (Rules::new([]), true),
             Some(rules) => (rules, false),
             None => (
@@ -102,10 +100,12 @@ impl<'a> Intake<'a> {
             .iter()
             .map(|item| item.as_ref().map_or_else(|bad| bad.position, |record| record.position));
         let positions: Vec<Position> = positions.collect();
-        if self.wanted.dry_run {
-            for record in items.iter().flatten() {
-                self.sample.offer(record);
+        for record in items.iter().flatten() {
+            // The warnings of a real write need only the first record.
+            if !self.wanted.dry_run && !self.sample.records.is_empty() {
+                break;
             }
+            self.sample.offer(record);
         }
 
         let mut drafts = if self.wanted.has_records() {
@@ -115,7 +115,7 @@ impl<'a> Intake<'a> {
         };
         self.check_rules(&mut drafts).await?;
         if self.rules.schema_validation != [None; 2] {
-            drafts = Box::pin(schema_validation::check(self.to, self.rules.schema_validation, drafts)).await?;
+            drafts = Box::pin(self.check_schemas(drafts)).await?;
         }
         self.validate(&mut drafts).await?;
 
@@ -144,19 +144,10 @@ impl<'a> Intake<'a> {
 
         if let Some(file) = plan.and_then(|plan| plan.files.first()) {
             report.warnings.clone_from(&file.warnings);
+            let wrapper_warning = || self.sample.wrapper_warning(file, checked.records.len() as u64);
             report
                 .warnings
-                .extend(self.sample.wrapper_warning(file, checked.records.len() as u64));
-        }
-        if checked.records.len() == 1
-            && checked.records[0]
-                .value
-                .as_ref()
-                .is_some_and(|value| value.starts_with(b"{\"records\":[{"))
-        {
-            report
-                .warnings
-                .push("the whole body is one value; send a list of keys and values to the route `records`".to_owned());
+                .extend(envelope_warning(&checked.records).or_else(wrapper_warning));
         }
 
         if self.wanted.dry_run {
@@ -265,14 +256,41 @@ impl<'a> Intake<'a> {
             let mut verdict = self.judge(record);
 
             if verdict.is_err() && !self.has_current_rules {
-                let gateway = &self.to.gateway;
-                self.rules = Box::pin(gateway.topic_rules.current(&gateway.client, &self.to.topic)).await?;
-                self.has_current_rules = true;
+                self.refresh_rules().await?;
                 verdict = self.judge(record);
             }
             if let Err(problem) = verdict {
                 *draft = Err(problem);
             }
+        }
+        Ok(())
+    }
+
+    /// Like a broker, it lets records pass by what it remembers, and asks again before it refuses one.
+    async fn check_schemas(&mut self, drafts: Vec<Drafted>) -> Result<Vec<Drafted>, Problem> {
+        // A worker runs only beside brokers of another make, which do not have this check.
+        if self.to.gateway.client.local_id().is_none() {
+            return Ok(drafts);
+        }
+
+        let mut judged = schema_validation::judge(self.to, self.rules.schema_validation, drafts).await?;
+        if !judged.misfits.is_empty() {
+            self.refresh_rules().await?;
+            self.to.gateway.plugins.registry.catch_up().await?;
+            judged = schema_validation::judge(self.to, self.rules.schema_validation, judged.drafts).await?;
+        }
+
+        for (index, reason) in judged.misfits {
+            judged.drafts[index] = Err(RecordProblem::invalid(reason));
+        }
+        Ok(judged.drafts)
+    }
+
+    async fn refresh_rules(&mut self) -> Result<(), Problem> {
+        if !self.has_current_rules {
+            let gateway = &self.to.gateway;
+            self.rules = Box::pin(gateway.topic_rules.current(&gateway.client, &self.to.topic)).await?;
+            self.has_current_rules = true;
         }
         Ok(())
     }
@@ -348,6 +366,14 @@ impl Checked {
         self.positions = order.iter().map(|(_, index)| self.positions[*index]).collect();
         self.records.sort_by_cached_key(|record| record.timestamp);
     }
+}
+
+fn envelope_warning(records: &[ProduceRecord]) -> Option<String> {
+    let [only] = records else { return None };
+    only.value.as_ref()?.starts_with(b"{\"records\":[{").then(|| {
+        "the whole body is one value; send keys and values to the route `records`, or split it with `items=records`"
+            .to_owned()
+    })
 }
 
 fn parse_exported(line: &[u8]) -> Result<NewRecord<'_>, serde_json::Error> {
