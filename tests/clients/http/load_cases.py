@@ -180,6 +180,10 @@ def a_count_of_the_topic_resumes_a_load_whose_validator_has_skipped_records():
     load(name, "-", "--on-error", "skip", "--resume", "19997", data=data)
     assert [value["id"] for value in all_values(name)] == [19_997, 19_998, 19_999]
 
+    first_part = "".join(data.splitlines(keepends=True)[:20_000])
+    load(name, "-", "--on-error", "skip", "--resume", "19997", data=first_part)
+    assert "refused every record" in load(name, "-", "--on-error", "skip", "--resume", "19997", data=first_part + "{}\n", code=1)
+
 
 @case
 def a_sort_reverses_rows_of_one_time_only_in_a_file_that_is_newest_first():

@@ -190,7 +190,11 @@ impl Load {
             progress.show(resume.records);
         }
 
-        ensure!(unmatched == 0, WRONG_COUNT);
+        if unmatched > 0 {
+            // No advice on resuming: the topic may have more than was matched so far.
+            parts.finish().await?;
+            bail!(WRONG_COUNT);
+        }
         parts.finish().await.inspect_err(|_| tell(&resume.advice(total)))?;
         ensure!(
             resume.records == total,
@@ -207,7 +211,7 @@ impl Load {
     fn report(&self) -> anyhow::Result<()> {
         let written = self.sender.written;
         ensure!(
-            written > 0 || self.sender.skipped == 0 || self.args.resume.is_some_and(|resume| resume.records > 0),
+            written > 0 || self.sender.skipped == self.sender.skipped_earlier,
             "the topic has refused every record, so nothing was written"
         );
 

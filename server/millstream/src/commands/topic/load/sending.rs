@@ -45,6 +45,8 @@ pub(super) struct Sender {
     key: Option<PartKey>,
     pub(super) written: u64,
     pub(super) skipped: u64,
+    /// The part of `skipped` that lies before the place where this load has resumed.
+    pub(super) skipped_earlier: u64,
 }
 
 pub(super) struct Interruption {
@@ -65,6 +67,7 @@ impl Sender {
             key: None,
             written: 0,
             skipped: 0,
+            skipped_earlier: 0,
         }
     }
 
@@ -76,11 +79,14 @@ impl Sender {
         parts.finish().await
     }
 
-    /// Asks how many records of the part the topic would take.
+    /// Asks how many records the topic has taken of a part that an earlier load has sent.
     pub(super) async fn count_accepted(&mut self, part: &Part) -> anyhow::Result<u64> {
         let skipped_before = self.skipped;
         self.send(part, true).await?;
-        Ok((part.origins.len() as u64).saturating_sub(self.skipped - skipped_before))
+
+        let skipped = self.skipped - skipped_before;
+        self.skipped_earlier += skipped;
+        Ok((part.origins.len() as u64).saturating_sub(skipped))
     }
 
     /// `open_part` is the key with which an earlier process has sent this part.

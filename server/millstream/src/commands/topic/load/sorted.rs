@@ -27,8 +27,13 @@ pub(super) struct Sorted {
     index: BufWriter<File>,
     values: BufWriter<File>,
     values_bytes: u64,
-    /// For each file: where its values start, and how its times run.
-    files: Vec<(u64, TimeTrend)>,
+    files: Vec<CopiedFile>,
+}
+
+struct CopiedFile {
+    /// Where its first value is in `values`.
+    start: u64,
+    trend: TimeTrend,
 }
 
 impl Sorted {
@@ -48,9 +53,11 @@ impl Sorted {
 
     /// The time must not be before 1970, and the files must come in order.
     pub(super) fn add(&mut self, time: Timestamp, origin: Origin, value: &[u8]) -> anyhow::Result<()> {
-        self.files
-            .resize(origin.file + 1, (self.values_bytes, TimeTrend::default()));
-        self.files[origin.file].1.add(time);
+        self.files.resize_with(origin.file + 1, || CopiedFile {
+            start: self.values_bytes,
+            trend: TimeTrend::default(),
+        });
+        self.files[origin.file].trend.add(time);
 
         let entry = [time.millis().unsigned_abs(), self.values_bytes];
         let head = [
@@ -81,11 +88,11 @@ impl Sorted {
 
         let time_and_file = |entry: &[u8]| {
             let [time, start] = numbers(entry);
-            (time, self.files.partition_point(|(first, _)| *first <= start) - 1)
+            (time, self.files.partition_point(|file| file.start <= start) - 1)
         };
         for ties in entries.chunk_by_mut(|one, next| time_and_file(one) == time_and_file(next)) {
             let (_, file) = time_and_file(&ties[0]);
-            if self.files[file].1.is_newest_first() {
+            if self.files[file].trend.is_newest_first() {
                 ties.reverse();
             }
         }
