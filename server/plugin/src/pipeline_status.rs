@@ -103,6 +103,35 @@ impl PipelineStatus {
         self.record.steps.iter().map(|outline| self.step(outline)).collect()
     }
 
+    /// A warning for a caller who is about to take the results for complete. The reasons stay out, because they can quote records.
+    #[must_use]
+    pub fn omissions(&self) -> Option<String> {
+        let tasks = || self.stages.iter().flat_map(|stage| &stage.processor.tasks);
+        let steps = self.steps();
+        let joins = steps.iter().filter(|step| step.outline.kind == "join");
+        let counts: [(u64, &str); 5] = [
+            (steps.iter().map(|step| step.counts.late).sum(), "late"),
+            (steps.iter().map(|step| step.counts.rejected).sum(), "rejected"),
+            (tasks().map(|task| task.tally.counts.partly_late).sum(), "partly late"),
+            (joins.map(|step| step.counts.dropped).sum(), "dropped by a join"),
+            (
+                tasks().map(|task| task.tally.counts.deleted_unread).sum(),
+                "deleted before they were read",
+            ),
+        ];
+
+        let found = counts.into_iter().filter(|(count, _)| *count > 0);
+        let found = Vec::from_iter(found.map(|(count, cause)| format!("{count} {cause}")));
+        if found.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "the results may lack records: {}; `millstream pipeline status {}` has the details",
+            found.join(", "),
+            self.name
+        ))
+    }
+
     /// The worst first.
     #[must_use]
     pub fn faults(&self, now: Timestamp) -> Vec<Finding<'_>> {

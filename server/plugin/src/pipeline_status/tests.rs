@@ -304,3 +304,19 @@ fn a_task_that_cannot_start_makes_the_counts_incomplete() {
     task(&mut status, 1, 0).stage = None;
     assert!(is_incomplete(&status));
 }
+
+#[test]
+fn omissions_add_up_the_records_that_all_tasks_have_missed() {
+    let mut status = status();
+    assert_eq!(status.omissions(), None);
+
+    status.stages[0].processor.tasks[1].tally.counts.deleted_unread = 7;
+    for task in &mut status.stages[1].processor.tasks {
+        task.tally.counts.partly_late = 2;
+    }
+    let warning = status.omissions().unwrap();
+    assert!(
+        warning.contains(": 4 partly late, 7 deleted before they were read;"),
+        "{warning}"
+    );
+}

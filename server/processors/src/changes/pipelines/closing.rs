@@ -9,7 +9,6 @@ use model::causes::describe;
 use model::{Offset, Timestamp};
 use plugin::closing::{ClosingId, ClosingProgress, ClosingRequest, StageEnds};
 use plugin::pipeline::{DeployedPipeline, PipelineName, StoredPipeline};
-use plugin::pipeline_status::PipelineStatus;
 use plugin::running::{Deployed, TaskPhase, TaskStatus};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -50,7 +49,7 @@ impl Plugins {
 
         let held: BTreeSet<String> = upstream.iter().filter_map(|source| self.held_results(source)).collect();
         let status = self.pipeline_status(name).await?;
-        Ok(held.into_iter().chain(omissions(&status)).collect())
+        Ok(held.into_iter().chain(status.omissions()).collect())
     }
 
     async fn request_closing(&self, name: &PipelineName) -> Result<(), Error> {
@@ -243,34 +242,6 @@ impl Work {
             closing: task.tally.closing,
         }
     }
-}
-
-/// The caller is about to take the results for complete. The reasons stay out, because they can quote records.
-fn omissions(status: &PipelineStatus) -> Option<String> {
-    let tasks = || status.stages.iter().flat_map(|stage| &stage.processor.tasks);
-    let steps = status.steps();
-    let joins = steps.iter().filter(|step| step.outline.kind == "join");
-    let counts: [(u64, &str); 5] = [
-        (steps.iter().map(|step| step.counts.late).sum(), "late"),
-        (steps.iter().map(|step| step.counts.rejected).sum(), "rejected"),
-        (tasks().map(|task| task.tally.counts.partly_late).sum(), "partly late"),
-        (joins.map(|step| step.counts.dropped).sum(), "dropped by a join"),
-        (
-            tasks().map(|task| task.tally.counts.deleted_unread).sum(),
-            "deleted before they were read",
-        ),
-    ];
-
-    let found = counts.into_iter().filter(|(count, _)| *count > 0);
-    let found = Vec::from_iter(found.map(|(count, cause)| format!("{count} {cause}")));
-    if found.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "the results may lack records: {}; `millstream pipeline status {}` has the details",
-        found.join(", "),
-        status.name
-    ))
 }
 
 fn has_lag(task: &TaskStatus) -> bool {
