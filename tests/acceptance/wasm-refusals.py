@@ -26,13 +26,6 @@ COMPONENT = b"\0asm\x0d\0\x01\0"
 MODULE_BYTES_MAX = 64 << 20
 
 
-def importing(name):
-    """A component that does nothing but import an instance of that name."""
-    instance_type = bytes([7, 3, 1, 0x42, 0])
-    imported = bytes([1, 0, len(name)]) + name.encode() + bytes([5, 0])
-    return COMPONENT + instance_type + bytes([10, len(imported)]) + imported
-
-
 def importing_more(component, name):
     """Appends an import of a resource type, because that needs no index of an earlier definition."""
     imported = bytes([1, 0, len(name)]) + name.encode() + bytes([3, 1])
@@ -45,7 +38,6 @@ REFUSED = [
     ("cut off within the header", COMPONENT[:6], ["WebAssembly"]),
     ("a core module", CORE_MODULE, ["core module", "component"]),
     ("a component without exports", COMPONENT, ["export", "millstream:plugin/"]),
-    ("a component that imports WASI", importing("wasi:cli/environment@0.2.0"), ["import", "wasi:cli/environment@0.2.0"]),
     ("a component that is damaged", COMPONENT + bytes([7, 200, 1, 0x42]), ["component"]),
 ]
 

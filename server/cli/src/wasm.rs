@@ -5,6 +5,7 @@
 mod bind;
 mod build;
 mod deploy;
+mod engine;
 mod init;
 mod language;
 mod logs;
@@ -27,6 +28,7 @@ use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{print_json, print_line, tell};
 
 pub(crate) use self::deploy::read_module;
+pub(crate) use self::engine::load_module;
 
 #[derive(Args, Debug)]
 pub struct WasmArgs {

@@ -4,6 +4,7 @@
 //! names the import or export.
 
 pub(crate) mod cache;
+pub(crate) mod compiler;
 mod describe;
 mod worlds;
 
@@ -16,7 +17,7 @@ use wasmtime::component::{Component, Instance, InstancePre};
 
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
-use crate::host::HostState;
+use crate::host::{self, HostState};
 use crate::window_aggregator::AggregationIndices;
 
 /// The WebAssembly magic number. The version and file kind follow it.
@@ -31,6 +32,15 @@ pub(crate) struct CompiledPlugin {
     pub(crate) ready: InstancePre<HostState>,
     pub(crate) lifecycle: exports::lifecycle::GuestIndices,
     pub(crate) indices: Indices,
+    pub(crate) program: Option<Program>,
+    /// Lets another program of the same interpreter find its native code.
+    _component: Arc<Component>,
+}
+
+/// What an interpreter gets at the start of each instance.
+pub(crate) struct Program {
+    interpreting: exports::interpreting::GuestIndices,
+    bytes: Vec<u8>,
 }
 
 /// The indexes of a component's exports.
@@ -67,18 +77,41 @@ impl CompiledPlugin {
     }
 
     /// # Errors
-    /// If the component does not compile, fits no kind of plugin, or cannot describe itself.
-    pub(crate) fn load(shared: &Arc<Shared>, digest: Digest, module: &[u8]) -> Result<Arc<Self>, ModuleError> {
-        let component = compile(shared, digest, module)?;
-        let world = worlds::recognize(&component, &shared.wasmtime)?;
-        let unfit = |error: wasmtime::Error| ModuleError::Interface(format!("{error:#}"));
-        let ready = shared.linker.instantiate_pre(&component).map_err(unfit)?;
+    /// If the component fits no kind of plugin, refuses its program, or cannot describe itself.
+    pub(crate) fn load(
+        shared: &Arc<Shared>,
+        digest: Digest,
+        size_bytes: usize,
+        component: &Arc<Component>,
+        program: Option<&[u8]>,
+    ) -> Result<Arc<Self>, ModuleError> {
+        // The exports of an interpreter cover several kinds, and its program chooses one.
+        let mut world = match program {
+            Some(_) => World::Processor,
+            None => worlds::recognize(component)?,
+        };
+        worlds::check_imports(component, world)?;
+
+        let ready = host::linker(component)
+            .and_then(|linker| linker.instantiate_pre(component))
+            .map_err(unfit)?;
         let lifecycle = exports::lifecycle::GuestIndices::new(&ready).map_err(unfit)?;
+        let program = program
+            .map(|bytes| Program::new(&ready, bytes))
+            .transpose()
+            .map_err(unfit)?;
+
+        let _running = shared.running();
+        let mut inspection = describe::Inspection::start(shared, &ready)?;
+        if let Some(program) = &program {
+            world = inspection.load(program)?;
+        }
         let indices = Indices::find(world, &ready).map_err(unfit)?;
-        let descriptor = describe::describe(shared, &component, &lifecycle, &indices)?;
+        let descriptor = inspection.describe(&lifecycle, &indices)?;
+
         let info = ModuleInfo {
             digest,
-            size_bytes: module.len() as u64,
+            size_bytes: size_bytes as u64,
             world,
             descriptor,
         };
@@ -89,6 +122,8 @@ impl CompiledPlugin {
             ready,
             lifecycle,
             indices,
+            program,
+            _component: component.clone(),
         }))
     }
 
@@ -98,17 +133,28 @@ impl CompiledPlugin {
     }
 }
 
-fn compile(shared: &Shared, digest: Digest, module: &[u8]) -> Result<Component, ModuleError> {
-    let engine = &shared.wasmtime;
-    if let Some(component) = shared.cache.as_ref().and_then(|cache| cache.load(engine, digest)) {
-        return Ok(component);
+fn unfit(error: wasmtime::Error) -> ModuleError {
+    ModuleError::Interface(format!("{error:#}"))
+}
+
+impl Program {
+    fn new(ready: &InstancePre<HostState>, bytes: &[u8]) -> wasmtime::Result<Self> {
+        Ok(Program {
+            interpreting: exports::interpreting::GuestIndices::new(ready)?,
+            bytes: bytes.to_vec(),
+        })
     }
-    let component =
-        Component::from_binary(engine, module).map_err(|error| ModuleError::Compile(format!("{error:#}")))?;
-    if let Some(cache) = &shared.cache {
-        cache.store(digest, &component);
+
+    /// Returns the name of the program's world, or what is wrong with the program.
+    pub(crate) fn load(
+        &self,
+        store: &mut Store<HostState>,
+        instance: &Instance,
+    ) -> wasmtime::Result<Result<String, String>> {
+        self.interpreting
+            .load(&mut *store, instance)?
+            .call_load(store, &self.bytes)
     }
-    Ok(component)
 }
 
 impl Indices {

@@ -9,17 +9,16 @@ use std::thread::Thread;
 
 use plugin::host::{Digest, Host, Module, ModuleError};
 use wasmtime::Config;
-use wasmtime::component::Linker;
 
-use crate::compiled_plugin::{CompiledPlugin, cache::Cache};
+use crate::compiled_plugin::{CompiledPlugin, cache::Cache, compiler::Compiler};
 use crate::deadline::TICK;
-use crate::host::{self, HostState};
 use crate::limits::STACK_BYTES_MAX;
+use crate::program::Parts;
 
 /// Ticks without a call in flight after which the ticker sleeps until there is one.
 const IDLE_TICKS_MAX: u32 = 100;
-/// Maximum guest stack frames in a trap message.
-const BACKTRACE_FRAMES_MAX: usize = 12;
+/// The guest's stack frames that a trap looks at. A panic puts about a dozen on top of the plugin's own.
+const BACKTRACE_FRAMES_MAX: usize = 32;
 
 /// An error creating the engine.
 #[derive(Debug, thiserror::Error)]
@@ -40,13 +39,12 @@ pub struct Engine {
 
 pub(crate) struct Shared {
     pub(crate) wasmtime: wasmtime::Engine,
-    pub(crate) linker: Linker<HostState>,
-    pub(crate) cache: Option<Cache>,
+    compiler: Compiler,
     ticker: Ticker,
     /// Modules that are still referenced.
     loaded: Mutex<BTreeMap<Digest, Weak<CompiledPlugin>>>,
-    /// One module is compiled at a time, and none twice.
-    compiling: Mutex<()>,
+    /// One module describes itself at a time, which bounds the memory of such instances.
+    describing: Mutex<()>,
 }
 
 impl Engine {
@@ -57,7 +55,6 @@ impl Engine {
     pub fn new(cache: Option<PathBuf>) -> Result<Self, EngineError> {
         let machine = |error: wasmtime::Error| EngineError::Machine(error.into());
         let wasmtime = wasmtime::Engine::new(&config()).map_err(machine)?;
-        let linker = host::linker(&wasmtime).map_err(machine)?;
         let cache = cache
             .map(|folder| Cache::open(folder, &wasmtime))
             .transpose()
@@ -66,11 +63,10 @@ impl Engine {
         Ok(Engine {
             shared: Arc::new(Shared {
                 wasmtime,
-                linker,
-                cache,
+                compiler: Compiler::new(cache),
                 ticker,
                 loaded: Mutex::default(),
-                compiling: Mutex::default(),
+                describing: Mutex::default(),
             }),
         })
     }
@@ -82,11 +78,15 @@ impl Host for Engine {
         if let Some(plugin) = self.shared.known(digest) {
             return Ok(plugin);
         }
-        let _one_at_a_time = self.shared.compiling.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let parts = Parts::of(module);
+        let component = self.shared.compiler.compile(&self.shared.wasmtime, &parts)?;
+
+        let _one_at_a_time = self.shared.describing.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(plugin) = self.shared.known(digest) {
             return Ok(plugin);
         }
-        let plugin = CompiledPlugin::load(&self.shared, digest, module)?;
+        let plugin = CompiledPlugin::load(&self.shared, digest, module.len(), &component, parts.program)?;
         let mut loaded = self.shared.lock_loaded();
         loaded.retain(|_, plugin| plugin.strong_count() > 0);
         loaded.insert(digest, Arc::downgrade(&plugin));

@@ -5,9 +5,11 @@ mod conversions;
 mod log;
 mod metrics;
 mod output;
+mod printing;
 mod schemas;
 mod state;
 mod timers;
+pub(crate) mod wasi;
 
 pub(crate) use output::output_row;
 
@@ -22,7 +24,7 @@ use plugin::host::{InstanceLimits, InstanceSettings};
 use plugin::schemas::{Inquiry, Reply};
 use plugin::state::SharedState;
 use plugin::{Logs, Measurements, Output};
-use wasmtime::component::{HasSelf, Linker};
+use wasmtime::component::{Component, HasSelf, Linker};
 
 use crate::bindings::millstream::plugin as imports;
 use crate::deadline::Deadline;
@@ -48,6 +50,7 @@ pub(crate) struct Call {
     pub(crate) first_offset: i64,
     /// The latest message of level error.
     pub(crate) last_error: Option<String>,
+    pub(crate) printed: printing::Printed,
     /// What the registry has said. A module may ask the same for each row.
     pub(crate) replies: BTreeMap<Inquiry, Reply>,
 }
@@ -60,6 +63,7 @@ impl Call {
             state: None,
             first_offset: 0,
             last_error: None,
+            printed: printing::Printed::default(),
             replies: BTreeMap::new(),
         }
     }
@@ -118,8 +122,9 @@ impl HostState {
 }
 
 /// Links all host interfaces. The imports allowed for each plugin kind are checked at load time.
-pub(crate) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostState>> {
-    let mut linker = Linker::new(engine);
+pub(crate) fn linker(component: &Component) -> wasmtime::Result<Linker<HostState>> {
+    let mut linker = Linker::new(component.engine());
+    wasi::link(&mut linker, component)?;
     imports::context::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::conversions::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;
     imports::log::add_to_linker::<HostState, HasSelf<HostState>>(&mut linker, itself)?;

@@ -96,7 +96,8 @@ impl<G> Instance<G> {
         };
         let _in_flight = self.plugin.shared.running();
         let returned = begin_call(store).and_then(|()| call(store, &running.guest));
-        let returned = returned.map_err(|error| trap::from_error(&error, store.data().call.last_error.as_deref()))?;
+        let returned = returned.map_err(|error| trap::from_error(&error, store.data_mut()))?;
+        store.data_mut().end_lines();
         let output = store.data_mut().call.output.take();
         store.data_mut().call.state = None;
         if !store.data().limiter.wants_recycling() {
@@ -131,16 +132,24 @@ impl<G> Instance<G> {
     fn make(&self) -> Result<Running<G>, Trap> {
         let mut store = store(&self.plugin.shared, HostState::new(self.settings.clone(), START_TIME));
         let _in_flight = self.plugin.shared.running();
-        match self.initialise(&mut store) {
+        let started = self.initialise(&mut store);
+        store.data_mut().end_lines();
+        match started {
             Ok(Ok(guest)) => Ok(Running { store, guest }),
             Ok(Err(reason)) => Err(Trap::new(TrapKind::Fault, format!("init: {reason}"))),
-            Err(error) => Err(trap::from_error(&error, store.data().call.last_error.as_deref())),
+            Err(error) => Err(trap::from_error(&error, store.data_mut())),
         }
     }
 
     fn initialise(&self, store: &mut Store<HostState>) -> wasmtime::Result<Result<G, String>> {
         begin_call(store)?;
         let instance = self.plugin.ready.instantiate(&mut *store)?;
+        if let Some(program) = &self.plugin.program
+            && let Err(reason) = program.load(store, &instance)?
+        {
+            return Ok(Err(reason));
+        }
+
         let lifecycle = self.plugin.lifecycle.load(&mut *store, &instance)?;
         let guest = (self.load)(store, &instance)?;
         let task = &self.settings.task;

@@ -17,6 +17,7 @@ mod keying;
 mod limits;
 mod pane_columns;
 mod partitioner;
+mod program;
 mod serde;
 mod transform;
 mod trap;
@@ -24,3 +25,4 @@ mod validator;
 mod window_aggregator;
 
 pub use engine::{Engine, EngineError};
+pub use program::with_program;

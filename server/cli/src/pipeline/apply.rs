@@ -9,7 +9,6 @@ use clap::Args;
 use client::http::percent_encoded;
 use hyper::Method;
 use pipeline::file::{FileError, Pipeline};
-use plugin::Host;
 use serde_json::{Value, json};
 
 use super::file::Source;
@@ -178,7 +177,7 @@ async fn ask_for_plan(api: &HttpClient, source: &Source, owner: Option<&str>) ->
 
 /// A plan uploads nothing, so the module is loaded here.
 fn describe(module: &[u8]) -> anyhow::Result<Value> {
-    let module = wasm::Engine::new(None)?.load(module)?;
+    let module = crate::wasm::load_module(module)?;
     let info = module.info();
     let parameters = info.descriptor.parameters.iter();
     let parameters =

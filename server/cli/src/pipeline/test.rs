@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use pipeline::compile::compile;
-use plugin::Host;
 
 use super::file::Source;
 use crate::wasm::test::pipelines;
@@ -51,7 +50,7 @@ pub(super) fn run(args: &TestArgs) -> anyhow::Result<()> {
             );
         };
         if !modules.contains_key(written) {
-            let loaded = wasm::Engine::new(None)?.load(&file.bytes);
+            let loaded = crate::wasm::load_module(&file.bytes);
             modules.insert(written, loaded.with_context(|| format!("loading {written}"))?);
         }
     }

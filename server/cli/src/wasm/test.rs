@@ -19,7 +19,7 @@ use clap::Args;
 use plugin::host::MODULE_BYTES_MAX;
 use plugin::logs::KEPT_ENTRIES_MAX;
 use plugin::schemas::Catalog;
-use plugin::{Host, Logs, Module};
+use plugin::{Logs, Module};
 use registry::MemoryCatalog;
 
 use self::difference::Results;
@@ -154,7 +154,7 @@ fn read_tests<T>(paths: &[PathBuf], parse: impl Fn(&[u8]) -> anyhow::Result<Vec<
 
 fn load(path: &Path) -> anyhow::Result<Arc<dyn Module>> {
     let component = read(path, MODULE_BYTES_MAX)?;
-    Ok(wasm::Engine::new(None)?.load(&component)?)
+    super::load_module(&component)
 }
 
 fn read(path: &Path, bytes_max: usize) -> anyhow::Result<Vec<u8>> {

@@ -1,10 +1,11 @@
-//! Reads a module's descriptor before deployment. All imports trap, and the descriptor's size is limited.
+//! Reads a module's descriptor before deployment. The instance has no configuration, state or schemas.
 
 use plugin::descriptor::{Descriptor, Parameter};
-use plugin::host::{InstanceLimits, ModuleError};
-use wasmtime::component::{Component, Linker};
+use plugin::host::{InstanceLimits, ModuleError, World};
+use wasmtime::Store;
+use wasmtime::component::{Instance, InstancePre};
 
-use super::Indices;
+use super::{Indices, Program, unfit};
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
 use crate::host::HostState;
@@ -17,26 +18,57 @@ const DOC_BYTES_MAX: usize = 64 << 10;
 /// Maximum entries per list.
 const ENTRIES_MAX: usize = 256;
 
-pub(super) fn describe(
-    shared: &Shared,
-    component: &Component,
-    lifecycle: &exports::lifecycle::GuestIndices,
-    indices: &Indices,
-) -> Result<Descriptor, ModuleError> {
-    let failed = |error: wasmtime::Error| ModuleError::Describe(crate::trap::from_error(&error, None).reason);
-    let mut linker = Linker::new(&shared.wasmtime);
-    linker.define_unknown_imports_as_traps(component).map_err(failed)?;
-    let state = HostState::undeployed(InstanceLimits::PROCESSOR.memory_bytes, START_TIME);
-    let mut store = instance::store(shared, state);
-    instance::begin_call(&mut store).map_err(failed)?;
-    let _running = shared.running();
-    let instance = linker.instantiate(&mut store, component).map_err(failed)?;
-    indices
-        .check(&mut store, &instance)
-        .map_err(|error| ModuleError::Interface(format!("{error:#}")))?;
-    let lifecycle = lifecycle.load(&mut store, &instance).map_err(failed)?;
-    let descriptor = lifecycle.call_describe(&mut store).map_err(failed)?;
-    check(descriptor).map_err(ModuleError::Describe)
+/// An instance that only answers what the module is. All its calls share one deadline.
+pub(super) struct Inspection {
+    store: Store<HostState>,
+    instance: Instance,
+}
+
+impl Inspection {
+    pub(super) fn start(shared: &Shared, ready: &InstancePre<HostState>) -> Result<Self, ModuleError> {
+        let state = HostState::undeployed(InstanceLimits::PROCESSOR.memory_bytes, START_TIME);
+        let mut store = instance::store(shared, state);
+
+        match instance::begin_call(&mut store).and_then(|()| ready.instantiate(&mut store)) {
+            Ok(instance) => Ok(Inspection { store, instance }),
+            Err(error) => Err(ModuleError::Describe(reason(&error, &mut store))),
+        }
+    }
+
+    pub(super) fn load(&mut self, program: &Program) -> Result<World, ModuleError> {
+        let refusal = |mut reason: String| {
+            plugin::error::shorten(&mut reason);
+            ModuleError::Start(reason)
+        };
+        let loaded = program.load(&mut self.store, &self.instance);
+        let name = loaded
+            .unwrap_or_else(|error| Err(reason(&error, &mut self.store)))
+            .map_err(refusal)?;
+
+        let world = World::ALL.into_iter().find(|world| world.name() == name);
+        world.ok_or_else(|| refusal(format!("no kind of plugin is called {name}")))
+    }
+
+    pub(super) fn describe(
+        self,
+        lifecycle: &exports::lifecycle::GuestIndices,
+        indices: &Indices,
+    ) -> Result<Descriptor, ModuleError> {
+        let Inspection { mut store, instance } = self;
+        indices.check(&mut store, &instance).map_err(unfit)?;
+
+        let described = lifecycle
+            .load(&mut store, &instance)
+            .and_then(|guest| guest.call_describe(&mut store));
+        described
+            .map_err(|error| reason(&error, &mut store))
+            .and_then(check)
+            .map_err(ModuleError::Describe)
+    }
+}
+
+fn reason(error: &wasmtime::Error, store: &mut Store<HostState>) -> String {
+    crate::trap::from_error(error, store.data_mut()).reason
 }
 
 fn check(descriptor: exports::lifecycle::Descriptor) -> Result<Descriptor, String> {

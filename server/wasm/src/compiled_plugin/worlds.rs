@@ -3,6 +3,8 @@
 use plugin::host::{ModuleError, World};
 use wasmtime::component::Component;
 
+use crate::host::wasi;
+
 const PACKAGE: &str = "millstream:plugin/";
 /// The supported interface versions: 0.1.x.
 const VERSION: &str = "0.1.";
@@ -25,24 +27,24 @@ const KEYING: &str = "keying";
 const MIGRATION: &str = "migration";
 
 /// # Errors
-/// If an export is missing or an import is not available. Additional exports are ignored: toolchains such as
-/// componentize-py add their own.
-pub(super) fn recognize(component: &Component, engine: &wasmtime::Engine) -> Result<World, ModuleError> {
+/// If an export is missing. Additional exports are ignored: toolchains such as componentize-py add their own.
+pub(super) fn recognize(component: &Component) -> Result<World, ModuleError> {
     let of_component = component.component_type();
-    let exports: Vec<&str> = of_component.exports(engine).map(|(name, _)| name).collect();
-    let imports: Vec<&str> = of_component.imports(engine).map(|(name, _)| name).collect();
-    if let Some(wasi) = imports.iter().find(|name| name.starts_with("wasi:")) {
-        return Err(ModuleError::Wasi((*wasi).to_owned()));
-    }
-    let world = of_exports(&exports)?;
-    for import in &imports {
-        let interface = interface(import);
-        let offered = interface.is_some_and(|name| IMPORTS.contains(&name) || own_imports(world).contains(&name));
-        if !offered {
-            return Err(ModuleError::Import((*import).to_owned()));
+    let exports: Vec<&str> = of_component.exports(component.engine()).map(|(name, _)| name).collect();
+    of_exports(&exports)
+}
+
+/// # Errors
+/// If an import is not available in the world.
+pub(super) fn check_imports(component: &Component, world: World) -> Result<(), ModuleError> {
+    for (import, _) in component.component_type().imports(component.engine()) {
+        let is_ours =
+            interface(import).is_some_and(|name| IMPORTS.contains(&name) || own_imports(world).contains(&name));
+        if !is_ours && wasi::interface(import).is_none() {
+            return Err(ModuleError::Import(import.to_owned()));
         }
     }
-    Ok(world)
+    Ok(())
 }
 
 /// The imports that a kind has beside [`IMPORTS`].

@@ -75,8 +75,6 @@ fn a_component_with_a_byte_changed_is_refused_or_sound() {
 
 #[test]
 fn imports_that_plugins_do_not_get_are_named() {
-    let wasi = of_text(r#"(component (import "wasi:cli/environment@0.2.0" (instance)))"#);
-    assert!(wasi.contains("imports wasi:cli/environment@0.2.0"), "{wasi}");
     let part = r#"
         (component $inner)
         (instance $inner (instantiate $inner))
@@ -86,6 +84,8 @@ fn imports_that_plugins_do_not_get_are_named() {
         "millstream:plugin/timers@0.1.0",
         "millstream:plugin/output@0.1.0",
         "millstream:plugin/context@0.2.0",
+        "wasi:http/outgoing-handler@0.2.0",
+        "wasi:cli/environment@0.3.0",
         "acme:tools/knife",
     ] {
         let text = of_text(&format!(

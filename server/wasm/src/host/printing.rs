@@ -1,0 +1,80 @@
+//! Turns a guest's standard output and standard error into log entries, one for each line.
+
+use plugin::logs::{Level, TEXT_BYTES_MAX};
+
+use super::HostState;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stream {
+    Output,
+    Error,
+}
+
+/// What the current call has printed.
+#[derive(Default)]
+pub(crate) struct Printed {
+    /// The unfinished line of each stream. A long one is cut.
+    lines: [Vec<u8>; 2],
+    /// Standard error, from the first line in which a language's runtime says why it gives up.
+    pub(crate) crash_report: Option<String>,
+}
+
+impl HostState {
+    pub(super) fn print(&mut self, stream: Stream, bytes: &[u8]) {
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let line = &mut self.call.printed.lines[stream as usize];
+            let room = TEXT_BYTES_MAX - line.len();
+            line.extend_from_slice(&piece[..piece.len().min(room)]);
+
+            if piece.ends_with(b"\n") {
+                self.end_line(stream);
+            }
+        }
+    }
+
+    /// Logs the lines that a call has left unfinished.
+    pub(crate) fn end_lines(&mut self) {
+        self.end_line(Stream::Output);
+        self.end_line(Stream::Error);
+    }
+
+    fn end_line(&mut self, stream: Stream) {
+        let bytes = std::mem::take(&mut self.call.printed.lines[stream as usize]);
+        if bytes.trim_ascii().is_empty() {
+            return;
+        }
+        let line = String::from_utf8_lossy(bytes.trim_ascii_end()).into_owned();
+
+        let level = match stream {
+            Stream::Output => Level::Info,
+            Stream::Error => {
+                self.call.printed.note_error(&line);
+                Level::Warn
+            }
+        };
+        let partition = self.settings.task.partition;
+        self.settings
+            .logs
+            .push(super::now(), partition, level, line, Vec::new());
+    }
+}
+
+impl Printed {
+    fn note_error(&mut self, line: &str) {
+        match &mut self.crash_report {
+            // No guest has an environment, so Rust's advice to set a variable cannot be followed.
+            Some(report) if report.len() < TEXT_BYTES_MAX && !line.contains("RUST_BACKTRACE") => {
+                report.push(if report.ends_with(':') { ' ' } else { '\n' });
+                report.push_str(line);
+            }
+            None if begins_crash_report(line) => self.crash_report = Some(line.to_owned()),
+            _ => {}
+        }
+    }
+}
+
+fn begins_crash_report(line: &str) -> bool {
+    let starts = ["panic: ", "fatal error: ", "Fatal Python error: ", "Assertion failed: "];
+    starts.iter().any(|start| line.starts_with(start))
+        || (line.starts_with("thread '") && line.contains(" panicked at "))
+}
