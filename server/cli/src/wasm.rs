@@ -45,7 +45,7 @@ pub(crate) enum Verb {
     Test(test::TestArgs),
     /// Upload a module to the cluster and print its digest.
     Upload {
-        /// WebAssembly component to upload, or the name of a built-in example such as window-aggregates.
+        /// WebAssembly component or JavaScript file to upload, or the name of a built-in example such as window-aggregates.
         #[arg(value_name = "FILE|EXAMPLE")]
         module: PathBuf,
         #[command(flatten)]

@@ -33,6 +33,7 @@ pub(crate) const NDJSON: &str = "application/x-ndjson";
 pub(crate) const OCTET_STREAM: &str = "application/octet-stream";
 pub(crate) const JSON: &str = "application/json";
 const WASM: &str = "application/wasm";
+const JAVASCRIPT_TYPES: [&str; 2] = ["text/javascript", "application/javascript"];
 /// Maximum size of a body that contains no records.
 pub(crate) const SMALL_BYTES_MAX: usize = 256 * 1024;
 /// How long a body waits for memory that writes hold, and how often it looks for stalled ones meanwhile.
@@ -118,6 +119,7 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
 /// An uploaded module. It holds an upload permit until it is dropped.
 pub(crate) struct ModuleBody {
     pub(crate) bytes: Bytes,
+    pub(crate) is_script: bool,
     _memory: BodyMemory,
 }
 
@@ -125,8 +127,16 @@ impl FromRequest<Gateway> for ModuleBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+        let is_one_of = |types: [&str; 2]| types.iter().any(|wanted| require_type(&request, wanted).is_ok());
+        let is_script = is_one_of(JAVASCRIPT_TYPES);
         // Generated clients know only one content type for bytes.
-        require_type(&request, OCTET_STREAM).or_else(|_| require_type(&request, WASM))?;
+        if !is_script && !is_one_of([WASM, OCTET_STREAM]) {
+            return Err(unsupported(format!(
+                "the content type must be {WASM} or {}",
+                JAVASCRIPT_TYPES[0]
+            )));
+        }
+
         check_announced(&request, MODULE_BYTES_MAX)?;
         let encoding = ContentEncoding::of(request.headers())?;
         let place = gateway.uploads.clone().acquire_owned();
@@ -144,7 +154,11 @@ impl FromRequest<Gateway> for ModuleBody {
             Some(encoding) => encoding.decode(bytes, MODULE_BYTES_MAX, memory).await?,
             None => (bytes, memory),
         };
-        Ok(ModuleBody { bytes, _memory: memory })
+        Ok(ModuleBody {
+            bytes,
+            is_script,
+            _memory: memory,
+        })
     }
 }
 

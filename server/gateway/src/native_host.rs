@@ -72,6 +72,10 @@ pub(crate) fn digest_of(module: &[u8]) -> Digest {
 }
 
 impl Host for NativeHost {
+    fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
+        script.code().into()
+    }
+
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         Ok(Arc::new(self.native(module)?))
     }

@@ -495,6 +495,7 @@ impl From<ModuleError> for Problem {
             ModuleError::Ambiguous(..) => (StatusCode::UNPROCESSABLE_ENTITY, "ambiguous_exports"),
             ModuleError::Interface(_) => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_interface"),
             ModuleError::Describe(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_described"),
+            ModuleError::Program(_) => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_script"),
             ModuleError::Kind { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),
             ModuleError::Start(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_started"),
         };

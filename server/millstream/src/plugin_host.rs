@@ -33,6 +33,10 @@ impl LazyHost {
 }
 
 impl Host for LazyHost {
+    fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
+        wasm::script_module(script)
+    }
+
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         self.engine()?.load(module)
     }

@@ -118,8 +118,8 @@ impl Compiler<'_> {
                 return;
             }
             Body::Wasm(module) if !self.modules.has_state(step) => {
-                // A module may change keys.
-                self.needs_repartition = true;
+                // A module may change keys, but a script cannot.
+                self.needs_repartition |= module.script.is_none();
                 let action = Action::Wasm {
                     name: step.state_name().to_owned(),
                     module: self.digest(module),

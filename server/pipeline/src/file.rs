@@ -11,6 +11,7 @@ mod operation;
 pub(crate) mod quoting;
 mod reader;
 pub(crate) mod rules;
+pub mod script;
 mod secrets;
 mod source;
 mod step;
@@ -95,7 +96,7 @@ pub struct StepInfo {
     /// The position in `steps`, from 0.
     pub index: u16,
     pub kind: &'static str,
-    /// Set for `aggregate`, `dedupe`, `join` and `wasm`.
+    /// Set for `aggregate`, `dedupe`, `join`, `script` and `wasm`.
     pub name: Option<String>,
     pub line: usize,
     pub summary: String,
@@ -158,7 +159,11 @@ impl Pipeline {
     /// The values of `module` as they are written, each once: a path, or a module's SHA-256.
     #[must_use]
     pub fn modules(&self) -> Vec<&str> {
-        let modules = self.steps.iter().filter_map(Step::module);
+        let modules = self
+            .steps
+            .iter()
+            .filter_map(Step::module)
+            .filter(|module| module.script.is_none());
         distinct(modules.map(|module| module.path.value.as_str()))
     }
 

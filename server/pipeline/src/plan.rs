@@ -204,10 +204,15 @@ impl Findings {
             }
             _ => {}
         }
+
+        let is_script = plugin::script::is_script(&new.deployment.config);
         // The values of a configuration may be secret.
         let parts = [
-            ("module", old.deployment.module != new.deployment.module),
-            ("config", old.deployment.config != new.deployment.config),
+            (
+                if is_script { "code" } else { "module" },
+                old.deployment.module != new.deployment.module,
+            ),
+            ("config", old.deployment.config != new.deployment.config && !is_script),
         ];
         for (part, _) in parts.into_iter().filter(|(_, differs)| *differs) {
             self.changes.push(format!(

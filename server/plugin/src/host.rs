@@ -16,6 +16,7 @@ use crate::logs::Logs;
 use crate::measurements::Measurements;
 use crate::operation::Kind;
 use crate::schemas::Catalog;
+use crate::script::Script;
 use crate::{Joiner, Partitioner, Serde, Transform, Validator, WindowAggregator};
 
 /// Largest module that is accepted, in bytes.
@@ -163,8 +164,7 @@ pub enum ModuleError {
     #[error("the component does not compile: {0}")]
     Compile(String),
     #[error(
-        "the component imports {0}, but plugins cannot use WASI; build it without WASI (for Rust, target \
-         wasm32-unknown-unknown)"
+        "the component imports {0}, but plugins get only the clocks, random numbers and standard output of WASI 0.2"
     )]
     Wasi(String),
     #[error("the component imports {0}, which is not available to this kind of plugin")]
@@ -179,6 +179,9 @@ pub enum ModuleError {
     Interface(String),
     #[error("cannot read the component's descriptor: {0}")]
     Describe(String),
+    /// An interpreter has refused its program. The text begins with the file and the line, if they are known.
+    #[error("{0}")]
+    Program(String),
     #[error("expected a {wanted}, but the module is a {got}")]
     Kind { wanted: &'static str, got: World },
     #[error("the plugin failed to start: {0}")]
@@ -259,6 +262,9 @@ pub trait Host: Send + Sync {
     /// # Errors
     /// If the module is invalid.
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError>;
+
+    /// The module that runs the script.
+    fn script_module(&self, script: &Script) -> Vec<u8>;
 }
 
 /// A module that can be run.

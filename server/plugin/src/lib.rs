@@ -34,6 +34,7 @@ pub mod repeats;
 pub mod report;
 pub mod running;
 pub mod schemas;
+pub mod script;
 pub mod serde;
 pub mod stage;
 pub mod state;

@@ -69,8 +69,11 @@ pub struct StoredPipeline {
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub secrets: BTreeMap<String, String>,
     pub is_json: bool,
-    /// The SHA-256 for each `module:` of the text.
+    /// The SHA-256 for each `module:` and each script of the text.
     pub modules: BTreeMap<String, String>,
+    /// The line in which each script begins in its author's file, of which the text may be a part.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub script_lines: Vec<usize>,
     #[serde(with = "text")]
     pub from: TopicName,
     #[serde(with = "text")]

@@ -218,6 +218,7 @@ impl Action {
             Action::Explode { .. } => "explode",
             Action::Route(_) => "route",
             Action::Lookup { .. } => "lookup",
+            Action::Wasm { config, .. } if crate::script::is_script(config) => "script",
             Action::Wasm { .. } => "wasm",
             Action::PrepareAggregate => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",

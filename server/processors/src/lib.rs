@@ -33,6 +33,7 @@ mod reporter;
 mod reports;
 mod runtime;
 mod schema_use;
+mod scripts;
 mod tasks;
 mod trials;
 mod validator_pool;

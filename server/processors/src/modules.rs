@@ -286,6 +286,10 @@ mod tests {
     struct Refusing;
 
     impl Host for Refusing {
+        fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
+            script.code().into()
+        }
+
         fn load(&self, _: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
             Err(ModuleError::NotWasm)
         }

@@ -8,7 +8,7 @@ use client::{CallContext, Client, FetchLimits, Start};
 use model::record_batch::Record;
 use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
 use pipeline::compile::{Compiled, compile};
-use pipeline::file::{FILE_BYTES_MAX, FileError, Pipeline};
+use pipeline::file::{FILE_BYTES_MAX, Pipeline};
 use pipeline::trial::TopicRecord;
 use pipeline::trial::preview::{Preview, Sample, Sources};
 use pipeline::yaml;
@@ -25,6 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
 use crate::schema_use::{TopicSchemas, value_and_header};
+use crate::scripts::Scripts;
 
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
 const RUN_TIME_MAX: Duration = Duration::from_secs(10);
@@ -74,10 +75,17 @@ impl Plugins {
         turn: OwnedMutexGuard<()>,
     ) -> Result<Preview, Error> {
         let (plugins, records) = (self.clone(), std::mem::take(&mut draft.records));
-        let (checked, turn) = blocking(move || (draft.check(&plugins), turn)).await?;
-        let (pipeline, compiled, moves_secret) = match checked {
+        let author = caller.clone();
+        let (checked, turn) = blocking(move || (draft.check(&plugins, &author), turn)).await?;
+        let CheckedDraft {
+            pipeline,
+            compiled,
+            scripts,
+            moves_secret,
+        } = match checked {
             Ok(checked) => checked,
-            Err(errors) => return Ok(Preview::refused(errors)),
+            Err(Error::InvalidPipeline(errors)) => return Ok(Preview::refused(errors)),
+            Err(error) => return Err(error),
         };
         for topic in &compiled.inputs {
             self.client.authorize(caller, Operation::Read, topic)?;
@@ -116,7 +124,10 @@ impl Plugins {
                 now: client::clock::now(),
             };
             for digest in compiled.stages.iter().flat_map(|(_, stage)| stage.modules()) {
-                sources.modules.push(plugins.modules.load(&digest)?);
+                sources.modules.push(match scripts.new_module(digest) {
+                    Some(module) => module,
+                    None => plugins.modules.load(&digest)?,
+                });
             }
             let started = std::time::Instant::now();
             let is_overdue = || waiting.strong_count() == 0 || started.elapsed() > RUN_TIME_MAX;
@@ -129,22 +140,43 @@ impl Plugins {
     }
 }
 
+struct CheckedDraft {
+    pipeline: Pipeline,
+    compiled: Compiled,
+    scripts: Scripts,
+    /// Whether a stored secret would reach another module, which could show it in a record.
+    moves_secret: bool,
+}
+
 impl PipelineDraft {
-    /// Also tells whether a stored secret would reach another module, which could show it in a record.
-    fn check(&self, plugins: &Plugins) -> Result<(Pipeline, Compiled, bool), Vec<FileError>> {
+    fn check(&self, plugins: &Plugins, caller: &CallContext) -> Result<CheckedDraft, Error> {
         let name = self.name.clone().or_else(|| name_in(&self.text));
         let name = name.as_deref().unwrap_or(NAME_DEFAULT);
-        let mut pipeline = Pipeline::parse(name, self.text.as_bytes())?;
-        let digest = |written: &str| written.parse::<Digest>().ok().or(self.modules.get(written).copied());
-        let module = |written: &str| plugins.module(&digest(written)?);
+        let mut pipeline = Pipeline::parse(name, self.text.as_bytes()).map_err(Error::InvalidPipeline)?;
+        let scripts = Scripts::load(plugins, caller, &pipeline, &|script| self.modules.get(script).copied())?;
+
+        let digest = |written: &str| {
+            let named = scripts.digests.get(written).or(self.modules.get(written));
+            written.parse::<Digest>().ok().or(named.copied())
+        };
+        let module = |written: &str| {
+            digest(written).and_then(|digest| plugins.module(&digest).or_else(|| scripts.new_info(digest)))
+        };
         let moves_secret = self
             .stored
             .as_ref()
             .is_some_and(|it| moves_secret(name, it, &pipeline, &digest));
         let secrets = self.stored.as_ref().map(|it| it.secrets.clone()).unwrap_or_default();
-        pipeline.separate_secrets(&secrets, &module)?;
-        let compiled = compile(&pipeline, &module)?;
-        Ok((pipeline, compiled, moves_secret))
+        pipeline
+            .separate_secrets(&secrets, &module)
+            .map_err(Error::InvalidPipeline)?;
+        let compiled = compile(&pipeline, &module).map_err(Error::InvalidPipeline)?;
+        Ok(CheckedDraft {
+            pipeline,
+            compiled,
+            scripts,
+            moves_secret,
+        })
     }
 }
 

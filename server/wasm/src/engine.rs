@@ -73,6 +73,10 @@ impl Engine {
 }
 
 impl Host for Engine {
+    fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
+        crate::script_module(script)
+    }
+
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         let digest = CompiledPlugin::digest(module)?;
         if let Some(plugin) = self.shared.known(digest) {

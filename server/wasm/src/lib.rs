@@ -18,6 +18,7 @@ mod limits;
 mod pane_columns;
 mod partitioner;
 mod program;
+mod script;
 mod serde;
 mod transform;
 mod trap;
@@ -25,4 +26,4 @@ mod validator;
 mod window_aggregator;
 
 pub use engine::{Engine, EngineError};
-pub use program::with_program;
+pub use script::script_module;

@@ -43,8 +43,7 @@ impl<'a> Parts<'a> {
 }
 
 /// Makes one module of an interpreter and its program.
-#[must_use]
-pub fn with_program(interpreter: &[u8], program: &[u8]) -> Vec<u8> {
+pub(crate) fn with_program(interpreter: &[u8], program: &[u8]) -> Vec<u8> {
     let mut contents = Vec::new();
     put_sized(SECTION_NAME, &mut contents);
     contents.extend_from_slice(program);

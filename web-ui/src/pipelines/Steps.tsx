@@ -102,7 +102,7 @@ function Lag({ stage }: { stage: Stage }) {
 
 function StepBox({ pipeline, step, rejecters }: { pipeline: string; step: Step; rejecters: string[] }) {
   const { kind, name, line, summary, processor, received, passed, waiting } = step;
-  const hasState = KINDS_WITH_STATE.has(kind) || (kind === "wasm" && processor === `${pipeline}.${name ?? kind}`);
+  const hasState = KINDS_WITH_STATE.has(kind) || ((kind === "wasm" || kind === "script") && processor === `${pipeline}.${name ?? kind}`);
   const outcomes = OUTCOMES.filter((outcome) => step[outcome] > 0).map((outcome) => `, ${formatCount(step[outcome])} ${outcome}`);
   return (
     <div className="step">

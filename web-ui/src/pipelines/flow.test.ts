@@ -27,5 +27,5 @@ it("a result replaces another only while its key and window identify it", () => 
   const shape = (...kinds: string[]) => outputShape(kinds.map((kind) => ({ kind })), "windows");
   expect(shape("explode", "key", "aggregate", "lookup", "map")).toBe("windows");
   expect(shape("aggregate", "key", "aggregate")).toBe("windows");
-  for (const kind of ["key", "explode", "wasm"]) expect(shape("aggregate", kind, "map")).toBe("records");
+  for (const kind of ["key", "explode", "script", "wasm"]) expect(shape("aggregate", kind, "map")).toBe("records");
 });

@@ -44,7 +44,7 @@ export function inletsOf<S extends Stage>(pipeline: string, steps: Step[], stage
 }
 
 /** After these steps, two different results can have the same key and window. */
-const RESHAPING = new Set(["key", "explode", "wasm"]);
+const RESHAPING = new Set(["key", "explode", "script", "wasm"]);
 
 /** What a record of the output replaces, given the shape of the last processor's own results. */
 export function outputShape(steps: Pick<Step, "kind">[], last: Shape): Shape {

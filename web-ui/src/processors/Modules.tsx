@@ -36,7 +36,7 @@ export function Modules() {
         Upload a module
         <input
           type="file"
-          accept=".wasm,application/wasm"
+          accept=".wasm,.js,.mjs,application/wasm"
           onChange={({ target }) => {
             if (target.files?.[0] !== undefined) uploading.mutate(target.files[0]);
             target.value = "";
@@ -49,7 +49,7 @@ export function Modules() {
     <div className="modules" data-drop="module" data-over={isOver}>
       <Section
         title="Modules"
-        summary="WebAssembly components for processors and topics. Drop a file on this page to upload it."
+        summary="WebAssembly components and JavaScript files for processors and topics. Drop a file on this page to upload it."
         actions={picker}
       >
         {uploading.isPending && <Note>Uploading and compiling…</Note>}

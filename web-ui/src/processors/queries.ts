@@ -137,10 +137,10 @@ export function lagOf(status: Status): number | null {
 }
 
 /** Uploads the file as the raw request body. */
-export async function uploadModule(file: Blob): Promise<Module> {
+export async function uploadModule(file: File): Promise<Module> {
   const response = await send(serverUrl("/api/v1/modules"), {
     method: "POST",
-    headers: { "content-type": "application/wasm" },
+    headers: { "content-type": /\.m?js$/i.test(file.name) ? "text/javascript" : "application/wasm" },
     body: file,
   });
   if (!response.ok) throw await problemOfResponse(response);

@@ -249,6 +249,12 @@ async fn apply_pipeline(
             query += &format!("&module={}%3D{}", percent_encoded(written), module.digest);
         }
     }
+    query.extend(
+        pipeline
+            .script_lines()
+            .iter()
+            .map(|line| format!("&script_line={line}")),
+    );
     let (name, body) = (&pipeline.name, Payload::Yaml(pipeline.text.clone()));
     let (_, done) = api.send(Method::PUT, &path(name, &query), body).await?;
     let outcome = match text(&done, "action") {

@@ -54,6 +54,15 @@ pub(super) fn run(args: &TestArgs) -> anyhow::Result<()> {
             modules.insert(written, loaded.with_context(|| format!("loading {written}"))?);
         }
     }
+    for step in source.file.pipelines.iter().flat_map(|pipeline| pipeline.scripts()) {
+        let loaded = crate::wasm::load_module(&wasm::script_module(step.script));
+        let module = loaded.map_err(|error| match error.downcast_ref() {
+            Some(mistake) => source.refusal(&[step.refusal(mistake)]),
+            None => error,
+        })?;
+        modules.insert(step.name, module);
+    }
+
     let info = |written: &str| modules.get(written).map(|module| module.info().clone());
     let mut compiled = BTreeMap::new();
     for pipeline in &source.file.pipelines {

@@ -18,13 +18,13 @@ use crate::output::{print_line, tell};
 /// Where the component goes within a project, except with Rust.
 const COMPONENT: &str = "build/plugin.wasm";
 
-/// Build a plugin in Rust, JavaScript, Python or Go, and print the path of the component.
+/// Build a plugin in Rust, JavaScript, TypeScript, Python or Go, and print the path of the component.
 ///
 /// The build needs cargo, Node with npm, Python or Go. For JavaScript and Python, the first build installs a compiler
 /// inside the project.
 #[derive(Args, Debug)]
 pub(crate) struct BuildArgs {
-    /// Directory that contains the plugin's Cargo.toml, plugin.js, plugin.py or go.mod.
+    /// Directory that contains the plugin's Cargo.toml, plugin.js, plugin.ts, plugin.py or go.mod.
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
     /// File to write the component to. Default: DIR/build/plugin.wasm, or next to cargo's output for Rust.
@@ -47,13 +47,13 @@ pub(super) fn run(args: &BuildArgs) -> anyhow::Result<()> {
     ensure!(folder.is_dir(), "{} is not a directory", folder.display());
     let language = Language::of(folder).with_context(|| {
         format!(
-            "{} has no Cargo.toml, plugin.js, plugin.py or go.mod: create a project with `millstream wasm init`",
+            "{} has no Cargo.toml, plugin.js, plugin.ts, plugin.py or go.mod: create a project with `millstream wasm init`",
             folder.display()
         )
     })?;
     let built = match language {
         Language::Rust => rust::build(folder),
-        Language::Javascript => scripts::build_javascript(folder),
+        Language::Javascript | Language::Typescript => scripts::build_javascript(folder),
         Language::Python => scripts::build_python(folder),
         Language::Go => go::build(folder),
     }?;
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_folder_without_a_project_is_rejected() {
-        assert!(error_with(&[]).contains("no Cargo.toml, plugin.js, plugin.py or go.mod"));
+        assert!(error_with(&[]).contains("no Cargo.toml, plugin.js, plugin.ts, plugin.py or go.mod"));
     }
 
     #[test]

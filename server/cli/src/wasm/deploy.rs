@@ -309,7 +309,7 @@ pub(crate) fn read_module(file: &Path) -> anyhow::Result<Bytes> {
         "{} is {size} bytes, which exceeds the fixed module limit of {MODULE_BYTES_MAX} bytes",
         file.display()
     );
-    Ok(std::fs::read(file).with_context(read)?.into())
+    Ok(super::engine::module_of_file(file, std::fs::read(file).with_context(read)?)?.into())
 }
 
 #[cfg(test)]

@@ -42,6 +42,10 @@ enum Kind {
     Joiner,
     /// Rejects invalid records.
     Validator,
+    /// Chooses the partition of each record.
+    Partitioner,
+    /// Converts between JSON and the bytes that a topic stores.
+    Serde,
 }
 
 pub(super) fn run(args: &InitArgs) -> anyhow::Result<()> {

@@ -9,6 +9,8 @@ pub(super) enum Language {
     Rust,
     #[value(alias = "js")]
     Javascript,
+    #[value(alias = "ts")]
+    Typescript,
     Python,
     Go,
 }
@@ -25,6 +27,7 @@ impl Language {
         match self {
             Language::Rust => "Cargo.toml",
             Language::Javascript => "plugin.js",
+            Language::Typescript => "plugin.ts",
             Language::Python => "plugin.py",
             Language::Go => "go.mod",
         }
@@ -35,7 +38,7 @@ impl Language {
         match self {
             Language::Rust => "src/lib.rs",
             Language::Go => "main.go",
-            Language::Javascript | Language::Python => self.marker(),
+            Language::Javascript | Language::Typescript | Language::Python => self.marker(),
         }
     }
 }

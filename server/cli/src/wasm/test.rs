@@ -154,7 +154,7 @@ fn read_tests<T>(paths: &[PathBuf], parse: impl Fn(&[u8]) -> anyhow::Result<Vec<
 
 fn load(path: &Path) -> anyhow::Result<Arc<dyn Module>> {
     let component = read(path, MODULE_BYTES_MAX)?;
-    super::load_module(&component)
+    super::load_module(&super::engine::module_of_file(path, component)?)
 }
 
 fn read(path: &Path, bytes_max: usize) -> anyhow::Result<Vec<u8>> {

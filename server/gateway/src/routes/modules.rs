@@ -5,6 +5,7 @@ use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
 use plugin::running::ModuleUser;
+use plugin::script::Script;
 use plugin::{ModuleInfo, Parameter};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -100,15 +101,16 @@ type Uploaded = (StatusCode, [(HeaderName, String); 1], Json<Module>);
 
 /// Upload a module
 ///
-/// The body is a WebAssembly component. The node validates it, compiles it and reads its descriptor before storing it.
+/// The body is a WebAssembly component, or JavaScript with the content type `text/javascript`, which is stored with its interpreter.
+/// The node validates it, compiles it and reads its descriptor before storing it.
 /// If it is rejected, `code` gives the reason. Uploading an existing module changes nothing.
 #[schema_attributes::operation(
     tag = "modules",
     operation_id = "upload_module",
     // Most generators need the schema to send bytes. That for TypeScript takes it for a string, and needs a type without one.
     request_body(
-        description = "The component, at most 64 MiB",
-        content((RawBytes = "application/octet-stream"), ("application/wasm"))
+        description = "A component of at most 64 MiB, or a script of at most 1 MiB",
+        content((RawBytes = "application/octet-stream"), ("application/wasm"), ("text/javascript"))
     ),
     responses(
         (status = 200, description = "The module already exists", body = Module),
@@ -117,7 +119,16 @@ type Uploaded = (StatusCode, [(HeaderName, String); 1], Json<Module>);
     )
 )]
 pub(crate) async fn upload(State(gateway): State<Gateway>, body: ModuleBody) -> Result<Uploaded, Problem> {
-    let (stored, info) = gateway.plugins.upload(&body.bytes).await?;
+    let module = if body.is_script {
+        gateway
+            .plugins
+            .script_module(Script::of_file("script.js", &body.bytes)?)
+            .await?
+    } else {
+        body.bytes.clone()
+    };
+
+    let (stored, info) = gateway.plugins.upload(&module).await?;
     let location = format!("/api/v1/modules/{}", info.digest);
     Ok((
         status_of(stored),

@@ -84,6 +84,9 @@ struct ApplyParameters {
     /// `PATH=SHA256`: the uploaded module for a path in the text. Without it, a path keeps the module that it has.
     #[param(required = false)]
     module: Vec<String>,
+    /// If the text is part of a larger file: for each script, the line of that file in which its code begins. Dead letters name it.
+    #[param(required = false)]
+    script_line: Vec<usize>,
     /// The user as whom the pipeline runs, such as `User:ada`. Only a super user may name another than the caller.
     owner: Option<String>,
 }
@@ -99,8 +102,15 @@ impl ApplyParameters {
                 "dry_run" => read.dry_run = flag?,
                 "replay" => read.replay = flag?,
                 "module" => read.module.push(value),
+                "script_line" => read
+                    .script_line
+                    .push(value.parse().map_err(|_| invalid("must be a number"))?),
                 "owner" => read.owner = Some(value),
-                _ => return Err(invalid("is unknown, expected one of dry_run, replay, module, owner")),
+                _ => {
+                    return Err(invalid(
+                        "is unknown, expected one of dry_run, replay, module, owner, script_line",
+                    ));
+                }
             }
         }
         Ok(read)
@@ -146,6 +156,7 @@ pub(crate) async fn apply(
         bytes: sent.body.bytes.clone(),
         is_json: sent.is_json,
         modules: how.modules()?,
+        script_lines: how.script_line,
     };
     let plan = match how.dry_run {
         true => gateway.plugins.plan_pipeline(&context, text).await?,

@@ -22,7 +22,10 @@ impl Modules {
         pipeline: &Pipeline,
         find: &dyn Fn(&str) -> Option<ModuleInfo>,
     ) -> Result<Self, Vec<FileError>> {
-        let paths = pipeline.modules().into_iter();
+        let paths = pipeline
+            .modules()
+            .into_iter()
+            .chain(pipeline.scripts().map(|script| script.name));
         let modules = Modules(paths.filter_map(|path| Some((path.to_owned(), find(path)?))).collect());
         let mut errors = rules::repeated_names(&pipeline.steps, &|step: &Step| modules.has_state(step));
         let mut follows_state = false;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use expression::Aggregation;
 use model::TopicName;
 use plugin::operation::Operation;
+use plugin::script::Script;
 use plugin::stage::{Action, Template};
 
 use super::{FileError, Pipeline};
@@ -74,6 +75,8 @@ pub(crate) struct Module {
     pub(crate) path: Located<String>,
     /// Each value has the position of its name.
     pub(crate) config: BTreeMap<String, Located<String>>,
+    /// Set if the module is made from the text of the step.
+    pub(crate) script: Option<Script>,
 }
 
 impl Step {

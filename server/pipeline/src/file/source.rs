@@ -3,7 +3,7 @@
 //! The parser stops at its first error. Where a line has a clear correction, reading goes on with that, so that the
 //! errors of the other lines are found too. A file with such a line is still refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::quoting::{self, LINE_BYTES_MAX};
 use super::{ERRORS_MAX, FILE_BYTES_MAX, FileError, reported};
@@ -33,9 +33,14 @@ pub(super) fn read(bytes: &[u8]) -> Result<Source, Vec<FileError>> {
     let unified = text.replace("\r\n", "\n");
     let mut lines: Vec<String> = unified.split(['\n', '\r']).map(str::to_owned).collect();
     let is_json = text.trim_start().starts_with('{');
-    let mut misread = replace_lookalikes(&mut lines);
+    let script_lines = super::script::code_lines(&lines);
+    let mut misread = replace_lookalikes(&mut lines, &script_lines);
     // The width of a tab is unknown, so nothing can be said about the structure.
-    let mut errors = if is_json { Vec::new() } else { indenting_tabs(&lines) };
+    let mut errors = if is_json {
+        Vec::new()
+    } else {
+        indenting_tabs(&lines, &script_lines)
+    };
     if errors.is_empty() {
         match load_with_repairs(&mut lines, &mut misread) {
             Ok(documents) => {
@@ -63,11 +68,11 @@ pub(super) fn has_content(line: &str) -> bool {
     line.trim_start().chars().next().is_some_and(|first| first != '#')
 }
 
-fn replace_lookalikes(lines: &mut [String]) -> BTreeMap<usize, FileError> {
+fn replace_lookalikes(lines: &mut [String], script_lines: &BTreeSet<usize>) -> BTreeMap<usize, FileError> {
     let mut errors = BTreeMap::new();
     for (number, line) in (1_usize..).zip(lines) {
         let (code, comment) = quoting::split_comment(line);
-        let Some((offset, message)) = quoting::first_lookalike(code) else {
+        let Some((offset, message)) = quoting::first_lookalike(code).filter(|_| !script_lines.contains(&number)) else {
             continue;
         };
         let at = Position {
@@ -89,14 +94,17 @@ fn replace_lookalikes(lines: &mut [String]) -> BTreeMap<usize, FileError> {
     errors
 }
 
-fn indenting_tabs(lines: &[String]) -> Vec<FileError> {
+fn indenting_tabs(lines: &[String], script_lines: &BTreeSet<usize>) -> Vec<FileError> {
     // Beside spaces, a tab could stand for any number of them.
     let has_spaces = lines.iter().any(|line| line.starts_with(' ') && has_content(line));
     let error = |(number, line): (usize, &String)| {
         let (margin, content) = line.split_at(line.len() - line.trim_start_matches([' ', '\t']).len());
         let at = Position {
             line: number,
-            column: margin.find('\t').filter(|_| has_content(line))? + 1,
+            column: margin
+                .find('\t')
+                .filter(|_| has_content(line) && !script_lines.contains(&number))?
+                + 1,
         };
         let corrected = (line.len() <= LINE_BYTES_MAX && !has_spaces).then(|| margin.replace('\t', "  ") + content);
         Some(FileError::new(at, "YAML does not allow tabs for indentation; use spaces").corrected(corrected))

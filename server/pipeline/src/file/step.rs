@@ -9,6 +9,7 @@ use plugin::stage::{Action, Branch, Template};
 use super::chain::{Aggregator, Body, Join, Located, Module, Step};
 use super::expressions::Role;
 use super::reader::{Fields, Reader};
+use super::script::SCRIPT_PREFIX;
 use super::summary::brief;
 use super::{FIELDS_MAX, FileError, ROUTES_MAX, STEPS_MAX};
 use crate::compile::SOURCE;
@@ -26,6 +27,7 @@ pub(super) const KINDS: &[&str] = &[
     "aggregate",
     "lookup",
     "join",
+    "script",
     "wasm",
 ];
 pub(super) const EXPLODE_FIELDS: &[&str] = &["items", "as"];
@@ -33,6 +35,7 @@ pub(super) const ROUTE_FIELDS: &[&str] = &["when", "to"];
 pub(super) const DEDUPE_FIELDS: &[&str] = &["name", "by", "within"];
 pub(super) const AGGREGATE_FIELDS: &[&str] = &["name", "window", "emit", "emit_interval", "fields", "module", "config"];
 pub(super) const LOOKUP_FIELDS: &[&str] = &["topic", "key", "as"];
+pub(super) const SCRIPT_FIELDS: &[&str] = &["name", "code", "state", "expire_after"];
 pub(super) const JOIN_FIELDS: &[&str] = &[
     "name",
     "topic",
@@ -133,6 +136,7 @@ impl Reader<'_> {
             "dedupe" => self.dedupe(node, &mut parts),
             "aggregate" => self.aggregate(node, &mut parts),
             "join" => self.join(node, &mut parts),
+            "script" => self.script(entry, &mut parts).map(Body::Wasm),
             "wasm" => self.wasm(node, &mut parts),
             _ => self.action(kind, node, &mut parts).map(Body::Stateless),
         };
@@ -298,6 +302,16 @@ impl Reader<'_> {
         }))
     }
 
+    fn script(&mut self, entry: &Entry, parts: &mut Parts) -> Option<Module> {
+        self.follows_wasm = true;
+        if entry.value.scalar().is_some() {
+            return self.script_of_code(entry, false, None);
+        }
+
+        let fields = self.named_fields(&entry.value, "`script`", SCRIPT_FIELDS, parts)?;
+        self.script_of_fields(&fields)
+    }
+
     fn wasm(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
         self.follows_wasm = true;
         let fields = self.named_fields(node, "`wasm`", WASM_FIELDS, parts)?;
@@ -316,7 +330,18 @@ impl Reader<'_> {
             value: self.text(entry)?.to_owned(),
             at: entry.value.at,
         };
-        Some(Module { path, config })
+        // A node deletes the module of a script once no step has it. That must not hit an uploaded one.
+        if path.value.starts_with(SCRIPT_PREFIX) {
+            return self.fail(
+                path.at,
+                format!("a path cannot begin with `{SCRIPT_PREFIX}`; put `./` before it"),
+            );
+        }
+        Some(Module {
+            path,
+            config,
+            script: None,
+        })
     }
 
     /// Reads the fields of a step that can have a name, and that name.

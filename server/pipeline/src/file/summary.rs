@@ -29,7 +29,14 @@ pub(super) fn of_step(step: &Step) -> String {
             let topics = Vec::from_iter(step.topics.iter().map(|topic| topic.value.clone()));
             of_action(action, &topics).1
         }
-        Body::Wasm(module) => module.path.value.clone(),
+        Body::Wasm(module) => match &module.script {
+            Some(script) => script
+                .code()
+                .trim_start()
+                .trim_start_matches("export default")
+                .to_owned(),
+            None => module.path.value.clone(),
+        },
         Body::Dedupe { by, within_ms } => format!("by {} within {}", of_template(by), shown(*within_ms)),
         Body::Aggregate { operation, aggregator } => {
             let results = match aggregator {

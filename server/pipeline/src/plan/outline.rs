@@ -1,5 +1,6 @@
 //! Puts the stages of a pipeline back together as one chain of steps, so that two versions can be compared step by step.
 
+use plugin::script::is_script;
 use plugin::stage::{Action, Source, Stage, StateAction, StateStep};
 use plugin::{Deployment, ProcessorName};
 
@@ -109,6 +110,7 @@ impl State<'_> {
         match self.step.action {
             StateAction::Aggregate(_) => "an aggregate with fields",
             StateAction::Module if self.deployment.operation.window.is_some() => "an aggregate with a module",
+            StateAction::Module if is_script(&self.deployment.config) => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Join { .. } => "join",
@@ -131,6 +133,10 @@ impl Stateless<'_> {
         match (self.action, other.action) {
             // The number of an output depends on the other routes of its stage.
             (Action::Route(_), Action::Route(_)) => self.text == other.text,
+            // The parameter of a script is only its place in the file.
+            (Action::Wasm { module, config, .. }, Action::Wasm { module: second, .. }) if is_script(config) => {
+                module == second && self.text == other.text
+            }
             (one, other) => one == other,
         }
     }

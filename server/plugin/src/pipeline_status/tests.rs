@@ -96,6 +96,7 @@ fn status() -> PipelineStatus {
         text: String::new(),
         secrets: Default::default(),
         is_json: false,
+        script_lines: Vec::new(),
         modules: Default::default(),
         from: topic("in"),
         to: topic("out"),

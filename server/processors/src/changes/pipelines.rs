@@ -40,6 +40,7 @@ use super::{ProcessorChange, Writer, topics};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
+use crate::scripts::Scripts;
 
 pub use self::file_plan::{FilePlan, PipelineFile, TopicChange};
 pub use self::plan::{Plan, PlanAction};
@@ -55,12 +56,14 @@ pub struct PipelineText {
     pub is_json: bool,
     /// For the paths in the text. Any other keeps the module that it has in the stored pipeline.
     pub modules: BTreeMap<String, Digest>,
+    /// Empty, or the line in which each script begins in the file from which the text was cut.
+    pub script_lines: Vec<usize>,
 }
 
 impl Plugins {
     /// Changes nothing.
     pub async fn plan_pipeline(self: &Arc<Self>, caller: &CallContext, text: PipelineText) -> Result<Plan, Error> {
-        let candidate = Candidate::compile(self, text).await?;
+        let candidate = Candidate::compile(self, caller, text).await?;
         Ok(Planner::new(self, caller).plan(candidate, false).await?.plan)
     }
 
@@ -74,7 +77,10 @@ impl Plugins {
         let (plugins, name) = (self.clone(), text.name.clone());
         let applying = self.detach(async move {
             let mut writer = Writer::begin(&plugins).await?;
-            let candidate = Candidate::compile(&plugins, text).await?;
+            let candidate = writer
+                .keep_turn_during(Candidate::compile(&plugins, &caller, text))
+                .await?;
+            let scripts = candidate.scripts.clone();
             let change = Planner::new(&plugins, &caller).plan(candidate, false).await?;
             if change.plan.needs_replay && !may_replay {
                 let Plan { name, loses_state, .. } = &change.plan;
@@ -83,7 +89,7 @@ impl Plugins {
                     format!("pipeline {name} cannot keep its state: {reasons}; apply it with a replay to discard it");
                 return Err(Error::new(Refusal::NeedsReplay, detail));
             }
-            writer.carry_out(change).await
+            writer.carry_out(change, &scripts).await
         });
         let plan = applying.await?;
         // Before a new start, the earlier tasks have ended.
@@ -109,10 +115,14 @@ impl Plugins {
                 bytes: Bytes::from(record.text.clone()),
                 is_json: record.is_json,
                 modules: BTreeMap::new(),
+                script_lines: Vec::new(),
             };
-            let candidate = Candidate::compile(&plugins, text).await?;
+            let candidate = writer
+                .keep_turn_during(Candidate::compile(&plugins, &caller, text))
+                .await?;
+            let scripts = candidate.scripts.clone();
             let change = Planner::new(&plugins, &caller).plan(candidate, true).await?;
-            writer.carry_out(change).await
+            writer.carry_out(change, &scripts).await
         })
         .await
     }
@@ -131,7 +141,9 @@ impl Plugins {
             // A task that hangs must not prevent this. It cannot commit without its changelog.
             writer.stop_stages(&name, &intent).await?;
             writer.delete_stages(&name, &intent, &intent.topics).await?;
-            writer.write_pipeline(&name, None, &[]).await
+            writer.write_pipeline(&name, None, &[]).await?;
+            writer.delete_unused_scripts(&intent).await;
+            Ok(())
         })
         .await
     }
@@ -185,12 +197,19 @@ impl Plugins {
 }
 
 impl Writer<'_> {
-    async fn carry_out(&mut self, change: Change) -> Result<Plan, Error> {
+    async fn carry_out(&mut self, change: Change, scripts: &Scripts) -> Result<Plan, Error> {
+        let earlier = self.plugins.pipeline(&change.plan.name);
+        self.store_scripts(scripts).await?;
+
         match change.plan.action {
             PlanAction::None => {}
             PlanAction::Update => self.store_stages(&change, false).await?,
             PlanAction::Create => self.start_over(&change, Intent::Create).await?,
             PlanAction::Replay => self.start_over(&change, Intent::Replay).await?,
+        }
+
+        if let Some(earlier) = earlier {
+            self.delete_unused_scripts(&earlier.record).await;
         }
         Ok(change.plan)
     }

@@ -4,13 +4,19 @@
 //! repeated upload of an incomplete module starts from the beginning.
 
 use bytes::Bytes;
+use model::causes::describe;
+use pipeline::file::script::SCRIPT_PREFIX;
 use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
+use plugin::pipeline::StoredPipeline;
 use plugin::running::DeploymentError;
+use plugin::script::Script;
 use plugin::{Digest, ModuleInfo};
+use tracing::warn;
 
 use super::{Stored, Writer};
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
+use crate::scripts::Scripts;
 
 impl Plugins {
     pub async fn upload(&self, file: &Bytes) -> Result<(Stored, ModuleInfo), Error> {
@@ -29,6 +35,11 @@ impl Plugins {
         Ok((stored, info.clone()))
     }
 
+    pub async fn script_module(&self, script: Script) -> Result<Bytes, Error> {
+        let host = self.host.clone();
+        blocking(move || host.script_module(&script).into()).await
+    }
+
     /// Fails if a processor or a topic uses the module.
     pub async fn delete_module(&self, digest: Digest) -> Result<(), Error> {
         let mut writer = Writer::begin(self).await?;
@@ -38,13 +49,49 @@ impl Plugins {
             let detail = format!("module {digest} is used by {}", users.join(", "));
             return Err(Error::new(Refusal::ModuleInUse, detail));
         }
+        writer.delete_module(&info).await
+    }
+}
+
+impl Writer<'_> {
+    pub(super) async fn store_scripts(&mut self, scripts: &Scripts) -> Result<(), Error> {
+        for new in &scripts.new {
+            let digest = new.module.info().digest;
+            if self.plugins.module(&digest).is_none() {
+                let module = self.plugins.script_module(new.script.clone()).await?;
+                write_module(self, digest, &module).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Each edit of a script makes a module of some megabytes, which nobody has uploaded and so nobody would delete. The change of the
+    /// pipeline is already stored, so a failure is only logged.
+    pub(super) async fn delete_unused_scripts(&mut self, earlier: &StoredPipeline) {
+        let scripts = earlier
+            .modules
+            .iter()
+            .filter(|(name, _)| name.starts_with(SCRIPT_PREFIX));
+        let digests: Vec<Digest> = scripts.filter_map(|(_, digest)| digest.parse().ok()).collect();
+
+        for digest in digests {
+            if self.plugins.users(&digest).is_empty()
+                && let Some(info) = self.plugins.module(&digest)
+                && let Err(error) = self.delete_module(&info).await
+            {
+                warn!(module = %digest, error = describe(&error), "cannot delete the module of a replaced script");
+            }
+        }
+    }
+
+    async fn delete_module(&mut self, info: &ModuleInfo) -> Result<(), Error> {
+        let digest = info.digest;
         // Delete the completion record first. Without it, leftover chunks are not a module.
         let pieces = info.size_bytes.div_ceil(PIECE_BYTES_MAX as u64);
         let pieces = u32::try_from(pieces).unwrap_or(u32::MAX);
         let mut tombstones = vec![(PluginsKey::Module(digest).encode(), None)];
         tombstones.extend((0..pieces).map(|piece| (PluginsKey::Piece(digest, piece).encode(), None)));
-        writer.write_modules(tombstones).await?;
-        Ok(())
+        self.write_modules(tombstones).await
     }
 }
 

@@ -38,7 +38,7 @@ impl Inspection {
     pub(super) fn load(&mut self, program: &Program) -> Result<World, ModuleError> {
         let refusal = |mut reason: String| {
             plugin::error::shorten(&mut reason);
-            ModuleError::Start(reason)
+            ModuleError::Program(reason)
         };
         let loaded = program.load(&mut self.store, &self.instance);
         let name = loaded

@@ -40,9 +40,16 @@ pub(super) fn check_imports(component: &Component, world: World) -> Result<(), M
     for (import, _) in component.component_type().imports(component.engine()) {
         let is_ours =
             interface(import).is_some_and(|name| IMPORTS.contains(&name) || own_imports(world).contains(&name));
-        if !is_ours && wasi::interface(import).is_none() {
-            return Err(ModuleError::Import(import.to_owned()));
+        if is_ours || wasi::interface(import).is_some() {
+            continue;
         }
+
+        let refusal = if import.starts_with("wasi:") {
+            ModuleError::Wasi
+        } else {
+            ModuleError::Import
+        };
+        return Err(refusal(import.to_owned()));
     }
     Ok(())
 }

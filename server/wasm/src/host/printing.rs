@@ -78,3 +78,49 @@ fn begins_crash_report(line: &str) -> bool {
     starts.iter().any(|start| line.starts_with(start))
         || (line.starts_with("thread '") && line.contains(" panicked at "))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn state() -> HostState {
+        HostState::undeployed(0, Duration::ZERO)
+    }
+
+    #[test]
+    fn each_line_is_one_entry_however_it_is_written() {
+        let mut state = state();
+        state.print(Stream::Output, b"caf\xc3");
+        state.print(Stream::Error, b"careful\r\n\n");
+        state.print(Stream::Output, b"\xa9\n");
+        state.print(Stream::Output, &[b'x'; 2 * TEXT_BYTES_MAX]);
+        state.end_lines();
+
+        let entries = state.settings.logs.entries(0, usize::MAX);
+        let lines = Vec::from_iter(entries.iter().map(|entry| format!("{} {}", entry.level, entry.message)));
+        assert_eq!(
+            lines,
+            [
+                "warn careful",
+                "info café",
+                &format!("info {}", "x".repeat(TEXT_BYTES_MAX))
+            ]
+        );
+    }
+
+    #[test]
+    fn a_crash_report_leaves_out_what_was_printed_before() {
+        let mut state = state();
+        state.print(Stream::Output, b"panic: only a value\n");
+        state.print(
+            Stream::Error,
+            b"debug\nthread 'a' panicked at src/lib.rs:7:1:\nboom\nnote: run with `RUST_BACKTRACE=1`\n",
+        );
+        assert_eq!(
+            state.call.printed.crash_report.unwrap(),
+            "thread 'a' panicked at src/lib.rs:7:1: boom"
+        );
+    }
+}

@@ -3,6 +3,9 @@
 //! A guest finds no directory, no environment and no input, and every socket is denied. Its language reports that as an ordinary
 //! error. The remaining functions need a file or a socket, which no guest can get, so they only trap.
 
+#[cfg(test)]
+mod tests;
+
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 

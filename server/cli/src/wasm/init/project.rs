@@ -92,6 +92,8 @@ pub(super) fn files(language: Language, kind: Kind) -> Vec<(String, String)> {
         Kind::Aggregator => example!(language, "sum-field", "sum_field"),
         Kind::Joiner => example!(language, "json-pairs", "json_pairs"),
         Kind::Validator => example!(language, "required-fields", "required_fields"),
+        Kind::Partitioner => example!(language, "dedicated-keys", "dedicated_keys"),
+        Kind::Serde => example!(language, "packed-reading", "packed_reading"),
     };
     let common = [
         (language.source(), source),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use client::CallContext;
 use model::{Gather, TopicName};
 use pipeline::compile::{Compiled, compile};
 use pipeline::file::fields::{FieldUse, KeyUse};
@@ -14,12 +15,14 @@ use super::PipelineText;
 use crate::error::{Error, blocking};
 use crate::plugins::Plugins;
 use crate::previews::moves_secret;
+use crate::scripts::Scripts;
 
 /// A pipeline as it would be if it were new.
 pub(super) struct Candidate {
     pub(super) name: PipelineName,
     pub(super) record: StoredPipeline,
     pub(super) compiled: Compiled,
+    pub(super) scripts: Arc<Scripts>,
     pub(super) warnings: Vec<String>,
     pub(super) input_fields: Vec<FieldUse>,
     pub(super) output_fields: Vec<FieldUse>,
@@ -29,11 +32,20 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    pub(super) async fn compile(plugins: &Arc<Plugins>, text: PipelineText) -> Result<Self, Error> {
+    pub(super) async fn compile(
+        plugins: &Arc<Plugins>,
+        caller: &CallContext,
+        text: PipelineText,
+    ) -> Result<Self, Error> {
         let plugins = plugins.clone();
-        let compiled = blocking(move || -> Result<Candidate, Vec<FileError>> {
-            let parsed = Pipeline::parse(text.name.as_str(), &text.bytes)?;
-            let mut candidate = Candidate::new(&plugins, text.name, &parsed, &text.modules, &[])?;
+        let caller = caller.clone();
+        let compiled = blocking(move || -> Result<Candidate, Error> {
+            let mut parsed = Pipeline::parse(text.name.as_str(), &text.bytes).map_err(Error::InvalidPipeline)?;
+            let script_lines = script_lines(&plugins, &text, &parsed)?;
+            parsed.set_script_lines(&script_lines);
+
+            let mut candidate = Candidate::new(&plugins, &caller, text.name, &parsed, &text.modules, &[])?;
+            candidate.record.script_lines = script_lines;
             if candidate.record.secrets.is_empty()
                 && let Ok(written) = std::str::from_utf8(&text.bytes)
             {
@@ -42,12 +54,27 @@ impl Candidate {
             candidate.record.is_json = text.is_json;
             Ok(candidate)
         });
-        compiled.await?.map_err(Error::InvalidPipeline)
+        compiled.await?
     }
 
     /// `new_modules` count as uploaded.
     pub(super) fn new(
         plugins: &Plugins,
+        caller: &CallContext,
+        name: PipelineName,
+        parsed: &Pipeline,
+        paths: &BTreeMap<String, Digest>,
+        new_modules: &[ModuleInfo],
+    ) -> Result<Self, Error> {
+        let stored = plugins.pipeline(&name);
+        let stored_digest = |script: &str| stored.as_ref()?.record.modules.get(script)?.parse().ok();
+        let scripts = Scripts::load(plugins, caller, parsed, &stored_digest)?;
+        Candidate::with_scripts(plugins, scripts, name, parsed, paths, new_modules).map_err(Error::InvalidPipeline)
+    }
+
+    fn with_scripts(
+        plugins: &Plugins,
+        scripts: Scripts,
         name: PipelineName,
         parsed: &Pipeline,
         paths: &BTreeMap<String, Digest>,
@@ -55,10 +82,16 @@ impl Candidate {
     ) -> Result<Self, Vec<FileError>> {
         let stored = plugins.pipeline(&name);
         let digest_of = |written: &str| -> Option<Digest> {
-            let given = written.parse::<Digest>().ok().or(paths.get(written).copied());
+            let given = written
+                .parse::<Digest>()
+                .ok()
+                .or(scripts.digests.get(written).or(paths.get(written)).copied());
             given.or_else(|| stored.as_ref()?.record.modules.get(written)?.parse().ok())
         };
-        let info_of = |written: &str| -> Option<ModuleInfo> { module_info(plugins, digest_of(written)?, new_modules) };
+        let info_of = |written: &str| -> Option<ModuleInfo> {
+            let digest = digest_of(written)?;
+            module_info(plugins, digest, new_modules).or_else(|| scripts.new_info(digest))
+        };
         let is_moved = |it: &StoredPipeline| moves_secret(name.as_str(), it, parsed, &digest_of);
         if plugins.client.authorizer().has_policy() && stored.as_ref().is_some_and(|it| is_moved(&it.record)) {
             return Err(vec![FileError {
@@ -74,11 +107,15 @@ impl Candidate {
         let compiled = compile(&parsed, &info_of)?;
         let (input_fields, output_fields, key_uses) =
             (parsed.input_fields(), parsed.output_fields(), parsed.key_uses());
+        let script_lines = parsed.script_lines();
         // A text that was written anew has its steps on other lines.
         if !secrets.is_empty() {
             parsed = Pipeline::parse(name.as_str(), parsed.text.as_bytes())?;
         }
-        let modules = parsed.modules().into_iter();
+        let modules = parsed
+            .modules()
+            .into_iter()
+            .chain(scripts.digests.keys().map(String::as_str));
         let modules = modules.filter_map(|written| Some((written.to_owned(), digest_of(written)?.to_string())));
         let mut topics: Vec<TopicName> = compiled.repartition_topics.clone();
         for (stage, _) in &compiled.stages {
@@ -99,6 +136,7 @@ impl Candidate {
             secrets,
             is_json: false,
             modules: modules.gather(),
+            script_lines,
             from: parsed.from().clone(),
             to: parsed.to().clone(),
             guarantee: parsed.guarantee(),
@@ -112,6 +150,7 @@ impl Candidate {
             name,
             record,
             compiled,
+            scripts: Arc::new(scripts),
             warnings: parsed.warnings(),
             input_fields,
             output_fields,
@@ -125,6 +164,25 @@ impl Candidate {
         let mut written = self.compiled.outputs.iter().chain(&self.record.topics);
         self.name != reader.name && written.any(|topic| reader.compiled.inputs.contains(topic))
     }
+}
+
+/// A text that is applied again, as in a replay, keeps the lines that its scripts have in their file.
+fn script_lines(plugins: &Plugins, text: &PipelineText, parsed: &Pipeline) -> Result<Vec<usize>, Error> {
+    let own = parsed.script_lines();
+    if text.script_lines.is_empty() {
+        let unchanged = plugins
+            .pipeline(&text.name)
+            .filter(|stored| text.bytes == stored.record.text);
+        return Ok(unchanged.map_or(own, |stored| stored.record.script_lines.clone()));
+    }
+
+    if text.script_lines.len() != own.len() {
+        return Err(Error::field(
+            "script_line",
+            "give one line for each script of the pipeline",
+        ));
+    }
+    Ok(text.script_lines.clone())
 }
 
 pub(super) fn module_info(plugins: &Plugins, digest: Digest, new_modules: &[ModuleInfo]) -> Option<ModuleInfo> {

@@ -190,9 +190,10 @@ fn compile(
                               and Write on its output";
             client::Error::from(denial)
         })?;
-        match Candidate::new(plugins, name, pipeline, &file.modules, &file.new_modules) {
+        match Candidate::new(plugins, caller, name, pipeline, &file.modules, &file.new_modules) {
             Ok(candidate) => candidates.push(candidate),
-            Err(found) => errors.extend(found),
+            Err(Error::InvalidPipeline(found)) => errors.extend(found),
+            Err(error) => return Err(error),
         }
     }
     match errors.is_empty() {

@@ -169,9 +169,9 @@ impl<'a> Planner<'a> {
             });
             let mut others = all.clone();
             others.retain(|it| keeps_topics || it.name != *name);
-            let module = stage
-                .module
-                .and_then(|it| module_info(self.plugins, it, &self.new_modules));
+            let module = stage.module.and_then(|digest| {
+                module_info(self.plugins, digest, &self.new_modules).or_else(|| candidate.scripts.new_info(digest))
+            });
             let (plugins, name, stage) = (Arc::clone(self.plugins), name.clone(), stage.clone());
             let checked = blocking(move || plugins.check_stage(&name, &stage, module.as_ref(), &others)).await?;
             checked.map_err(|error| in_terms_of_file(error, &candidate.name))?;
@@ -350,6 +350,9 @@ impl Change {
             alike != *known || user_of(stage) != user_of(known)
         });
         if !self.stages.is_empty() {
+            if self.plan.changes.is_empty() && self.record.script_lines != stored.script_lines {
+                self.plan.changes.push("a script moves to another line".to_owned());
+            }
             return;
         }
         self.plan.version = stored.version;

@@ -30,6 +30,10 @@ struct Double {
 }
 
 impl Host for Doubles {
+    fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
+        script.code().into()
+    }
+
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         let info = ModuleInfo {
             digest: Digest::new(Sha256::digest(module).into()),

@@ -1,0 +1,84 @@
+//! Calls single WASI functions from a component.
+
+use wasmtime::{Config, Engine, Store};
+
+use super::*;
+
+/// `declarations` export the function `name`, whose core `parameters` end with the address of its result. Returns the first eight
+/// bytes of that.
+fn call(interface: &str, declarations: &str, name: &str, parameters: &str, arguments: &str) -> Result<[u8; 8]> {
+    let text = format!(
+        r#"(component
+          (import "wasi:{interface}@0.2.6" (instance $wasi {declarations}))
+          (core module $heap
+            (memory (export "memory") 1)
+            (data (i32.const 0) "\ff\ff\ff\ff\ff\ff\ff\ff")
+            (func (export "realloc") (param i32 i32 i32 i32) (result i32) (i32.const 64)))
+          (core instance $heap (instantiate $heap))
+          (core func $lowered (canon lower (func $wasi "{name}") (memory (core memory $heap "memory")) (realloc (core func $heap "realloc"))))
+          (core module $guest
+            (import "heap" "memory" (memory 1))
+            (import "wasi" "call" (func $call (param {parameters})))
+            (func (export "run") (result i64) (call $call {arguments} (i32.const 0)) (i64.load (i32.const 0))))
+          (core instance $guest
+            (instantiate $guest (with "heap" (instance $heap)) (with "wasi" (instance (export "call" (func $lowered))))))
+          (func (export "run") (result u64) (canon lift (core func $guest "run"))))"#
+    );
+    let engine = Engine::new(Config::new().concurrency_support(false))?;
+    let component = Component::from_binary(&engine, &wat::parse_str(text).unwrap()).unwrap();
+    let mut store = Store::new(&engine, HostState::undeployed(0, Duration::ZERO));
+
+    let instance = crate::host::linker(&component)?.instantiate(&mut store, &component)?;
+    let (result,) = instance
+        .get_typed_func::<(), (u64,)>(&mut store, "run")?
+        .call(&mut store, ())?;
+    Ok(result.to_le_bytes())
+}
+
+#[test]
+fn the_environment_and_the_directories_are_empty() {
+    for (interface, name, first) in [
+        ("cli/environment", "get-environment", "string"),
+        ("filesystem/preopens", "get-directories", "(own $descriptor)"),
+    ] {
+        let declarations = format!(
+            r#"(export "descriptor" (type $descriptor (sub resource))) (export "{name}" (func (result (list (tuple {first} string)))))"#
+        );
+        let list = call(interface, &declarations, name, "i32", "").unwrap();
+        assert_eq!(list[4..], [0; 4], "{name}");
+    }
+}
+
+#[test]
+fn a_socket_is_denied_without_a_trap() {
+    let declarations = r#"
+        (export "tcp-socket" (type $socket (sub resource)))
+        (type $codes (enum "unknown" "not-supported" "access-denied"))
+        (export "error-code" (type $code (eq $codes)))
+        (export "create-tcp-socket" (func (param "family" u8) (result (result (own $socket) (error $code)))))"#;
+    let result = call(
+        "sockets/tcp-create-socket",
+        declarations,
+        "create-tcp-socket",
+        "i32 i32",
+        "(i32.const 0)",
+    )
+    .unwrap();
+    assert_eq!([result[0], result[4]], [1, 2]);
+}
+
+#[test]
+fn random_bytes_have_a_limit() {
+    let declarations = r#"(export "get-random-bytes" (func (param "len" u64) (result (list u8))))"#;
+    let ask = |length| call("random/random", declarations, "get-random-bytes", "i64 i32", length);
+
+    assert_eq!(ask("(i64.const 9)").unwrap()[4], 9);
+    let error = ask("(i64.const -1)").unwrap_err();
+    assert!(error.root_cause().to_string().contains("the limit is"), "{error:?}");
+}
+
+#[test]
+fn waiting_is_refused_unless_something_is_ready() {
+    assert_eq!(poll(&[alarm(1), alarm(0)]).unwrap(), [1]);
+    assert_eq!(poll(&[alarm(1)]).unwrap_err().to_string(), NO_SLEEP);
+}
