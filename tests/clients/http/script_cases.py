@@ -1,0 +1,167 @@
+"""JavaScript as a module and as a step of a pipeline. What a script can compute is tested without a node."""
+
+import contextlib
+import pathlib
+import tempfile
+
+import server
+from api import TOPICS, call, case, read, topic, values, write
+from pipeline_api_cases import YAML, millstream, new_name, settled
+from processors import Processor, everything, headers, send, source
+
+JAVASCRIPT = {"content-type": "text/javascript; charset=utf-8"}
+EXAMPLES = server.ROOT / "plugins/sdk/javascript/examples"
+TOTALS = """\
+pipelines:
+  NAME:
+    from: SOURCE
+    steps:
+      - script:
+          name: total
+          state: true
+          code: |
+            export default (record, state) => {
+              state.total = (state.total ?? 0) + record.value;
+              if (record.value < 0) throw new RangeError("no refunds");
+              return state.total;
+            };
+    to: NAME-out
+"""
+MISBEHAVING = """
+import { transform } from "millstream";
+const wishes = {
+  loop() { for (;;); },
+  memory() { for (const all = []; ; ) all.push(new Uint8Array(1 << 24)); },
+  recursion() { return 1 + wishes.recursion(); },
+  pattern: () => /^(a+)+$/.test("a".repeat(99) + "b"),
+  flood() { for (;;) console.log("x".repeat(1000)); },
+  output(output) { for (const bytes = new Uint8Array(1 << 20); ; ) output.emit(null, bytes); },
+  file: () => require("fs").readFileSync("plugin.js"),
+  fine() {},
+};
+export default transform({ name: "misbehaving", transform(row, output) { wishes[row.json()](output); output.forward(row); } });
+"""
+
+
+def upload(code):
+    answer = call("POST", "/api/v1/modules", code.encode(), JAVASCRIPT)
+    assert answer.status in (200, 201), answer.text
+    return answer.json["sha256"]
+
+
+def example(name):
+    return upload((EXAMPLES / f"{name}.js").read_text())
+
+
+def digests():
+    return {module["sha256"] for module in call("GET", "/api/v1/modules", ok=200).json["modules"]}
+
+
+@contextlib.contextmanager
+def pipeline_file(input_topic):
+    name = new_name()
+    TOPICS.append(f"{name}-out")
+    with tempfile.TemporaryDirectory() as folder:
+        path = pathlib.Path(folder, "totals.yaml")
+        path.write_text(TOTALS.replace("NAME", name).replace("SOURCE", input_topic))
+        try:
+            yield name, path
+        finally:
+            call("DELETE", f"/api/v1/pipelines/{name}")
+
+
+@case
+def scripts_are_the_plugins_of_a_topic():
+    name = topic(4)
+    plugins = {"value_serde": example("packed-reading"), "partitioner": example("dedicated-keys"), "config": {"keys": "a,b"}}
+    call("PUT", f"/api/v1/topics/{name}/plugins", plugins, ok=201)
+
+    reading = {"sensor": 1, "degrees": 2.5}
+    assert write(name, [{"key": "b", "value": reading}])[0]["partition"] == 1
+    assert values(read(name)) == [reading]
+    assert values(read(name, "?value_format=base64")) == ["AAFABAAAAAAAAA=="]
+
+    name = topic()
+    call("PUT", f"/api/v1/topics/{name}/plugins", {"validator": example("required-fields"), "config": {"fields": "id"}}, ok=201)
+    write(name, [{"value": {"id": 1}}, {"value": {}}], ok=None)
+    assert values(read(name)) == [{"id": 1}]
+
+
+@case
+def a_script_with_a_mistake_is_refused_and_not_stored():
+    before = digests()
+    for code, words in [
+        (b"const a = 1;\nconst b = ;", "script.js:2:11"),
+        (b'import _ from "lodash";', "lodash"),
+        (b"const a = 1;", "export default"),
+        ("export default 1;".encode("utf-16"), "not UTF-8"),
+        (b" " * (2 << 20), "wasm build"),
+    ]:
+        detail = call("POST", "/api/v1/modules", code, JAVASCRIPT).problem(422, "invalid_script")["detail"]
+        assert words in detail, detail
+    assert digests() == before
+
+
+@case
+def a_misbehaving_script_loses_only_its_own_records():
+    wishes = ["loop", "memory", "recursion", "pattern", "flood", "output", "file"]
+    name = source()
+    with Processor(name, module=upload(MISBEHAVING)) as processor:
+        for wish in wishes:
+            send(name, ("k", wish, 1))
+            processor.wait()
+            send(name, ("k", "fine", 1))
+            processor.wait()
+        assert processor.results() == [("k", "fine")] * len(wishes)
+        assert [row["value"] for row in everything(processor.dead_letters)] == wishes
+
+
+@case
+def a_step_keeps_its_state_over_edits_and_names_the_line_of_its_file():
+    input_topic = topic()
+    before = digests()
+
+    def pay(*amounts):
+        write(input_topic, [{"key": "ada", "value": amount} for amount in amounts])
+        settled(name)
+        reason = headers(read(f"{name}.total-dead-letter")["records"][-1])["dead-letter.reason"]
+        return values(read(f"{name}-out"))[-1], reason
+
+    with pipeline_file(input_topic) as (name, path):
+        millstream("apply", str(path))
+        total, reason = pay(1, -5, 2)
+        assert total == 3 and "line 11: RangeError: no refunds" in reason, (total, reason)
+        [first] = digests() - before
+
+        plan = call("POST", "/api/v1/pipeline-plan", {"text": path.read_text()}, ok=200).json
+        assert plan["pipelines"][0]["action"] == "none", plan
+
+        path.write_text("\n\n" + path.read_text().replace("return state.total", "return -state.total"))
+        millstream("apply", str(path))
+        total, reason = pay(-5, 4)
+        assert total == -7 and "line 13: " in reason, (total, reason)
+        [second] = digests() - before
+        assert first != second
+
+        call("POST", f"/api/v1/pipelines/{name}/replay", {}, ok=200)
+        total, reason = pay(-5, 1)
+        assert total == -8 and "line 13: " in reason, (total, reason)
+    assert digests() == before
+
+
+@case
+def a_preview_runs_a_script_and_marks_its_mistake_without_storing_it():
+    before = digests()
+    text = f"from: {topic()}\nto: unused\nsteps:\n  - script: |\n      export default (record) =>\n        record.value * 2;\n"
+
+    def preview(text):
+        return call("POST", "/api/v1/pipeline-preview", {"text": text, "records": [{"value": "21"}]}, ok=200).json
+
+    [step] = preview(text)["steps"]
+    assert (step["kind"], values(step)) == ("script", ["42"]), step
+
+    wrong = text.replace("* 2", "* ")
+    [error] = preview(wrong)["errors"]
+    assert (error["line"], error["column"]) == (6, 24), error
+    assert call("PUT", f"/api/v1/pipelines/{new_name()}", wrong, YAML, ok=422).json["errors"] == [error]
+    assert digests() == before
