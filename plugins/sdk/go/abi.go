@@ -42,14 +42,36 @@ var (
 	returned option
 )
 
+func init() {
+	allowHostCalls(1)
+}
+
+// Tells adapter.wat whether it can call the host (1) or not (0), and returns the previous setting. The component model
+// forbids such calls inside cabi_realloc, where the garbage collector reads the clock.
+//
+//go:wasmimport wasi_snapshot_preview1 allow_host_calls
+func allowHostCalls(allow uint32) uint32
+
+// Calls an import that returns a list. The host then enters cabi_realloc on top of the plugin's frames, so the runtime
+// may grow the stack, and read the clock, before the first line of reallocate.
+func allocating(call func()) {
+	previous := allowHostCalls(0)
+	call()
+	allowHostCalls(previous)
+}
+
 //go:wasmexport cabi_realloc
 func reallocate(old unsafe.Pointer, oldSize, _, size uint32) unsafe.Pointer {
+	previous := allowHostCalls(0)
+
 	// Words satisfy every alignment.
 	memory := unsafe.Pointer(&make([]uint64, size/8+1)[0])
 	if oldSize > 0 {
 		copy(unsafe.Slice((*byte)(memory), size), unsafe.Slice((*byte)(old), oldSize))
 	}
 	arguments = append(arguments, memory)
+
+	allowHostCalls(previous)
 	return memory
 }
 

@@ -3,6 +3,8 @@ package millstream
 import (
 	"encoding/json"
 	"unsafe"
+
+	"millstream/internal/stored"
 )
 
 // Aggregator aggregates rows in windows. The host manages windows, time and accumulators.
@@ -14,9 +16,9 @@ type Aggregator[Input, Accumulator any] struct {
 	Begin func() Accumulator
 	Fold  func(accumulator Accumulator, input Input) Accumulator
 	Merge func(left, right Accumulator) Accumulator
-	// Fire emits a window's result. If it is nil, the result is the key and the encoded accumulator.
+	// Fire emits a window's result. If it is nil, the result is the key and the accumulator, as JSON or from Encode.
 	Fire func(firing Firing, accumulator Accumulator, output *Output)
-	// If Encode and Decode are nil, accumulators are stored as JSON, which omits unexported fields.
+	// If Encode and Decode are nil, the SDK stores all fields, also unexported ones, or fails with the field's name.
 	Encode func(accumulator Accumulator) []byte
 	Decode func(encoded []byte) Accumulator
 }
@@ -85,13 +87,22 @@ func (plugin Aggregator[Input, Accumulator]) install() {
 	if plugin.Begin == nil {
 		plugin.Begin = func() (zero Accumulator) { return }
 	}
+
+	asResult := func(encoded []byte) []byte { return encoded }
+	if plugin.Encode == nil && plugin.Decode == nil {
+		plugin.Encode = func(accumulator Accumulator) []byte { return orTrap(stored.Encode(accumulator)) }
+		asResult = func(encoded []byte) []byte { return orTrap(stored.Result[Accumulator](encoded)) }
+	}
+	// A plugin that has only its own Decode expects JSON.
 	if plugin.Encode == nil {
-		plugin.Encode = encodeJSON[Accumulator]
+		plugin.Encode = func(accumulator Accumulator) []byte { return orTrap(json.Marshal(accumulator)) }
 	}
 	if plugin.Decode == nil {
-		plugin.Decode = decodeJSON[Accumulator]
+		plugin.Decode = func(encoded []byte) Accumulator { return orTrap(stored.Decode[Accumulator](encoded)) }
 	}
-	accumulatePanes, fireWindows = plugin.accumulate, plugin.fire
+
+	accumulatePanes = plugin.accumulate
+	fireWindows = func(firings []wireFiring) { plugin.fire(firings, asResult) }
 	mergePair = func(left, right []byte) []byte {
 		return plugin.Encode(plugin.Merge(plugin.Decode(left), plugin.Decode(right)))
 	}
@@ -144,13 +155,13 @@ func (plugin Aggregator[Input, Accumulator]) accumulate(rows *batch, panes []pan
 	return result{first: lower(accumulators), second: rejections}
 }
 
-func (plugin Aggregator[Input, Accumulator]) fire(firings []wireFiring) {
+func (plugin Aggregator[Input, Accumulator]) fire(firings []wireFiring, asResult func(encoded []byte) []byte) {
 	output := &Output{}
 	for index, it := range firings {
 		output.origin = uint32(index)
 		key, encoded := lift[byte](it.key), lift[byte](it.accumulator)
 		if plugin.Fire == nil {
-			output.Emit(key, encoded)
+			output.Emit(key, asResult(encoded))
 		} else {
 			plugin.Fire(Firing{key, it.start, it.end, it.timestamp, it.reason}, plugin.Decode(encoded), output)
 		}
@@ -158,17 +169,9 @@ func (plugin Aggregator[Input, Accumulator]) fire(firings []wireFiring) {
 	output.flush()
 }
 
-func encodeJSON[T any](value T) []byte {
-	encoded, err := json.Marshal(value)
+func orTrap[T any](value T, err error) T {
 	if err != nil {
-		panic(err)
-	}
-	return encoded
-}
-
-func decodeJSON[T any](encoded []byte) (value T) {
-	if err := json.Unmarshal(encoded, &value); err != nil {
-		panic(err)
+		trap(err.Error())
 	}
 	return value
 }

@@ -39,7 +39,7 @@ func Seed() uint64
 
 func configured(name string) (value string, found bool) {
 	text := utf8(name)
-	hostConfig(data(text), size(text), unsafe.Pointer(&returned))
+	allocating(func() { hostConfig(data(text), size(text), unsafe.Pointer(&returned)) })
 	return string(liftOption(returned)), returned.some
 }
 

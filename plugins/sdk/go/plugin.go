@@ -2,14 +2,13 @@
 //
 // A plugin is a main package that calls one Register function from init. An instance serves one task and can be
 // replaced between any two calls, so keep durable state in accumulators or a Store. A plugin has no files, network or
-// real clock: use Now instead of time.Now, and Log instead of printing.
+// environment, and cannot sleep. What it prints goes to its log.
 //
 // The package compiles only with GOOS=wasip1 and GOARCH=wasm.
 package millstream
 
 import (
 	"fmt"
-	"runtime/debug"
 	"unsafe"
 )
 
@@ -32,6 +31,8 @@ type Parameter struct {
 	Doc      string
 	Default  string
 	Required bool
+	// The API and the web UI do not show the value of a secret parameter.
+	Secret bool
 }
 
 var (
@@ -70,7 +71,7 @@ func describe() unsafe.Pointer {
 	for _, it := range descriptor.Parameters {
 		parameters = append(parameters, parameter{
 			name: lowerText(it.Name), doc: lowerText(it.Doc),
-			hasDefault: it.Default != "", fallback: lowerText(it.Default), required: it.Required,
+			hasDefault: it.Default != "", fallback: lowerText(it.Default), required: it.Required, secret: it.Secret,
 		})
 	}
 	var stores []list
@@ -112,17 +113,4 @@ func start() error {
 		return nil
 	}
 	return descriptor.Start()
-}
-
-func beginCall() {
-	replies = release(replies, 0)
-}
-
-// Logs a panic before it traps the call, because the host reports the last logged error as the reason.
-func endCall() {
-	arguments = release(arguments, 0)
-	if cause := recover(); cause != nil {
-		Log(Error, fmt.Sprintf("panic: %v\n%s", cause, debug.Stack()))
-		panic(cause)
-	}
 }

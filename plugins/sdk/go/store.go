@@ -24,7 +24,7 @@ func NewStore(name string) *Store {
 // Get returns nil if the key has no value.
 func (store *Store) Get(key []byte) []byte {
 	kept := len(arguments)
-	hostGet(store.opened(), data(key), size(key), unsafe.Pointer(&returned))
+	allocating(func() { hostGet(store.opened(), data(key), size(key), unsafe.Pointer(&returned)) })
 	value := liftOption(returned)
 	arguments = release(arguments, kept)
 	return value
@@ -70,7 +70,9 @@ func (store *Store) Scan(start, end []byte) iter.Seq2[[]byte, []byte] {
 
 func (store *Store) page(start, end []byte) (entries [][2][]byte, more bool) {
 	kept, page := len(arguments), unsafe.Pointer(&returnedPage)
-	hostScan(store.opened(), data(start), size(start), end != nil, data(end), size(end), pageEntries, false, page)
+	allocating(func() {
+		hostScan(store.opened(), data(start), size(start), end != nil, data(end), size(end), pageEntries, false, page)
+	})
 	for _, entry := range lift[[2]list](returnedPage.entries) {
 		entries = append(entries, [2][]byte{lift[byte](entry[0]), lift[byte](entry[1])})
 	}

@@ -1,4 +1,4 @@
-//! Compiles a Go plugin and wraps the module as a component without WASI imports.
+//! Compiles a Go plugin and wraps the module as a component.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,6 +12,7 @@ use crate::wasm::init::WIT;
 
 /// Implements the WASI functions that Go's runtime imports. `adapter.wat` is its source.
 const ADAPTER: &[u8] = include_bytes!("../../../../../plugins/sdk/go/adapter.wasm");
+const ADAPTER_WIT: &str = include_str!("../../../../../plugins/sdk/go/adapter.wit");
 const CORE: &str = "build/core.wasm";
 /// The worlds that the SDK's `Register` functions mark a module with.
 const WORLDS: &[&str] = &[
@@ -20,9 +21,12 @@ const WORLDS: &[&str] = &[
     "keyed-aggregator",
     "joiner",
     "validator",
+    "partitioner",
+    "serde",
 ];
 
 pub(super) fn build(folder: &Path) -> anyhow::Result<Built> {
+    let tags = tags_flag(&std::env::var("GOFLAGS").unwrap_or_default());
     let mut go = Command::new("go");
     go.args([
         "build",
@@ -30,6 +34,7 @@ pub(super) fn build(folder: &Path) -> anyhow::Result<Built> {
         "-buildvcs=false",
         "-trimpath",
         "-ldflags=-s",
+        tags.as_str(),
         "-o",
         CORE,
         ".",
@@ -48,6 +53,15 @@ pub(super) fn build(folder: &Path) -> anyhow::Result<Built> {
     })
 }
 
+/// Embeds the time zones, because a plugin has no files. The flag replaces that of `GOFLAGS`, so it repeats those tags.
+fn tags_flag(go_flags: &str) -> String {
+    let mut flags = go_flags.split_whitespace().rev();
+    match flags.find_map(|flag| flag.trim_start_matches('-').strip_prefix("tags=")) {
+        Some(tags) => format!("-tags=timetzdata,{tags}"),
+        None => "-tags=timetzdata".to_owned(),
+    }
+}
+
 fn world(module: &[u8]) -> anyhow::Result<&'static str> {
     let is_marked = |world: &&str| {
         let marker = format!("millstream-world:{world};");
@@ -60,13 +74,21 @@ fn world(module: &[u8]) -> anyhow::Result<&'static str> {
     }
 }
 
-fn component(mut module: Vec<u8>, world: &str) -> anyhow::Result<Vec<u8>> {
-    let mut resolve = Resolve::default();
-    let package = resolve.push_str("millstream.wit", WIT)?;
-    let world = resolve.select_world(&[package], Some(world))?;
-    wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)?;
+fn component(module: Vec<u8>, world: &str) -> anyhow::Result<Vec<u8>> {
+    let module = with_world(module, WIT, world)?;
+    let adapter = with_world(ADAPTER.to_vec(), ADAPTER_WIT, "adapter")?;
+
     let encoder = ComponentEncoder::default().validate(true).module(&module)?;
-    encoder.adapter("wasi_snapshot_preview1", ADAPTER)?.encode()
+    encoder.adapter("wasi_snapshot_preview1", &adapter)?.encode()
+}
+
+fn with_world(mut module: Vec<u8>, wit: &str, world: &str) -> anyhow::Result<Vec<u8>> {
+    let mut resolve = Resolve::default();
+    let package = resolve.push_str("world.wit", wit)?;
+    let world = resolve.select_world(&[package], Some(world))?;
+
+    wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)?;
+    Ok(module)
 }
 
 #[cfg(test)]
@@ -81,6 +103,27 @@ mod tests {
             .strip_prefix(ADAPTER)
             .expect("CONTRIBUTING.md says how to update adapter.wasm");
         assert!(names[..8].windows(4).any(|bytes| bytes == b"name"));
+    }
+
+    #[test]
+    fn the_adapter_imports_what_its_world_declares() {
+        let module = r#"(module
+            (import "wasi_snapshot_preview1" "clock_time_get" (func (param i32 i64 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "fd_write" (func (param i32 i32 i32 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "poll_oneoff" (func (param i32 i32 i32 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "random_get" (func (param i32 i32) (result i32)))
+            (memory (export "memory") 1)
+            (func (export "cabi_realloc") (param i32 i32 i32 i32) (result i32) unreachable)
+            (func (export "millstream:plugin/lifecycle@0.1.0#describe") (result i32) unreachable)
+            (func (export "millstream:plugin/lifecycle@0.1.0#init")
+                (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32) (result i32) unreachable))"#;
+        component(wat::parse_str(module).unwrap(), "base").unwrap();
+    }
+
+    #[test]
+    fn the_tags_of_the_user_are_kept() {
+        assert_eq!(tags_flag(""), "-tags=timetzdata");
+        assert_eq!(tags_flag("-tags=a,b -mod=mod"), "-tags=timetzdata,a,b");
     }
 
     #[test]

@@ -141,8 +141,10 @@ fn sdk(language: Language) -> Files {
             "millstream/output.py", "millstream/plugins.py", "millstream/rows.py", "millstream/py.typed"
         ),
         Language::Go => sdk!("go":
-            "go.mod", "abi.go", "aggregator.go", "host.go", "joiner.go", "output.go", "plugin.go", "rows.go",
-            "store.go", "transform.go", "validator.go"
+            "go.mod", "abi.go", "aggregator.go", "call.go", "host.go", "joiner.go", "output.go", "partitioner.go",
+            "plugin.go", "rows.go", "serde.go", "store.go", "transform.go", "validator.go", "internal/stored/plain.go",
+            "internal/stored/reader.go", "internal/stored/result.go", "internal/stored/stored.go",
+            "internal/stored/types.go", "internal/stored/writer.go"
         ),
     }
 }

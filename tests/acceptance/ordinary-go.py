@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+"""Checks that ordinary Go works in a plugin: clocks, zones, random numbers, printing, panics and accumulators."""
+
+import pathlib
+import shutil
+import sys
+import tempfile
+
+from compiled_guests import SECRET, check_ordinary_code, check_simulated_clock, check_steps, deployed
+from processing import Report
+
+import plugin_projects  # noqa: E402
+
+SOURCES = pathlib.Path(__file__).resolve().with_suffix("")
+# Each allocates 256 KiB.
+STORE_READS = 200
+
+
+def build(project, name):
+    shutil.copyfile(SOURCES / name / "main.go", project / "main.go")
+    return plugin_projects.build("go", project)
+
+
+def step(value, result):
+    return {"send": [{"key": "k", "value": value}], "expect": [{"value": result}]}
+
+
+def check_commands(report, directory, component):
+    with deployed(directory / "node", component, report) as guest:
+        check_ordinary_code(guest, component)
+        guest.expect("zone", "2024-07-03 11:46:40 +0200 CEST")
+        guest.expect("ticker", "rejected: ", "can set a timer")
+        guest.expect_log("background-ticker", "info starting\n", "error a goroutine is still waiting", "can set a timer")
+        for command in ("panic", "goroutine-panic"):
+            guest.expect(command, "rejected: ", "panic: out of cheese", "main.explode", "main.go:")
+
+    check_simulated_clock(report, component)
+
+    # Nearly all memory is allocated in cabi_realloc, so the collector runs there. A trap would reset its count.
+    steps = [step("put", "done"), *[step("get", "done")] * STORE_READS, step("has-collected", "collected: true")]
+    check_steps(report, "garbage is collected while the host allocates", component, {"config": {"token": SECRET}}, steps)
+
+
+def check_accumulators(report, component):
+    deployment = {"window": {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}, "emit": "update"}
+    steps = [
+        step("10", {"Mean": 10, "Cells": 1, "Limit": None}),
+        step("20", {"Mean": 15, "Cells": 2, "Limit": None}),
+        {"send": [{"key": "k", "value": "-1"}], "rejected": ["cannot store accumulator.callback"]},
+        step("60", {"Mean": 30, "Cells": 3, "Limit": None}),
+    ]
+    check_steps(report, "an accumulator comes back as it was", component, deployment, steps)
+
+
+def main():
+    report = Report()
+    with tempfile.TemporaryDirectory(prefix="millstream-ordinary-go-") as temporary:
+        directory = pathlib.Path(temporary)
+        project = directory / "project"
+        plugin_projects.succeed("init", project, "--language", "go")
+
+        check_commands(report, directory, build(project, "commands"))
+        check_accumulators(report, build(project, "averages"))
+    return report.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
