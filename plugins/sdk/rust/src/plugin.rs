@@ -10,7 +10,10 @@ use crate::host;
 
 /// A plugin of any kind.
 pub trait Plugin: Sized + 'static {
-    /// Describes the plugin to users. Must not call host functions.
+    /// The names of the parameters whose values the API and the web UI do not show.
+    const SECRET_PARAMETERS: &'static [&'static str] = &[];
+
+    /// Describes the plugin to users. The configuration is still empty.
     fn describe() -> Descriptor;
 
     /// Reads the configuration ([`host::config`]) and creates the instance.
@@ -106,13 +109,21 @@ pub(crate) fn with<P: Plugin, R>(call: impl FnOnce(&mut P) -> R) -> R {
 
 impl<P: Plugin> lifecycle::Guest for Adapter<P> {
     fn describe() -> lifecycle::Descriptor {
+        host::report_panics();
         let descriptor = P::describe();
+
+        // A misspelt name would leave the secret visible.
+        for name in P::SECRET_PARAMETERS {
+            let is_declared = descriptor.parameters.iter().any(|parameter| parameter.name == *name);
+            assert!(is_declared, "the secret parameter {name} is not in the descriptor");
+        }
+
         let parameters = descriptor.parameters.into_iter().map(|parameter| lifecycle::Parameter {
+            secret: P::SECRET_PARAMETERS.iter().any(|name| parameter.name == *name),
             name: parameter.name,
             doc: parameter.doc,
             fallback: parameter.fallback,
             required: parameter.required,
-            secret: false,
         });
         lifecycle::Descriptor {
             name: descriptor.name,

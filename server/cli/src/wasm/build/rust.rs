@@ -1,4 +1,4 @@
-//! Compiles a Rust plugin with cargo and wraps the module as a component.
+//! Compiles a Rust plugin with cargo. For WASI, cargo links a component. Without it, the module is wrapped here.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,16 +8,19 @@ use serde_json::Value;
 use wit_component::ComponentEncoder;
 
 use super::Built;
+use crate::output::tell;
 
-const TARGET: &str = "wasm32-unknown-unknown";
-/// Name prefix of the custom sections that hold a module's interface.
-const INTERFACE: &[u8] = b"component-type";
+const WASI_TARGET: &str = "wasm32-wasip2";
+/// Has no clock, random numbers or standard output.
+const BARE_TARGET: &str = "wasm32-unknown-unknown";
+const COMPONENT_HEADER: &[u8] = b"\0asm\x0d\0\x01\0";
+/// Every plugin exports this interface.
+const INTERFACE: &[u8] = b"millstream:plugin/lifecycle";
 /// If this variable is set, cargo builds the standard library itself.
 const BUILD_STD: &str = "CARGO_UNSTABLE_BUILD_STD";
 
 pub(super) fn build(folder: &Path) -> anyhow::Result<Built> {
-    ensure_standard_library(folder)?;
-    let core = compile(folder)?;
+    let core = compile(folder, target(folder)?)?;
     let bytes = std::fs::read(&core).with_context(|| format!("reading {}", core.display()))?;
     Ok(Built {
         component: component(&bytes).with_context(|| format!("creating a component from {}", core.display()))?,
@@ -31,41 +34,72 @@ fn beside(core: &Path) -> PathBuf {
     core.with_file_name(format!("{stem}.component.wasm"))
 }
 
-/// Wraps a core module, using the interface that the SDK embedded in it.
+/// Wraps a core module, using the interface that the SDK embedded in it. A component stays as it is.
 fn component(core: &[u8]) -> anyhow::Result<Vec<u8>> {
     let carries = core.windows(INTERFACE.len()).any(|bytes| bytes == INTERFACE);
     ensure!(
         carries,
         "the module declares no interface: build it with millstream-sdk"
     );
+
+    if core.starts_with(COMPONENT_HEADER) {
+        return Ok(core.to_vec());
+    }
     ComponentEncoder::default().validate(true).module(core)?.encode()
 }
 
-/// Runs rustc in the plugin's directory, because a toolchain file there may select another compiler.
-fn ensure_standard_library(folder: &Path) -> anyhow::Result<()> {
+fn target(folder: &Path) -> anyhow::Result<&'static str> {
+    // WASI's standard library needs a C library, which cargo cannot build.
     if std::env::var_os(BUILD_STD).is_some() {
-        return Ok(());
+        return Ok(BARE_TARGET);
     }
+
+    let [preferred, other] = if prefers_wasi(folder) {
+        [WASI_TARGET, BARE_TARGET]
+    } else {
+        [BARE_TARGET, WASI_TARGET]
+    };
+    if is_installed(folder, preferred)? {
+        return Ok(preferred);
+    }
+
+    let advice = format!("run `rustup target add {preferred}` in {}", folder.display());
+    ensure!(
+        is_installed(folder, other)?,
+        "Rust's standard library for {preferred} is not installed: {advice}"
+    );
+    if other == BARE_TARGET {
+        tell(&format!(
+            "building without a clock, random numbers and printing; to get them, {advice}"
+        ));
+    }
+    Ok(other)
+}
+
+/// `wasm init` writes this line. Older projects keep their target, because their code and cargo settings may depend on it.
+fn prefers_wasi(folder: &Path) -> bool {
+    let setting = format!("target = \"{WASI_TARGET}\"");
+    let manifest = std::fs::read_to_string(folder.join("sdk/Cargo.toml")).unwrap_or_default();
+    manifest.lines().any(|line| line.trim() == setting)
+}
+
+/// Runs rustc in the plugin's directory, because a toolchain file there may select another compiler.
+fn is_installed(folder: &Path, target: &str) -> anyhow::Result<bool> {
     let compiler = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let said = Command::new(&compiler)
-        .args(["--print", "target-libdir", "--target", TARGET])
+        .args(["--print", "target-libdir", "--target", target])
         .current_dir(folder)
         .output()
         .with_context(|| format!("starting {}: is Rust installed?", compiler.display()))?;
     let library = PathBuf::from(String::from_utf8_lossy(&said.stdout).trim());
-    ensure!(
-        said.status.success() && library.is_dir(),
-        "Rust's standard library for {TARGET} is not installed: run `rustup target add {TARGET}` in {}",
-        folder.display()
-    );
-    Ok(())
+    Ok(said.status.success() && library.is_dir())
 }
 
-/// Runs cargo and returns the path of the core module.
-fn compile(folder: &Path) -> anyhow::Result<PathBuf> {
+/// Runs cargo and returns the path of the module or component.
+fn compile(folder: &Path, target: &str) -> anyhow::Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let child = Command::new(&cargo)
-        .args(["build", "--release", "--target", TARGET])
+        .args(["build", "--release", "--target", target])
         .arg("--message-format=json-render-diagnostics")
         .current_dir(folder)
         .stdout(Stdio::piped())
@@ -128,6 +162,13 @@ mod tests {
     fn a_module_without_an_interface_is_no_plugin() {
         let error = component(b"\0asm\x01\0\0\0").unwrap_err().to_string();
         assert!(error.contains("millstream-sdk"), "{error}");
-        assert!(component(b"component-type, but no module").is_err());
+        assert!(component(INTERFACE).is_err());
+        assert!(component(COMPONENT_HEADER).is_err());
+    }
+
+    #[test]
+    fn a_component_from_cargo_is_not_wrapped_again() {
+        let linked = [COMPONENT_HEADER, INTERFACE].concat();
+        assert_eq!(component(&linked).unwrap(), linked);
     }
 }

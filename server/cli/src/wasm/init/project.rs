@@ -66,6 +66,9 @@ version = "0.1.0"
 edition = "2024"
 license = "Apache-2.0"
 
+[package.metadata.millstream]
+target = "wasm32-wasip2"
+
 [dependencies]
 wit-bindgen = { version = "0.63.0", default-features = false, features = ["macros", "realloc", "std"] }
 
