@@ -3,15 +3,18 @@
 
 import pathlib
 import shutil
+import subprocess
 import sys
 import tempfile
 
 from compiled_guests import SECRET, check_ordinary_code, check_simulated_clock, check_steps, deployed
-from processing import Report
+from processing import ROOT, Report
 
 import plugin_projects  # noqa: E402
 
 SOURCES = pathlib.Path(__file__).resolve().with_suffix("")
+# Release 0.3.0, whose SDK does not tell the adapter when it can call the host.
+OLD_RELEASE = "dc525fe"
 # Each allocates 256 KiB.
 STORE_READS = 200
 
@@ -35,10 +38,13 @@ def check_commands(report, directory, component):
             guest.expect(command, "rejected: ", "panic: out of cheese", "main.explode", "main.go:")
 
     check_simulated_clock(report, component)
+    check_collector(report, "garbage is collected while the host allocates", component)
 
-    # Nearly all memory is allocated in cabi_realloc, so the collector runs there. A trap would reset its count.
+
+def check_collector(report, name, component):
+    """Nearly all memory is allocated in cabi_realloc, so the collector runs there. A trap would reset its count."""
     steps = [step("put", "done"), *[step("get", "done")] * STORE_READS, step("has-collected", "collected: true")]
-    check_steps(report, "garbage is collected while the host allocates", component, {"config": {"token": SECRET}}, steps)
+    check_steps(report, name, component, {"config": {"token": SECRET}}, steps)
 
 
 def check_accumulators(report, component):
@@ -52,6 +58,17 @@ def check_accumulators(report, component):
     check_steps(report, "an accumulator comes back as it was", component, deployment, steps)
 
 
+def check_old_sdk(report, project):
+    sdk = project / "sdk"
+    shutil.rmtree(sdk)
+    sdk.mkdir()
+    archive = subprocess.check_output(["git", "archive", f"{OLD_RELEASE}:plugins/sdk/go"], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", sdk], input=archive, check=True)
+
+    (project / "main.go").write_text((SOURCES / "commands" / "main.go").read_text().replace(", Secret: true", ""))
+    check_collector(report, "the old SDK still runs", plugin_projects.build("go", project))
+
+
 def main():
     report = Report()
     with tempfile.TemporaryDirectory(prefix="millstream-ordinary-go-") as temporary:
@@ -61,6 +78,7 @@ def main():
 
         check_commands(report, directory, build(project, "commands"))
         check_accumulators(report, build(project, "averages"))
+        check_old_sdk(report, project)
     return report.close()
 
 
