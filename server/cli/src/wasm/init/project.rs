@@ -66,6 +66,9 @@ version = "0.1.0"
 edition = "2024"
 license = "Apache-2.0"
 
+[package.metadata.millstream]
+target = "wasm32-wasip2"
+
 [dependencies]
 wit-bindgen = { version = "0.63.0", default-features = false, features = ["macros", "realloc", "std"] }
 
@@ -143,8 +146,10 @@ fn sdk(language: Language) -> Files {
             "millstream/output.py", "millstream/plugins.py", "millstream/rows.py", "millstream/py.typed"
         ),
         Language::Go => sdk!("go":
-            "go.mod", "abi.go", "aggregator.go", "host.go", "joiner.go", "output.go", "plugin.go", "rows.go",
-            "store.go", "transform.go", "validator.go"
+            "go.mod", "abi.go", "aggregator.go", "call.go", "host.go", "joiner.go", "output.go", "partitioner.go",
+            "plugin.go", "rows.go", "serde.go", "store.go", "transform.go", "validator.go", "internal/stored/plain.go",
+            "internal/stored/reader.go", "internal/stored/result.go", "internal/stored/stored.go",
+            "internal/stored/types.go", "internal/stored/writer.go"
         ),
     }
 }
