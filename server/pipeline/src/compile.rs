@@ -276,6 +276,7 @@ impl Draft {
                 late_topic: None,
                 input_format: InputFormat::default(),
                 output_schema: None,
+                topic_plugins: None,
                 operation: Operation::default(),
                 state: StateSettings::default(),
                 guarantee: pipeline.guarantee,

@@ -32,7 +32,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner`, `first_partitions`, `first_offsets` and `changelog_id`.
+/// `owner`, `first_partitions`, `first_offsets`, `changelog_id` and `topic_plugins`.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -72,6 +72,7 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         first_partitions: None,
         first_offsets: Vec::new(),
         changelog_id: None,
+        topic_plugins: None,
         ..deployment.clone()
     };
     stages.iter().map(|(name, it)| (name, definition(it))).collect()

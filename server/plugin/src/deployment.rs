@@ -212,6 +212,9 @@ pub struct Deployment {
     /// It encodes the values for `output`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub output_schema: Option<OutputSchema>,
+    /// Whether the serdes and partitioners of its topics apply. With `None` they do not, and its status warns of any.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub topic_plugins: Option<bool>,
     #[serde(flatten)]
     pub operation: Operation,
     #[serde(skip_serializing_if = "StateSettings::is_default", default)]
@@ -306,6 +309,20 @@ impl Deployment {
         self.stage.iter().flat_map(Stage::lookup_topics)
     }
 
+    /// Whether its tasks use the serdes and the partitioner of one of its topics.
+    #[must_use]
+    pub fn applies_plugins_of(&self, topic: &TopicName) -> bool {
+        self.topic_plugins == Some(true) && !self.repartitions_through(topic)
+    }
+
+    /// Whether this is the repartition topic before or after a stage.
+    #[must_use]
+    pub fn repartitions_through(&self, topic: &TopicName) -> bool {
+        self.stage.as_ref().is_some_and(|stage| {
+            (stage.is_repartitioned() && *topic == self.input) || (stage.writes_as.is_some() && *topic == self.output)
+        })
+    }
+
     /// The stores that a query can read. `module` describes its own module.
     #[must_use]
     pub fn stores(&self, module: Option<&Descriptor>) -> Vec<String> {
@@ -379,7 +396,7 @@ impl Deployment {
     }
 }
 
-/// The plugins of a topic. The validator applies to all writes, the others to HTTP. The topic name is the record's key.
+/// The plugins of a topic. The validator applies to all writes, the others to HTTP and tasks. The topic name is the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TopicPlugins {
     /// The id of the bound topic, so that a recreated topic does not inherit the plugins. `None` matches any topic with
@@ -546,6 +563,7 @@ mod tests {
             late_topic: None,
             input_format: InputFormat::default(),
             output_schema: None,
+            topic_plugins: None,
             operation: Operation {
                 window: Some(WindowSpec::Hopping {
                     size_ms: 3_600_000,

@@ -149,6 +149,7 @@ impl ProcessorStatus {
         ];
         let all = self.small_losses(now).into_iter().chain(signs);
         all.filter_map(|it| self.unless_allowed(it))
+            .chain(self.ignored_topic_plugins())
             .chain(self.throttled())
             .chain(self.partial_totals(now))
             .chain(self.upstream_fault(now))
@@ -234,6 +235,24 @@ impl ProcessorStatus {
             })
         });
         faults.min_by_key(|fault| (fault.impact, fault.code))
+    }
+
+    fn ignored_topic_plugins(&self) -> Option<Fault> {
+        let topic = self.ignored_plugins.first()?;
+        let remedy = if self.deployed.deployment.stage.is_some() {
+            "Apply its file again. The plan names the change."
+        } else {
+            "Deploy it with `--topic-plugins true`. If its module handles the stored bytes itself, use `--topic-plugins false`."
+        };
+
+        Some(incomplete(
+            "ignored_topic_plugins",
+            "ignores the plugins of a topic",
+            format!(
+                "Topic {topic} has a serde or a partitioner, but the tasks use the stored bytes and the default partitions."
+            ),
+            remedy,
+        ))
     }
 
     fn throttled(&self) -> Option<Fault> {

@@ -141,6 +141,8 @@ pub struct ProcessorStatus {
     pub tasks: Vec<TaskStatus>,
     /// Of the topics that the processor reads or writes.
     pub histories: Vec<(TopicName, OutputHistory)>,
+    /// The topics whose serdes or partitioner it leaves out, although nobody has chosen that.
+    pub ignored_plugins: Vec<TopicName>,
     /// The processors that its input comes from, the nearest first. Empty unless the caller asks for them.
     pub upstream: Vec<ProcessorStatus>,
 }

@@ -13,7 +13,7 @@ use crate::output::Header;
 /// It names the schema of a value that has no prefix.
 pub const SCHEMA_HEADER: &str = "__value_schema_id";
 /// A few bytes can decode to megabytes, so decoding stops after this many.
-const DECODED_BYTES_MAX: usize = 16 << 20;
+pub const DECODED_BYTES_MAX: usize = 16 << 20;
 
 /// How a processor gets the values of its inputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -86,6 +86,15 @@ pub(crate) struct Originals {
     flaws: BTreeMap<Offset, String>,
 }
 
+/// What the serdes of a topic have made of a row.
+#[derive(Debug)]
+pub struct Readable {
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    /// Why the task must reject the row.
+    pub flaw: Option<String>,
+}
+
 impl InputFormat {
     pub(crate) fn is_default(&self) -> bool {
         *self == InputFormat::default()
@@ -123,9 +132,61 @@ impl Batch {
                 break;
             }
         }
+        if let Some(earlier) = &self.originals {
+            flaws.extend(earlier.flaws.clone());
+        }
         let (rows, mut decoded) = (self.clone(), builder.finish().with_arrivals(self.arrivals().clone()));
         decoded.originals = Some(Arc::new(Originals { rows, flaws }));
         Some(decoded)
+    }
+
+    /// The rows from index `first` on, with other keys and values. These count as stored, so a task passes them on as they are: the
+    /// bytes of a serde mean nothing in another topic. It has at least one row, and ends early if they get too large.
+    ///
+    /// # Panics
+    /// If there is no such row.
+    #[must_use]
+    pub fn with_readable(&self, first: usize, readable: impl Iterator<Item = Readable>) -> Batch {
+        let mut builder = BatchBuilder::new(self.input(), self.partition(), self.row(first).offset());
+        let mut flaws = BTreeMap::new();
+
+        for (
+            row,
+            Readable {
+                mut key,
+                mut value,
+                mut flaw,
+            },
+        ) in self.rows().skip(first).zip(readable)
+        {
+            if key.iter().chain(&value).map(Bytes::len).sum::<usize>() > DECODED_BYTES_MAX {
+                key = row.shared_key();
+                value = row.shared_value();
+                flaw = Some(format!("the decoded record has more than {DECODED_BYTES_MAX} bytes"));
+            }
+            if let Some(mut reason) = flaw {
+                crate::error::shorten(&mut reason);
+                flaws.insert(row.offset(), reason);
+            }
+
+            let pushed = builder.push(
+                row.offset(),
+                row.timestamp(),
+                key.as_deref(),
+                value.as_deref(),
+                row.headers(),
+            );
+            if pushed.is_err() || builder.arena_bytes() > DECODED_BYTES_MAX {
+                break;
+            }
+        }
+
+        let mut batch = builder.finish().with_arrivals(self.arrivals().clone());
+        if !flaws.is_empty() {
+            let rows = batch.clone();
+            batch.originals = Some(Arc::new(Originals { rows, flaws }));
+        }
+        batch
     }
 
     /// The index of the first row from `start` on that could not be decoded, and the reason.

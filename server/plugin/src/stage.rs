@@ -298,6 +298,11 @@ pub struct StageSteps {
 /// The latest value of each key in a compacted topic.
 pub trait LookupTable: Send + Sync {
     fn get(&self, key: &[u8]) -> Option<Bytes>;
+
+    /// For a key without a value: why the topic's serde could not decode the one that it has.
+    fn flaw(&self, _key: &[u8]) -> Option<String> {
+        None
+    }
 }
 
 /// The committed counts of one step in one task. They start again when the stage gains or loses a step.

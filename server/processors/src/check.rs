@@ -289,6 +289,10 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
     // The module of a transform decides what it stores, and a rekey stores no values.
     let stores_values = !matches!(old.kind(), Kind::Transform | Kind::Rekey);
     let stored_format = |it: &Deployment| encode_value(&stores_values.then_some(it.input_format));
+    let uses_plugins = |version: &Deployment| {
+        // The plan of a pipeline knows whether its input has a serde.
+        encode_value(&(stores_values && version.stage.is_none() && version.topic_plugins == Some(true)))
+    };
     let changed = [
         (
             "input",
@@ -306,6 +310,7 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
             encode_value(&deployment.stage.as_ref().map(|it| &it.pipeline)),
         ),
         ("input_format", stored_format(known), stored_format(deployment)),
+        ("topic_plugins", uses_plugins(known), uses_plugins(deployment)),
         ("window", encode_value(old_window), encode_value(&new.window)),
         ("emit", encode_value(&old.emit), encode_value(&new.emit)),
         ("join", encode_value(&old.join), encode_value(&new.join)),
@@ -367,6 +372,7 @@ mod tests {
             late_topic: None,
             input_format: plugin::schemas::InputFormat::default(),
             output_schema: None,
+            topic_plugins: None,
             operation: Operation {
                 window: hopping(60_000, 30_000, 0),
                 emit: Some(EmitSpec::Update),

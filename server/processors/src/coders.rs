@@ -1,10 +1,11 @@
-//! Runs a topic's plugins for HTTP reads and writes.
+//! Runs a topic's plugins for HTTP reads and writes, and for tasks.
 //!
 //! Each call handles a batch of records on a blocking thread. Instances are pooled per topic and role, and dropped when
 //! the binding changes. A call that traps is bisected until the bad item is isolated, so the other items succeed.
 
 mod parts;
 mod pool;
+pub(crate) mod records;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -125,7 +126,7 @@ pub struct Coders {
 struct Pools<T: ?Sized>(Mutex<BTreeMap<PoolKey, Arc<Pool<T>>>>);
 
 /// A snapshot of a binding, so that all steps of a request use the same plugin.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bound {
     topic: TopicName,
     role: Role,

@@ -234,6 +234,24 @@ impl Plugins {
             .filter(|plugins| self.is_bound_still(topic, plugins))
     }
 
+    /// The topics of a deployment whose plugins make a difference to it. A partitioner makes none to a reader.
+    pub(crate) fn topics_with_plugins(&self, deployment: &Deployment) -> Vec<TopicName> {
+        let written = deployment.written_topics().map(|(_, topic)| topic);
+        let mut found = Vec::new();
+
+        for topic in deployment.inputs().chain(deployment.lookup_topics()).chain(written) {
+            let Some(bound) = self.topic_plugins(topic) else {
+                continue;
+            };
+            let has_serde = bound.key_serde.is_some() || bound.value_serde.is_some();
+            let is_placed = bound.partitioner.is_some() && deployment.writes_to(topic);
+            if (has_serde || is_placed) && !deployment.repartitions_through(topic) {
+                found.push(topic.clone());
+            }
+        }
+        found
+    }
+
     /// Whether a deployment can take over the kept state that `record` belongs to. `None` if the record does not tell: only the
     /// first record of each commit does.
     pub(crate) fn check_kept_state(
@@ -266,6 +284,10 @@ impl Plugins {
         let histories = topics.filter_map(|(_, topic)| Some((topic.clone(), self.output_history(topic)?)));
         ProcessorStatus {
             histories: histories.collect(),
+            ignored_plugins: match deployed.deployment.topic_plugins {
+                Some(_) => Vec::new(),
+                None => self.topics_with_plugins(&deployed.deployment),
+            },
             upstream: Vec::new(),
             deployed,
             tasks,

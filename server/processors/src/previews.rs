@@ -22,6 +22,7 @@ use security::Operation;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, timeout_at};
 
+use crate::coders::Coders;
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
 use crate::schema_use::{TopicSchemas, value_and_header};
@@ -85,6 +86,7 @@ impl Plugins {
         let mut reader = Reader {
             client: &self.client,
             registry: &self.registry,
+            coders: Coders::new(self.clone()),
             caller,
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
@@ -196,6 +198,7 @@ struct Excerpt {
 struct Reader<'a> {
     client: &'a Client,
     registry: &'a Arc<Registry>,
+    coders: Coders,
     caller: &'a CallContext,
     until: Instant,
     warnings: Vec<String>,
@@ -224,16 +227,36 @@ impl Reader<'_> {
                 bytes_max: OTHERS.bytes_max / count,
                 ..OTHERS
             };
-            let excerpt = self.read(&topic, extent).await?;
+            let mut excerpt = self.read(&topic, extent).await?;
             if excerpt.is_partial {
                 self.warnings.push(format!(
                     "the preview has read only {} records of topic {topic}, so it can miss matches that the pipeline finds",
                     excerpt.samples.len()
                 ));
             }
+            if compiled.stages.iter().all(|(_, stage)| stage.input != topic) {
+                self.add_unquoted(&topic, &mut excerpt.samples);
+            }
             others.insert(topic, excerpt.samples);
         }
         Ok(others)
+    }
+
+    /// A lookup finds a decoded key such as `"42"` with or without its quotes.
+    fn add_unquoted(&self, topic: &TopicName, samples: &mut Vec<Sample>) {
+        let serdes = self.coders.serdes(topic);
+        for sample in std::mem::take(samples) {
+            if let Some(key) = sample.record.key.as_deref().and_then(|key| serdes.unquoted(key)) {
+                let mut record = sample.record.clone();
+                record.key = Some(key);
+                samples.push(Sample {
+                    partition: sample.partition,
+                    offset: sample.offset,
+                    record,
+                });
+            }
+            samples.push(sample);
+        }
     }
 
     async fn read(&mut self, topic: &TopicName, extent: Extent) -> Result<Excerpt, Error> {
@@ -290,12 +313,19 @@ impl Reader<'_> {
             records_max: extent.records_max + 1,
             ..FetchLimits::default()
         };
+        let serdes = self.coders.serdes(topic);
         let mut partitions = 0;
         for found in described.partitions {
             let (partition, mut start, before) = (topic.partition(found.index), extent.start, excerpt.samples.len());
             // Each round adds a record.
             loop {
-                let fetched = self.client.fetch(self.caller, &partition, start, &limits).await?;
+                let mut fetched = self.client.fetch(self.caller, &partition, start, &limits).await?;
+                let decoded = self.coders.decode_fetched(&serdes, &mut fetched).await;
+                let misfits = decoded.map_err(|error| Error::new(Refusal::NotReady, error.to_string()))?;
+                if let Some(misfit) = misfits.iter().flatten().next() {
+                    excerpt.flaw.get_or_insert_with(|| misfit.to_string());
+                }
+
                 let is_last = fetched.next >= fetched.end || fetched.records.is_empty();
                 start = Start::Offset(fetched.next);
                 let (records, flaw) = self.decode(topic, fetched.records, extent.bytes_max).await?;

@@ -113,15 +113,6 @@ impl Runtime {
                 registry.clone(),
             ));
         }
-        let supervisor = Supervisor::start(TaskParts::new(
-            placement.clone(),
-            client.clone(),
-            committer,
-            modules.clone(),
-            deployments.clone(),
-            board.clone(),
-            (Arc::new(stores), registry.clone()),
-        ));
         let plugins = Arc::new(Plugins {
             producer: Producer::new(client.clone(), context.clone(), ProducerOptions::default()),
             context,
@@ -139,6 +130,7 @@ impl Runtime {
             reports,
             registry,
         });
+        let supervisor = Supervisor::start(TaskParts::new(&plugins, committer, Arc::new(stores)));
         Runtime {
             plugins,
             followers,

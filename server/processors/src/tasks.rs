@@ -36,6 +36,7 @@ mod supervisor;
 mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
+mod topic_plugins;
 mod transactions;
 mod upstream;
 

@@ -18,7 +18,8 @@ use streams::{DeadLetter, DeadLetterSource, Plugin, ResultRow};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::check;
-use crate::error::{Error, blocking};
+use crate::coders::Coders;
+use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
 use crate::schema_use::{Encoder, TopicSchemas};
 
@@ -51,6 +52,16 @@ impl Plugins {
             allowed.map_err(client::Error::from)?;
         }
         self.pin_schema(&mut deployment).await?;
+        if deployment.topic_plugins == Some(true) {
+            let coders = Coders::new(self.clone());
+            for batch in &mut rows {
+                let serdes = coders.serdes(deployment.input_at(batch.input()));
+                let decoded = coders.decode_batch(&serdes, batch, Offset::ZERO).await;
+                if let Some(decoded) = decoded.map_err(|error| Error::new(Refusal::NotReady, error.to_string()))? {
+                    *batch = decoded;
+                }
+            }
+        }
         let schemas_of = |topic| TopicSchemas::new(&self.registry, &self.client, caller, topic);
         let (mut inputs, mut encoder) = (Vec::from_iter(deployment.inputs().map(schemas_of)), None);
         if let Some(pinned) = &deployment.output_schema {

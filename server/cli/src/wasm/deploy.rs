@@ -85,6 +85,9 @@ pub(crate) struct DeployArgs {
     /// With `schema`, the module gets each value that names a registered schema as JSON (bytes for a new processor).
     #[arg(long, value_name = "FORMAT", value_parser = ["bytes", "schema"])]
     input_format: Option<String>,
+    /// Whether the serdes and partitioners of its topics apply. Default: the current setting, at first false.
+    #[arg(long, value_name = "BOOL")]
+    topic_plugins: Option<bool>,
     /// Encode the JSON results by the latest schema of this subject. An empty name ends that.
     #[arg(long, value_name = "SUBJECT")]
     output_subject: Option<String>,
@@ -267,6 +270,7 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
         "extra_outputs": (!extra_outputs.is_empty()).then_some(extra_outputs),
         "late_topic": args.late_topic.as_ref().map(TopicName::as_str),
         "input_format": args.input_format,
+        "topic_plugins": args.topic_plugins,
         "guarantee": args.guarantee,
         "commit_interval_ms": args.commit_interval,
         "commit_bytes": args.commit_bytes,

@@ -44,6 +44,10 @@ pub(crate) struct ProcessorSpec<'a> {
     /// and an existing one keeps its value.
     #[schema(value_type = Option<ProcessorInputFormat>, nullable = false)]
     input_format: Option<&'a RawValue>,
+    /// Whether the serdes and partitioners of its topics apply. By default they do not, and the status warns of any. A later deployment
+    /// that omits the field keeps it.
+    #[schema(value_type = Option<bool>)]
+    topic_plugins: Option<&'a RawValue>,
     /// Encodes the JSON results for `output` by the schema that is now the latest of this subject; null for none. If omitted, an
     /// existing processor keeps its subject and its schema.
     #[serde(borrow, default, deserialize_with = "keep_null")]
@@ -177,6 +181,7 @@ impl ProcessorSpec<'_> {
                 .map(|name| topic("extra_outputs", name))
                 .collect::<Result<_, _>>()?,
             late_topic: late_topic.map(|name| topic("late_topic", name)).transpose()?,
+            topic_plugins: optional("topic_plugins", self.topic_plugins)?,
             input_format: optional("input_format", self.input_format)?.unwrap_or_default(),
             output_schema: optional::<Option<String>>("output_subject", self.output_subject)?
                 .flatten()

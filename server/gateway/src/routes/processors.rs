@@ -58,6 +58,9 @@ pub(crate) struct Processor {
     late_topic: Option<String>,
     #[schema(value_type = super::processor_spec::ProcessorInputFormat)]
     input_format: plugin::schemas::InputFormat,
+    /// Whether the serdes and partitioners of its topics apply. If it is absent, they do not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic_plugins: Option<bool>,
     /// The subject whose schema encodes the results.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -196,6 +199,7 @@ impl Processor {
             extra_outputs: deployment.extra_outputs.iter().map(ToString::to_string).collect(),
             late_topic: deployment.late_topic.as_ref().map(ToString::to_string),
             input_format: deployment.input_format,
+            topic_plugins: deployment.topic_plugins,
             output_subject: deployment.output_schema.as_ref().map(|it| it.subject.clone()),
             output_schema_id: deployment.output_schema.as_ref().map(|it| it.id),
             window: ProcessorWindow::show(operation.window),

@@ -152,7 +152,12 @@ impl Step {
             Work::Route(branches) => route(branches, record, budget)?,
             Work::Lookup(table, decoder, key, field) => {
                 let key = key.evaluate(record, budget)?.into_key(budget)?;
-                let (mut found, mut json) = (key.and_then(|key| table.get(&key)), Vec::new());
+                let (mut found, mut json) = (key.as_deref().and_then(|key| table.get(key)), Vec::new());
+                if found.is_none()
+                    && let Some(reason) = key.as_deref().and_then(|key| table.flaw(key))
+                {
+                    return Err(Refusal::UndecodableRow(reason));
+                }
                 if let (Some(value @ [0 | 1, ..]), Some(decoder)) = (found.as_deref(), decoder)
                     && let Some(decoded) = decoder.begin(None)(value, None, &mut json)
                 {

@@ -26,6 +26,7 @@ fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
         },
         tasks: (0..partitions).map(task).collect(),
         histories: Vec::new(),
+        ignored_plugins: Vec::new(),
         upstream: Vec::new(),
     }
 }

@@ -41,6 +41,7 @@ fn caught_up(name: &str, input: &str, stage: Stage) -> StageStatus {
             deployed,
             tasks: vec![task(0), task(1)],
             histories: Vec::new(),
+            ignored_plugins: Vec::new(),
             upstream: Vec::new(),
         },
         ends: Some(vec![Offset::new(10); 2]),

@@ -58,6 +58,7 @@ impl Omitted {
         if self.output_subject {
             wanted.output_schema.clone_from(&current.output_schema);
         }
+        wanted.topic_plugins = wanted.topic_plugins.or(current.topic_plugins);
         if self.allow {
             wanted.allow.clone_from(&current.allow);
         }

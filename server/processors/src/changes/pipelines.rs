@@ -16,6 +16,7 @@ mod candidate;
 mod closing;
 mod file_plan;
 mod plan;
+mod plugin_plan;
 mod schema_plan;
 mod topic_plan;
 

@@ -14,11 +14,12 @@ use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
 use plugin::running::TaskPhase;
+use plugin::schemas::SCHEMA_HEADER;
 use plugin::{Header, Window};
 use security::quotas::QuotaKind;
 use streams::emit::window_headers;
 use streams::task::STAGE_HEADER;
-use streams::{Commit, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
+use streams::{Commit, DeadLetter, DeadLetterSource, Delivery, Emit, Refusal, Refused, ResultRow};
 use tracing::warn;
 
 use super::changelog;
@@ -34,6 +35,14 @@ const LETTER_ATTEMPTS_MAX: usize = 3;
 const INLINE_RECORDS_MAX: usize = 10_000;
 const MISSING_TOPIC_PAUSE: Duration = Duration::from_millis(500);
 
+/// The results for one output, after the plugins of its topic.
+struct Outgoing<'a> {
+    topic: &'a TopicName,
+    results: Vec<ResultRow>,
+    /// For the results that the plugins have refused.
+    letters: Vec<ProduceRecord>,
+}
+
 impl Job {
     /// Waits until all records are acknowledged. Returns the output of each result that could not be written.
     pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<Vec<u32>, Halt> {
@@ -42,7 +51,7 @@ impl Job {
         }
         let Delivery {
             results,
-            dead_letters,
+            mut dead_letters,
             late,
             refusals,
             progress,
@@ -57,6 +66,8 @@ impl Job {
             );
         }
         self.stage.sample(&results);
+        let late = self.late_records(late, &mut dead_letters).await?;
+        self.restore_stored(&mut dead_letters).await?;
         let sender = self.sender();
         let mut letters: Vec<ProduceRecord> = dead_letters.iter().map(|letter| sender.letter(letter)).collect();
         for letter in &dead_letters {
@@ -80,9 +91,16 @@ impl Job {
             let record = ResultEncoder { emit, last: None }.record(&result);
             letters.push(self.refuse(&result, record, &self.deployment.output, &reason));
         }
+        // All plugins run before the first write. Otherwise each retry for one that cannot run would repeat the other outputs.
+        let mut outputs = Vec::new();
+        for (topic, results) in self.by_output(results) {
+            outputs.push(self.outgoing(topic, results, emit).await?);
+        }
         let mut refused = Vec::new();
-        for (index, (output, results)) in (0..).zip(self.by_output(results)) {
-            self.deliver_results(output, results, emit, &mut letters).await?;
+        for (index, output) in (0..).zip(outputs) {
+            letters.extend(output.letters);
+            self.deliver_results(output.topic, output.results, emit, &mut letters)
+                .await?;
             refused.resize(letters.len() - before, index);
         }
         if let Some(header) = progress {
@@ -90,8 +108,7 @@ impl Job {
         }
         self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
         if let Some(topic) = &self.deployment.late_topic {
-            self.deliver_letters(topic, late.iter().map(|row| sender.late(row)).collect())
-                .await?;
+            self.deliver_letters(topic, late).await?;
         }
         self.refused += refused.len() as u64;
         self.log_refusals(&refusals);
@@ -159,6 +176,76 @@ impl Job {
             groups[result.output as usize].1.push(result);
         }
         groups
+    }
+
+    async fn outgoing<'a>(
+        &self,
+        topic: &'a TopicName,
+        results: Vec<ResultRow>,
+        emit: Option<Emit>,
+    ) -> Result<Outgoing<'a>, Halt> {
+        let mut letters = Vec::new();
+        if results.is_empty() || !self.writes_through_plugins(topic) {
+            return Ok(Outgoing {
+                topic,
+                results,
+                letters,
+            });
+        }
+
+        let mut encoder = ResultEncoder { emit, last: None };
+        let records: Vec<ProduceRecord> = results.iter().map(|result| encoder.record(result)).collect();
+        let has_schema = results[0].output == 0 && self.encoder.is_some();
+        let drafts = self.apply_plugins(topic, records, has_schema).await?;
+
+        let mut accepted = Vec::with_capacity(results.len());
+        for (mut result, draft) in results.into_iter().zip(drafts) {
+            if let Some(misfit) = draft.misfit {
+                let mut reason = misfit.to_string();
+                plugin::error::shorten(&mut reason);
+                letters.push(self.refuse(&result, encoder.record(&result), topic, &reason));
+                continue;
+            }
+
+            if !draft.record.headers.iter().any(|header| header.key == SCHEMA_HEADER) {
+                result.headers.retain(|header| header.name != SCHEMA_HEADER);
+            }
+            result.key = draft.record.key;
+            result.value = draft.record.value;
+            result.partition = draft.record.partition;
+            accepted.push(result);
+        }
+        Ok(Outgoing {
+            topic,
+            results: accepted,
+            letters,
+        })
+    }
+
+    /// The records for the late topic. A row that its plugins refuse becomes a dead letter.
+    async fn late_records(
+        &self,
+        rows: Vec<DeadLetter>,
+        dead_letters: &mut Vec<DeadLetter>,
+    ) -> Result<Vec<ProduceRecord>, Halt> {
+        let topic = match &self.deployment.late_topic {
+            Some(topic) if !rows.is_empty() => topic,
+            _ => return Ok(Vec::new()),
+        };
+        let records: Vec<ProduceRecord> = rows.iter().map(|row| self.sender().late(row)).collect();
+        let drafts = self.apply_plugins(topic, records, false).await?;
+
+        let mut accepted = Vec::new();
+        for (mut row, draft) in rows.into_iter().zip(drafts) {
+            if let Some(misfit) = draft.misfit {
+                row.reason = misfit.to_string();
+                plugin::error::shorten(&mut row.reason);
+                dead_letters.push(row);
+            } else {
+                accepted.push(draft.record);
+            }
+        }
+        Ok(accepted)
     }
 
     /// Writes results to an output topic. Permanently rejected results become dead letters.
@@ -239,7 +326,7 @@ impl Job {
             let partitions = self.partitions(topic).await?;
             let partition = self.partition().get().checked_rem(partitions).unwrap_or(0);
             for letter in &mut letters {
-                letter.partition = Some(PartitionIndex::new(partition));
+                letter.partition = letter.partition.or(Some(PartitionIndex::new(partition)));
             }
             let outcomes = self.send(topic, letters.clone()).await?;
             let mut again = Vec::new();

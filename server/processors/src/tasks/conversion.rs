@@ -43,6 +43,7 @@ impl Job {
 
     /// A decoded step may end earlier. The steps of a pipeline decode by themselves, and only need the schemas to be there.
     pub(super) async fn decode(&self, steps: Arc<Vec<Step>>, positions: &[Offset]) -> Result<Arc<Vec<Step>>, Halt> {
+        let steps = self.decode_by_serdes(steps, positions).await?;
         let decodes = self.deployment.input_format == InputFormat::Schema;
         if !decodes && self.deployment.stage.is_none() && self.encoder.is_none() {
             return Ok(steps);

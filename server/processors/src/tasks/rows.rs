@@ -27,10 +27,12 @@ pub(super) struct Step {
 impl Step {
     /// See [`Batch::decoded`].
     pub(super) fn decoded(&self, start: Offset, decoder: &dyn Decoder) -> Step {
-        let batch = self
-            .batch
-            .decoded(start, decoder, None)
-            .unwrap_or_else(|| self.batch.clone());
+        self.with_batch(self.batch.decoded(start, decoder, None))
+    }
+
+    /// The step with its decoded rows, if it has any. It ends where they do.
+    pub(super) fn with_batch(&self, decoded: Option<Batch>) -> Step {
+        let batch = decoded.unwrap_or_else(|| self.batch.clone());
         let (last, mut offsets) = (
             batch.rows().last().map(|row| row.offset()),
             self.batch.rows().map(|row| row.offset()),

@@ -28,9 +28,11 @@ use super::run::{Command, Job, panic_text};
 use super::stage::StageRun;
 use super::tables::Tables;
 use super::upstream::UpstreamWatch;
+use crate::coders::Coders;
 use crate::committer::Committer;
 use crate::deployments::{Deployments, Processor};
 use crate::modules::Modules;
+use crate::plugins::Plugins;
 
 /// The maximum wait for results to be acknowledged before the step is repeated.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
@@ -57,6 +59,8 @@ pub(crate) struct TaskParts {
     pub(super) board: Arc<TaskBoard>,
     pub(super) stores: Arc<Stores>,
     pub(super) registry: Arc<registry::Registry>,
+    /// Apart from those of the gateway, so that no request waits behind a backlog.
+    pub(super) coders: Arc<Coders>,
     pub(super) tables: Tables,
     pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
@@ -64,29 +68,23 @@ pub(crate) struct TaskParts {
 }
 
 impl TaskParts {
-    pub(crate) fn new(
-        placement: Arc<dyn Placement>,
-        client: Client,
-        committer: Arc<dyn Committer>,
-        modules: Arc<Modules>,
-        deployments: Arc<Deployments>,
-        board: Arc<TaskBoard>,
-        (stores, registry): (Arc<Stores>, Arc<registry::Registry>),
-    ) -> Self {
+    pub(crate) fn new(plugins: &Arc<Plugins>, committer: Arc<dyn Committer>, stores: Arc<Stores>) -> Self {
+        let client = plugins.client.clone();
         let context = CallContext::node();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         TaskParts {
             producer: Producer::new(client.clone(), context.clone(), producer_options()),
             pace: Pace::default(),
-            placement,
+            placement: plugins.placement.clone(),
             committer,
             client,
             context,
-            modules,
-            deployments,
-            board,
+            modules: plugins.modules.clone(),
+            deployments: plugins.deployments.clone(),
+            board: plugins.board.clone(),
             stores,
-            registry,
+            registry: plugins.registry.clone(),
+            coders: Arc::new(Coders::new(plugins.clone())),
             tables: Tables::default(),
             cores: Arc::new(Semaphore::new(cores)),
         }

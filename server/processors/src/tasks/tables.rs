@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{CallContext, Client, FetchLimits, Isolation, Start};
+use client::{CallContext, Client, FetchLimits, Fetched, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
@@ -22,6 +22,8 @@ use tokio::time::{sleep, timeout};
 use super::key_schemas::may_name_schema;
 use super::run::{Halt, Job};
 use super::supervisor::TaskParts;
+use crate::coders::records::{Misfit, Serdes};
+use crate::coders::{Coders, Role};
 use crate::follower::await_layout;
 use crate::schema_use::{TopicSchemas, value_and_header};
 
@@ -36,12 +38,13 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const COMMAND_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
-pub(super) struct Tables(Mutex<BTreeMap<TopicName, Weak<Table>>>);
+pub(super) struct Tables(Mutex<Vec<Weak<Table>>>);
 
-/// The table of one topic with one number of partitions. It is read again if either changes.
+/// The table of one topic with one number of partitions and one pair of serdes. It is read again if any of them changes.
 pub(super) struct Table {
     pub(super) topic: TopicName,
     layout: TopicLayout,
+    serdes: Serdes,
     contents: Arc<Contents>,
     follower: AbortHandle,
 }
@@ -80,6 +83,8 @@ struct Version {
     timestamp: Timestamp,
     partition: PartitionIndex,
     value: Option<Bytes>,
+    /// Why the serde could not decode the value, which is then `None`.
+    flaw: Option<Box<str>>,
 }
 
 impl Job {
@@ -89,7 +94,7 @@ impl Job {
         for topic in self.deployment.stage.iter().flat_map(|stage| stage.lookup_topics()) {
             let allowed = parts.client.authorize(&self.owner, Operation::Read, topic);
             allowed.map_err(|error| unreadable(topic, &describe(&error)))?;
-            let table = parts.tables.get(&parts, topic);
+            let table = parts.tables.get(&parts, topic, self.serdes_of(topic));
             tables.push(table.ok_or_else(|| unreadable(topic, "the topic does not exist"))?);
         }
         // The task keeps them while it backs off, so that they are not read again.
@@ -114,17 +119,26 @@ impl Job {
     /// # Errors
     /// If a table does not follow its topic.
     pub(super) fn check_tables(&self) -> Result<(), Halt> {
-        self.stage.tables.iter().try_for_each(|table| table.check())
+        for table in &self.stage.tables {
+            table.check()?;
+            if table.serdes != self.serdes_of(&table.topic) {
+                return Err(unreadable(&table.topic, "its serdes have changed"));
+            }
+        }
+        Ok(())
     }
 }
 
 impl Tables {
     /// `None` if the topic does not exist.
-    fn get(&self, parts: &TaskParts, topic: &TopicName) -> Option<Arc<Table>> {
+    fn get(&self, parts: &TaskParts, topic: &TopicName, serdes: Serdes) -> Option<Arc<Table>> {
         let layout = parts.placement.layout().topic(topic.as_str())?;
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        tables.retain(|_, table| table.strong_count() > 0);
-        let known = tables.get(topic).and_then(Weak::upgrade);
+        tables.retain(|table| table.strong_count() > 0);
+        let known = tables
+            .iter()
+            .filter_map(Weak::upgrade)
+            .rfind(|table| table.topic == *topic && table.serdes == serdes);
         if let Some(table) = known.filter(|it| it.layout == layout && it.contents.progress.borrow().end.is_none()) {
             return Some(table);
         }
@@ -139,16 +153,19 @@ impl Tables {
             client: parts.client.clone(),
             context: parts.context.clone(),
             schemas: TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
+            coders: parts.coders.clone(),
+            serdes: serdes.clone(),
             contents: contents.clone(),
         };
         let follower = tokio::spawn(reader.follow(parts.placement.clone(), topic.clone(), layout));
         let table = Arc::new(Table {
             topic: topic.clone(),
             layout,
+            serdes,
             contents,
             follower: follower.abort_handle(),
         });
-        tables.insert(topic.clone(), Arc::downgrade(&table));
+        tables.push(Arc::downgrade(&table));
         Some(table)
     }
 }
@@ -181,7 +198,14 @@ impl Table {
 impl LookupTable for Table {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.get(key)
+        entries.get(self.serdes.unquoted(key).as_deref().unwrap_or(key))
+    }
+
+    fn flaw(&self, key: &[u8]) -> Option<String> {
+        self.serdes.value.as_ref()?;
+        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
+        let latest = entries.latest(self.serdes.unquoted(key).as_deref().unwrap_or(key))?;
+        latest.flaw.as_deref().map(str::to_owned)
     }
 }
 
@@ -196,6 +220,8 @@ struct Reader {
     client: Client,
     context: CallContext,
     schemas: TopicSchemas,
+    coders: Arc<Coders>,
+    serdes: Serdes,
     contents: Arc<Contents>,
 }
 
@@ -223,12 +249,12 @@ impl Reader {
         loop {
             let fetched = self.client.fetch_step(&self.context, &partition, start, &limits).await;
             let fetched = match fetched {
-                Ok(mut fetched) => self.learn_schemas(&mut fetched.records).await.map(|()| fetched),
+                Ok(mut fetched) => self.decode(&mut fetched).await.map(|misfits| (fetched, misfits)),
                 Err(error @ client::Error::OutOfRange { .. }) => return End::Outdated(describe(&error)),
                 Err(error) => Err(describe(&error)),
             };
-            let fetched = match fetched {
-                Ok(fetched) => fetched,
+            let (fetched, misfits) = match fetched {
+                Ok(decoded) => decoded,
                 Err(cause) => {
                     self.contents
                         .progress
@@ -240,7 +266,7 @@ impl Reader {
             };
             let is_loaded = is_loading && fetched.next >= fetched.high_watermark;
             is_loading &= !is_loaded;
-            if self.apply(index, &fetched.records, is_loaded) > TABLE_BYTES_MAX {
+            if self.apply(index, &fetched.records, &misfits, is_loaded) > TABLE_BYTES_MAX {
                 return End::TooLarge;
             }
             (start, limits.wait) = (Start::Resume(fetched.next, fetched.epoch), FETCH_WAIT);
@@ -249,6 +275,23 @@ impl Reader {
                 progress.failures.remove(&index);
             });
         }
+    }
+
+    /// See [`Coders::decode_fetched`].
+    async fn decode(&self, fetched: &mut Fetched) -> Result<Vec<Option<Misfit>>, String> {
+        let decoded = self.coders.decode_fetched(&self.serdes, fetched).await;
+        let misfits = decoded.map_err(|error| error.to_string())?;
+
+        for record in &mut fetched.records {
+            if let Some(text) = record.key.as_deref().and_then(|key| self.serdes.unquoted(key)) {
+                record.key = Some(text);
+            }
+        }
+
+        if self.serdes.value.is_none() {
+            self.learn_schemas(&mut fetched.records).await?;
+        }
+        Ok(misfits)
     }
 
     /// A lookup decodes a value with the rights of its own task. The table keeps no headers, so each value gets a prefix instead.
@@ -265,10 +308,20 @@ impl Reader {
     }
 
     /// Returns the size of the table.
-    fn apply(&self, partition: PartitionIndex, records: &[Record], is_loaded: bool) -> usize {
+    fn apply(
+        &self,
+        partition: PartitionIndex,
+        records: &[Record],
+        misfits: &[Option<Misfit>],
+        is_loaded: bool,
+    ) -> usize {
         let mut entries = self.contents.entries.write().unwrap_or_else(PoisonError::into_inner);
-        for record in records {
-            entries.put(partition, record);
+        for (index, record) in records.iter().enumerate() {
+            let misfit = misfits.get(index).and_then(Option::as_ref);
+            // No lookup can ask for a key that cannot be decoded.
+            if misfit.is_none_or(|misfit| misfit.role != Role::KeySerde) {
+                entries.put(partition, record, misfit);
+            }
         }
         if is_loaded {
             entries.note_loaded();
@@ -279,12 +332,16 @@ impl Reader {
 
 impl Entries {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.latest(key)?.value.clone()
+    }
+
+    fn latest(&self, key: &[u8]) -> Option<&Version> {
         let versions = self.keys.get(key)?.iter();
-        versions.max_by_key(|it| (it.timestamp, it.partition))?.value.clone()
+        versions.max_by_key(|it| (it.timestamp, it.partition))
     }
 
     /// It copies the record, which shares its memory with a whole fetch.
-    fn put(&mut self, partition: PartitionIndex, record: &Record) {
+    fn put(&mut self, partition: PartitionIndex, record: &Record, misfit: Option<&Misfit>) {
         let Some(key) = record.key.as_deref() else { return };
         self.may_have_key_schemas |= may_name_schema(Some(key), record.headers.iter().map(|it| &it.key[..]));
         let new = || (Box::from(key), Vec::with_capacity(1));
@@ -294,7 +351,12 @@ impl Entries {
         versions.push(Version {
             timestamp: record.timestamp,
             partition,
-            value: record.value.as_deref().map(Bytes::copy_from_slice),
+            value: record
+                .value
+                .as_deref()
+                .filter(|_| misfit.is_none())
+                .map(Bytes::copy_from_slice),
+            flaw: misfit.map(|misfit| misfit.to_string().into_boxed_str()),
         });
         if self.loading > 0 || has_value(&versions) {
             self.size_bytes += size_bytes(&key, &versions);
@@ -312,12 +374,15 @@ impl Entries {
 }
 
 fn has_value(versions: &[Version]) -> bool {
-    versions.iter().any(|it| it.value.is_some())
+    versions
+        .iter()
+        .any(|version| version.value.is_some() || version.flaw.is_some())
 }
 
 fn size_bytes(key: &[u8], versions: &[Version]) -> usize {
     let size = |it: &Version| ENTRY_OVERHEAD_BYTES + key.len() + it.value.as_ref().map_or(0, Bytes::len);
-    versions.iter().map(size).sum()
+    let flaws = versions.iter().filter_map(|version| version.flaw.as_deref());
+    versions.iter().map(size).chain(flaws.map(str::len)).sum()
 }
 
 fn partitions(topic: &TopicName, layout: TopicLayout) -> Vec<TopicPartition> {
@@ -344,7 +409,7 @@ mod tests {
             value: value.map(Bytes::from),
             headers: Vec::new(),
         };
-        entries.put(PartitionIndex::new(partition), &record);
+        entries.put(PartitionIndex::new(partition), &record, None);
     }
 
     #[test]

@@ -36,6 +36,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
     Deployment {
         input_format: Default::default(),
         output_schema: None,
+        topic_plugins: None,
         version: 1,
         module: Some(module),
         input: topic_name(&format!("{name}-in")),

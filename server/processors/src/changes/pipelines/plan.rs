@@ -16,6 +16,7 @@ use plugin::stage::Stage;
 use plugin::{Deployment, ModuleInfo, ProcessorName};
 
 use super::candidate::{Candidate, module_info};
+use super::plugin_plan::PluginChanges;
 use super::topic_plan::{Shape, Shapes};
 use crate::changes::deploying::check_count;
 use crate::changes::topics::{check_deletion_enabled, find_topic};
@@ -100,8 +101,9 @@ impl<'a> Planner<'a> {
         }
         self.check_cluster(&candidate)?;
         let current = plugins.pipeline(&candidate.name);
+        let of_plugins = self.plan_topic_plugins(&mut candidate, current.as_ref(), is_replay);
         let shapes = self.check_topics(&candidate, current.as_ref()).await?;
-        let mut change = Change::decide(&candidate, current.as_ref(), &shapes, is_replay);
+        let mut change = Change::decide(&candidate, current.as_ref(), &shapes, of_plugins, is_replay);
         if change.plan.action == PlanAction::Replay {
             check_deletion_enabled(plugins).await?;
         }
@@ -227,7 +229,13 @@ impl<'a> Planner<'a> {
 }
 
 impl Change {
-    fn decide(candidate: &Candidate, current: Option<&DeployedPipeline>, shapes: &Shapes, is_replay: bool) -> Self {
+    fn decide(
+        candidate: &Candidate,
+        current: Option<&DeployedPipeline>,
+        shapes: &Shapes,
+        of_plugins: PluginChanges,
+        is_replay: bool,
+    ) -> Self {
         let mut change = Change {
             plan: Plan {
                 name: candidate.name.clone(),
@@ -244,7 +252,8 @@ impl Change {
             stages: candidate.compiled.stages.clone(),
         };
         if let Some(current) = current {
-            change.succeed(current, shapes, is_replay);
+            change.succeed(current, shapes, of_plugins.loses_state, is_replay);
+            change.plan.changes.extend(of_plugins.changes);
         }
         let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
         if starts_over {
@@ -264,8 +273,8 @@ impl Change {
         change
     }
 
-    /// Turns the creation of a pipeline into a change of `current`.
-    fn succeed(&mut self, current: &DeployedPipeline, shapes: &Shapes, is_replay: bool) {
+    /// Turns the creation of a pipeline into a change of `current`. `losses` are reasons for a replay that its stages do not show.
+    fn succeed(&mut self, current: &DeployedPipeline, shapes: &Shapes, losses: Vec<String>, is_replay: bool) {
         let stored = &current.record;
         if matches!(stored.unfinished, Some(Intent::Create | Intent::Delete)) {
             self.plan
@@ -315,6 +324,7 @@ impl Change {
                     .push(format!("topic {topic} was deleted and created again"));
             }
         }
+        self.plan.loses_state.extend(losses);
         self.plan.needs_replay = !self.plan.loses_state.is_empty();
         if !self.plan.needs_replay {
             self.keep_state(stored, &earlier);

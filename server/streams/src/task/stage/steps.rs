@@ -43,10 +43,7 @@ impl StepList {
 
     pub(super) fn run(&mut self, rows: &Batch) -> Result<Reply, CallError> {
         let Some(steps) = &mut self.steps else {
-            return Ok(Reply {
-                rows: (0..).zip(rows.rows()).map(unchanged).collect(),
-                ..Reply::default()
-            });
+            return Ok(without_steps(rows));
         };
         let mut output = Output::of_rows(self.outputs, rows);
         let mut stepped = steps.run(rows, &mut output)?;
@@ -84,7 +81,28 @@ impl StepList {
     }
 }
 
-fn unchanged((origin, row): (u32, Row<'_>)) -> OutputRow {
+/// Passes on each row that could be decoded.
+fn without_steps(rows: &Batch) -> Reply {
+    let mut reply = Reply::default();
+    reply.rows.reserve(rows.len());
+
+    for (origin, row) in (0_u32..).zip(rows.rows()) {
+        match rows.next_flaw(row.index()) {
+            Some((index, reason)) if index == row.index() => {
+                reply.rejected.insert(index, reason.to_owned());
+                reply.changes.push(CountChange {
+                    row: origin,
+                    step: None,
+                    fate: Fate::Rejected,
+                });
+            }
+            _ => reply.rows.push(unchanged(origin, row)),
+        }
+    }
+    reply
+}
+
+fn unchanged(origin: u32, row: Row<'_>) -> OutputRow {
     OutputRow {
         origin: Some(origin),
         key: row.shared_key(),

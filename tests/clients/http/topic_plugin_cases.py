@@ -1,0 +1,172 @@
+"""A topic's serdes and partitioner in pipelines, processors and commands. A twin topic that HTTP writes shows what to expect."""
+
+import contextlib
+import json
+
+from api import KEEPS, TIMEOUT, call, case, own_node, read, topic, values, write
+from cluster import until
+from pipeline_api_cases import new_name, preview, settled, shown
+from plugin_files import upload
+from processors import Processor, headers
+from registry import AS_BYTES, equal
+from rest_proxy import encoded
+from validator_cases import librdkafka
+
+KEYS = ["a:1", "a:2", "b:1", "b:2", "c:1", "42", 42, {"id": 7}]
+ROWS = [{"key": key, "value": {"n": number, "id": 2**60 + 1}} for number, key in enumerate(KEYS)]
+TOMBSTONE = {"key": "a:1", "value": None}
+# A MessagePack array that lacks its items.
+BROKEN = encoded(b"\x93")
+
+
+def bind(name):
+    serde = upload("json-binary-serde")
+    plugins = {"key_serde": serde, "value_serde": serde, "partitioner": upload("key-partitioner"), "config": {"separator": ":"}}
+    call("PUT", f"/api/v1/topics/{name}/plugins", plugins, ok=201)
+    return name
+
+
+def coded(rows=(), partitions=1, **configs):
+    name = bind(topic(partitions, **KEEPS, **configs))
+    if rows:
+        write(name, rows)
+    return name
+
+
+def stored(name):
+    return sorted((row["partition"], row["key"], row["value"] or "") for row in read(name, AS_BYTES)["records"])
+
+
+def definition(source, to, *steps, **fields):
+    return {"from": source, "steps": list(steps), "to": to, **fields}
+
+
+@contextlib.contextmanager
+def running(pipeline):
+    name = new_name()
+    call("PUT", f"/api/v1/pipelines/{name}", pipeline, ok=201)
+    try:
+        settled(name)
+        yield name
+    finally:
+        call("DELETE", f"/api/v1/pipelines/{name}")
+
+
+def is_warned(status):
+    return "ignored_topic_plugins" in [warning["code"] for warning in status["warnings"]]
+
+
+@case
+def a_pipeline_writes_the_bytes_and_partitions_that_http_writes():
+    output, routed = coded(partitions=7), coded(partitions=7)
+    route = {"route": [{"when": "key == 'b:1'", "to": routed}]}
+    pipeline = definition(coded([*ROWS, TOMBSTONE]), output, {"filter": "value.n > 0"}, route, guarantee="exactly_once")
+
+    with running(pipeline):
+        for name, rows in ((output, [ROWS[1], *ROWS[3:], TOMBSTONE]), (routed, [ROWS[2]])):
+            until(lambda name=name: stored(name), "the results are committed", stored(coded(rows, 7)).__eq__)
+
+
+@case
+def a_serde_applies_to_a_running_pipeline_and_refuses_single_results():
+    source, output = topic(), topic()
+    with running(definition(source, output, {"filter": "true"})) as name:
+        bind(output)
+        write(source, [{"value": text} for text in ("1", "no JSON", "3")], "?value_format=text")
+        settled(name)
+
+        equal(values(read(output)), [1, 3])
+        [letter] = read(f"{name}.source-dead-letter", AS_BYTES)["records"]
+        assert "it is not JSON" in headers(letter)["dead-letter.reason"], letter
+
+
+@case
+def dead_letters_keep_the_bytes_of_a_serde_and_can_be_redriven():
+    source, output = coded(ROWS[:1]), topic()
+    write(source, [{"key": "b", "value": BROKEN}], "?value_format=base64")
+
+    with running(definition(source, output, {"map": "value.missing"})) as name:
+        equal(stored(f"{name}.source-dead-letter"), stored(source))
+
+        call("PUT", f"/api/v1/pipelines/{name}", definition(source, output, {"filter": "true"}), ok=200)
+        equal(call("POST", f"/api/v1/processors/{name}.source/redrive", {}, ok=200).json["sent"], 2)
+        settled(name)
+        equal([{"key": row["key"], "value": row["value"]} for row in read(output)["records"]], ROWS[:1])
+
+
+@case
+def lookups_and_previews_see_what_serdes_decode():
+    users = coded([{"key": "ada", "value": "London"}, {"key": "42", "value": "Ulm"}], 3, **{"cleanup.policy": "compact"})
+    write(users, [{"key": "bob", "value": BROKEN}], "?value_format=base64")
+    source, output = coded([{"key": "k", "value": {"user": user}} for user in ("ada", "42")]), topic()
+    pipeline = definition(source, output, {"lookup": {"topic": users, "key": "value.user", "as": "city"}})
+    expected = [{"user": "ada", "city": "London"}, {"user": "42", "city": "Ulm"}]
+
+    equal(shown(preview(json.dumps(pipeline))["steps"][0]["records"]), [("k", value) for value in expected])
+
+    write(source, [{"key": "k", "value": {"user": "bob"}}])
+    with running(pipeline) as name:
+        equal(values(read(output)), expected)
+        [letter] = read(f"{name}.source-dead-letter", AS_BYTES)["records"]
+        assert f"in the table, the value_serde of topic {users}" in headers(letter)["dead-letter.reason"], letter
+
+
+@case
+def a_join_matches_plain_keys_with_decoded_ones_in_other_partitions():
+    source, output = topic(**KEEPS), coded()
+    right = coded([{"key": key, "value": key, "timestamp": 1000} for key in KEYS[:5]], 3)
+    write(source, [{"key": key, "value": {}, "timestamp": 2000} for key in KEYS[:5]])
+
+    with running(definition(source, output, {"join": {"name": "pair", "topic": right, "type": "table-table", "kind": "inner", "as": "other"}})):
+        until(lambda: sorted(value["other"] for value in values(read(output))), "all pairs are written", KEYS[:5].__eq__)
+
+
+@case
+def a_late_topic_gets_the_encoding_of_its_own_serdes():
+    rows = [ROWS[0] | {"timestamp": 600_000}, ROWS[1] | {"timestamp": 1000}]
+    late = coded(partitions=7)
+    count = {"aggregate": {"name": "count", "window": {"type": "tumbling", "size": "1m"}, "fields": {"n": "count()"}}}
+
+    with running(definition(coded(rows), topic(**KEEPS), count, late_topic=late)):
+        equal(stored(late), stored(coded(rows[1:], 7)))
+
+
+@case
+def a_processor_keeps_to_bytes_until_it_asks_for_the_plugins():
+    source = coded(ROWS)
+    with Processor(source, table={}) as plain, Processor(source, table={}, topic_plugins=True) as decoding:
+        equal(stored(plain.wait().output), stored(source))
+        equal(values(read(decoding.wait().output)), [row["value"] for row in ROWS])
+        equal([is_warned(plain.status()), is_warned(decoding.status())], [True, False])
+
+        assert "topic_plugins" in call("PUT", plain.path, plain.specification | {"topic_plugins": True}, ok=409).text
+        call("PUT", plain.path, plain.specification | {"topic_plugins": False}, ok=200)
+        call("PUT", plain.path, plain.specification, ok=200)
+        assert not is_warned(plain.status())
+
+
+@case
+def a_pipeline_of_an_earlier_release_ignores_plugins_until_it_is_applied_again():
+    with own_node() as node:
+        source, output = topic(), topic()
+        pipeline = definition(source, output, {"filter": "true"})
+        with running(pipeline) as name:
+            path, key = f"/api/v1/pipelines/{name}", f"processor/{name}.source"
+            *_, stage = (row["value"] for row in read("__millstream_deployments")["records"] if row["key"] == key)
+            del stage["topic_plugins"]
+            as_node = librdkafka(node, **{"client.id": "millstream"})
+            as_node.produce("__millstream_deployments", json.dumps(stage | {"version": 0}).encode(), key)
+            assert as_node.flush(TIMEOUT) == 0
+            until(lambda: call("GET", f"/api/v1/processors/{name}.source").json, "the stage is old", lambda found: found["version"] == 0)
+            equal(call("PUT", path + "?dry_run=true", pipeline, ok=200).json["action"], "none")
+            settled(name)
+
+            bind(output)
+            write(source, [{"value": 1}])
+            assert is_warned(settled(name))
+            assert f"the plugins of topic {output} now apply" in call("PUT", path + "?dry_run=true", pipeline, ok=200).text
+
+            call("PUT", path, pipeline, ok=200)
+            write(source, [{"value": 1}])
+            assert not is_warned(settled(name))
+            equal(values(read(output, AS_BYTES)), [encoded(b"1"), encoded(b"\x01")])
