@@ -33,7 +33,13 @@ FAILING = [
     ("sum-field", FILTER % "steps: [{wait: 1s}]", ["`window`: required"]),
     ("sum-field", WINDOWED % "steps: [{send: [{value: {amount: 1}}], expect: [{}]}]", ["offset 0 has no key"]),
     ("sdk-tour", FILTER % "steps: [{send: [{value: inspect}]}]", ["log: info: the seed is"]),
-    ("key-partitioner", FILTER % "steps: [{wait: 1s}]", ["a partitioner cannot be tested"]),
+    ("key-partitioner", FILTER % "steps: [{wait: 1s}]", ["a partitioner needs `partitions`"]),
+    (
+        "key-partitioner",
+        FILTER % "deployment: {partitions: 3}, steps: [{send: [{}], expect: [{partition: 1}]}]",
+        ["- { partition: 1 }", "+ { partition: null, time: 0 }"],
+    ),
+    ("route-by-text", FILTER % "steps: [{decode: [{value: a}]}]", ["only a serde takes `decode`"]),
 ]
 
 

@@ -8,6 +8,7 @@ mod file;
 pub(crate) mod pipelines;
 mod records;
 mod runner;
+mod topic_plugins;
 
 use std::fs::File;
 use std::io::Read;
@@ -47,7 +48,7 @@ Example of a test file:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLE)]
 pub(crate) struct TestArgs {
-    /// WebAssembly component: a transform, window aggregator, joiner or validator.
+    /// WebAssembly component: a transform, window aggregator, joiner, validator, partitioner or serde.
     component: PathBuf,
     /// Test files.
     #[arg(value_name = "FILE", required = true)]

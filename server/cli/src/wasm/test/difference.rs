@@ -91,6 +91,7 @@ mod tests {
         let step = Step {
             wait_ms: 0,
             send: Vec::new(),
+            decode: Vec::new(),
             expect: records(expected),
             rejected: parts,
             late: Vec::new(),

@@ -42,6 +42,8 @@ pub(super) struct Deployment {
     pub(super) definition: Definition,
     pub(super) config: BTreeMap<String, String>,
     pub(super) extra_outputs: Vec<String>,
+    /// Of a partitioner's topic.
+    pub(super) partitions: Option<u32>,
 }
 
 /// The wall clock advances first. Then the rows are sent, and all results of the step are compared.
@@ -50,6 +52,8 @@ pub(super) struct Step {
     pub(super) wait_ms: i64,
     /// Every row has a time.
     pub(super) send: Vec<Record>,
+    /// Stored records for a serde.
+    pub(super) decode: Vec<Record>,
     pub(super) expect: Vec<Record>,
     /// A part of each rejected row's reason.
     pub(super) rejected: Vec<String>,
@@ -70,7 +74,7 @@ impl Subject for Deployment {
     }
 
     fn expected(&self, node: &Node<'_>) -> anyhow::Result<Record> {
-        Record::expected(node, &[])
+        Record::expected(node, &["partition"])
     }
 }
 
@@ -118,7 +122,7 @@ fn test<S: Subject>(node: &Node<'_>, subject: S) -> anyhow::Result<Test<S>> {
 /// Each field comes from the first layer that has it.
 fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment> {
     for layer in layers {
-        layer.allow(&[OPERATION_FIELDS, &["config", "extra_outputs"]].concat())?;
+        layer.allow(&[OPERATION_FIELDS, &["config", "extra_outputs", "partitions"]].concat())?;
     }
     let field = |name: &str| layers.iter().find_map(|layer| layer.get(name));
     let mut fields = Map::new();
@@ -142,6 +146,7 @@ fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment
     Ok(Deployment {
         definition: Definition::of(&operation).map_err(|error| test.error(format_args!("deployment: {error}")))?,
         operation,
+        partitions: field("partitions").as_ref().map(partition_count).transpose()?,
         config: config.collect::<anyhow::Result<_>>()?,
         extra_outputs: outputs
             .iter()
@@ -149,6 +154,13 @@ fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment
             .map(Node::text)
             .collect::<anyhow::Result<_>>()?,
     })
+}
+
+fn partition_count(node: &Node<'_>) -> anyhow::Result<u32> {
+    let count = node.text()?.parse::<i32>().ok().filter(|count| *count > 0);
+    count
+        .map(i32::unsigned_abs)
+        .ok_or_else(|| node.error("expected a number of partitions, such as 6"))
 }
 
 /// Adds the fields that a stored deployment has, but that a user need not write.
@@ -177,7 +189,7 @@ fn with_defaults(name: &str, mut value: Value) -> Value {
 /// `time` is that of the test's previous row.
 fn step<S: Subject>(node: &Node<'_>, subject: &S, time: &mut i64, ends_input: bool) -> anyhow::Result<Step> {
     let mut fields = vec!["wait", "send", "expect", "rejected"];
-    fields.extend(S::IS_PIPELINE.then_some("late"));
+    fields.push(if S::IS_PIPELINE { "late" } else { "decode" });
     node.allow(&fields)?;
     let wait_ms = node.field("wait", |wait| {
         duration_argument(&wait.text()?).map_err(|error| wait.error(error))
@@ -187,13 +199,15 @@ fn step<S: Subject>(node: &Node<'_>, subject: &S, time: &mut i64, ends_input: bo
         *time = *row.time.get_or_insert(*time);
         Ok(row)
     })?;
+    let decode = node.list("decode", |node| subject.input(node))?;
     ensure!(
-        wait_ms.is_some() || !send.is_empty() || ends_input,
+        wait_ms.is_some() || !send.is_empty() || !decode.is_empty() || ends_input,
         node.error("a step needs send or wait; put expect and rejected in the step that causes them")
     );
     Ok(Step {
         wait_ms: wait_ms.unwrap_or(0),
         send,
+        decode,
         expect: node.list("expect", |node| subject.expected(node))?,
         rejected: node.list("rejected", Node::text)?,
         late: node.list("late", |node| Record::expected(node, &[]))?,

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use anyhow::ensure;
+use model::PartitionIndex;
 use serde_json::Value;
 use yaml_rust2::Yaml;
 
@@ -22,6 +23,14 @@ pub(super) enum Data {
     Json(String),
 }
 
+/// What a partitioner answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Choice {
+    Partition(PartitionIndex),
+    /// The producer chooses.
+    Default,
+}
+
 /// A row that is sent, expected or written. An expected row matches anything in the parts that it omits.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct Record {
@@ -32,6 +41,7 @@ pub(super) struct Record {
     pub(super) key: Option<Data>,
     pub(super) value: Option<Data>,
     pub(super) time: Option<i64>,
+    pub(super) partition: Option<Choice>,
     pub(super) headers: Vec<(String, Data)>,
 }
 
@@ -67,6 +77,7 @@ impl Record {
             key: Data::part(node, "key")?,
             value: Data::part(node, "value")?,
             time: node.field("time", time)?,
+            partition: node.field("partition", choice)?,
             headers: headers.collect::<anyhow::Result<_>>()?,
         })
     }
@@ -85,6 +96,7 @@ impl Record {
             && part(&self.key, &written.key)
             && part(&self.value, &written.value)
             && self.time.is_none_or(|time| written.time == Some(time))
+            && self.partition.is_none_or(|choice| written.partition == Some(choice))
             && self.headers.iter().all(has_header)
     }
 }
@@ -100,6 +112,10 @@ impl fmt::Display for Record {
         for (name, data) in [("key", &self.key), ("value", &self.value)] {
             fields.extend(data.as_ref().map(|data| data.shown(name)));
         }
+        fields.extend(self.partition.map(|choice| match choice {
+            Choice::Partition(index) => format!("partition: {index}"),
+            Choice::Default => "partition: null".to_owned(),
+        }));
         fields.extend(self.time.map(|time| format!("time: {time}")));
         let headers: Vec<_> = self.headers.iter().map(|(name, data)| data.shown(name)).collect();
         fields.extend((!headers.is_empty()).then(|| format!("headers: {{ {} }}", headers.join(", "))));
@@ -191,6 +207,17 @@ fn hex(node: &Node<'_>) -> anyhow::Result<Data> {
     bytes
         .map(Data::Bytes)
         .ok_or_else(|| node.error("expected pairs of hex digits in quotes"))
+}
+
+fn choice(node: &Node<'_>) -> anyhow::Result<Choice> {
+    if node.scalar() == Some(Yaml::Null) {
+        return Ok(Choice::Default);
+    }
+
+    let index = node.text()?.parse::<i32>().ok().and_then(PartitionIndex::from_wire);
+    index
+        .map(Choice::Partition)
+        .ok_or_else(|| node.error("expected the number of a partition, or null"))
 }
 
 fn time(node: &Node<'_>) -> anyhow::Result<i64> {

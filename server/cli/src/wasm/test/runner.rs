@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
-use model::{Offset, PartitionIndex, Timestamp};
+use anyhow::{Context, ensure};
+use model::{Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::partitioner::Topic;
 use plugin::schemas::Catalog;
-use plugin::{Batch, BatchBuilder, InstanceLimits, InstanceSettings, Logs, Module, Task, Validator, World};
+use plugin::{
+    Batch, BatchBuilder, InstanceLimits, InstanceSettings, Logs, Module, Partitioner, Serde, Task, Validator, World,
+};
 use streams::emit::window_headers;
 use streams::trial::Trial;
 use streams::{Definition, Emit, Plugin, Refusal, Refused, ResultRow, TaskOptions};
@@ -14,7 +17,8 @@ use streams::{Definition, Emit, Plugin, Refusal, Refused, ResultRow, TaskOptions
 use super::Run;
 use super::difference::Results;
 use super::file::{Deployment, Step};
-use super::records::{Data, Record};
+use super::records::{Choice, Data, Record};
+use super::topic_plugins;
 use crate::time::now_ms;
 
 const INPUTS: [&str; 2] = ["input", "right"];
@@ -27,8 +31,16 @@ pub(super) struct Runner {
 }
 
 enum Subject {
-    Processor { trial: Box<Trial>, emit: Option<Emit> },
+    Processor {
+        trial: Box<Trial>,
+        emit: Option<Emit>,
+    },
     Validator(Box<dyn Validator>),
+    Partitioner {
+        partitioner: Box<dyn Partitioner>,
+        topic: Topic,
+    },
+    Serde(Box<dyn Serde>),
 }
 
 impl Runner {
@@ -40,14 +52,29 @@ impl Runner {
     ) -> anyhow::Result<Self> {
         let world = module.info().world;
         let mut settings = settings(module, deployment, logs, schemas);
+        if matches!(world, World::Partitioner | World::Serde | World::Validator) {
+            let is_plain = deployment.definition == Definition::Transform;
+            ensure!(is_plain, "a {world} takes no window or join");
+            settings.limits = InstanceLimits::REQUEST;
+        }
+        ensure!(
+            deployment.partitions.is_none() || world == World::Partitioner,
+            "only a partitioner takes `partitions`"
+        );
+
         let subject = match world {
-            World::Partitioner | World::Serde => bail!("a {world} cannot be tested with this command"),
-            World::Validator => {
-                let is_plain = deployment.definition == Definition::Transform;
-                ensure!(is_plain, "a validator takes no window or join");
-                settings.limits = InstanceLimits::REQUEST;
-                Subject::Validator(module.validator(settings)?)
-            }
+            World::Partitioner => Subject::Partitioner {
+                partitioner: module.partitioner(settings)?,
+                topic: Topic {
+                    name: TopicName::new(INPUTS[0])?,
+                    partitions: deployment
+                        .partitions
+                        .context("a partitioner needs `partitions` in its deployment")?,
+                    offline: Vec::new(),
+                },
+            },
+            World::Serde => Subject::Serde(module.serde(settings)?),
+            World::Validator => Subject::Validator(module.validator(settings)?),
             _ => {
                 deployment.operation.kind().check_module(Some(world))?;
                 let options = TaskOptions {
@@ -85,11 +112,22 @@ impl Runner {
 
 impl Run for Runner {
     fn run(&mut self, step: &Step) -> anyhow::Result<Results> {
+        ensure!(
+            step.decode.is_empty() || matches!(self.subject, Subject::Serde(_)),
+            "only a serde takes `decode`"
+        );
+
         // The sides of a join arrive in the order of the file.
         let runs = step.send.chunk_by(|one, next| one.topic == next.topic);
         let batches = runs.map(|rows| self.batch(rows)).collect::<anyhow::Result<Vec<_>>>()?;
         let mut results = Results::default();
         match &mut self.subject {
+            Subject::Partitioner { partitioner, topic } => {
+                if let Some(batch) = batches.first() {
+                    results = topic_plugins::partition(partitioner.as_mut(), topic, &step.send, batch);
+                }
+            }
+            Subject::Serde(serde) => results = topic_plugins::convert(serde.as_mut(), INPUTS[0], step),
             Subject::Validator(validator) => {
                 for batch in &batches {
                     let rejections = validator.validate(INPUTS[0], batch)?;
@@ -153,6 +191,7 @@ fn written(row: &ResultRow, emit: Option<Emit>) -> Record {
         key: Some(Data::of(row.key.as_deref())),
         value: Some(Data::of(row.value.as_deref())),
         time: Some(row.timestamp.millis()),
+        partition: row.partition.map(Choice::Partition),
         headers: headers
             .map(|header| (header.name.to_string(), Data::of(header.value.as_deref())))
             .collect(),
