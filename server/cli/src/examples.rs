@@ -5,8 +5,13 @@
 pub(crate) const DELAY_STATISTICS: &[u8] = include_bytes!("../../../demo/delay-statistics.wasm");
 pub(crate) const ROUTE_BY_TEXT: &[u8] = include_bytes!("../../../demo/route-by-text.wasm");
 
-const EXAMPLES: [(&str, &[u8]); 4] = [
+const EXAMPLES: [(&str, &[u8]); 6] = [
+    ("dedicated-keys", include_bytes!("../../../demo/dedicated-keys.wasm")),
     ("delay-statistics", DELAY_STATISTICS),
+    (
+        "json-binary-serde",
+        include_bytes!("../../../demo/json-binary-serde.wasm"),
+    ),
     ("required-fields", include_bytes!("../../../demo/required-fields.wasm")),
     ("route-by-text", ROUTE_BY_TEXT),
     (

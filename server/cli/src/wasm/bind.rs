@@ -12,13 +12,14 @@ use crate::options::OutputArgs;
 use crate::output::{print_json, tell};
 
 const BIND_EXAMPLES: &str = "\
-Example:
-  millstream wasm bind orders --validator required-fields --config fields=id,amount";
+Examples:
+  millstream wasm bind orders --validator required-fields --config fields=id,amount
+  millstream wasm bind events --value-serde json-binary-serde --partitioner dedicated-keys --config keys=acme";
 
 /// Bind plugins to a topic, replacing all that it has.
 ///
-/// Each module is a file to upload, the digest of an uploaded module (a unique prefix is enough), or the built-in example
-/// required-fields.
+/// Each module is a file to upload, the digest of an uploaded module (a unique prefix is enough), or a built-in example: the
+/// validator required-fields, the MessagePack serde json-binary-serde, or the partitioner dedicated-keys.
 #[derive(Args, Debug)]
 #[command(after_help = BIND_EXAMPLES, group(ArgGroup::new("plugins").required(true).multiple(true)))]
 pub(crate) struct BindArgs {
@@ -28,13 +29,13 @@ pub(crate) struct BindArgs {
     /// Validator for the records of all producers.
     #[arg(long, value_name = "FILE|SHA256", group = "plugins")]
     validator: Option<String>,
-    /// Serde for keys that are written or read over HTTP.
+    /// Serde for keys that are written or read over HTTP or by pipelines.
     #[arg(long, value_name = "FILE|SHA256", group = "plugins")]
     key_serde: Option<String>,
-    /// Serde for values that are written or read over HTTP.
+    /// Serde for values that are written or read over HTTP or by pipelines.
     #[arg(long, value_name = "FILE|SHA256", group = "plugins")]
     value_serde: Option<String>,
-    /// Partitioner for records that are written over HTTP.
+    /// Partitioner for records that are written over HTTP or by pipelines.
     #[arg(long, value_name = "FILE|SHA256", group = "plugins")]
     partitioner: Option<String>,
     /// Setting for all of these modules (repeatable).
