@@ -103,6 +103,7 @@ pub enum HttpError {
 pub(crate) enum Payload {
     Nothing,
     Json(Value),
+    JsonText(String),
     Yaml(String),
     Module(Bytes),
     Data {
@@ -330,6 +331,7 @@ impl HttpClient {
             // The API requires a content type even without a body, to block cross-site requests.
             Payload::Nothing => ("application/json", Bytes::new()),
             Payload::Json(value) => ("application/json", Bytes::from(value.to_string())),
+            Payload::JsonText(text) => ("application/json", Bytes::from(text)),
             Payload::Yaml(text) => ("application/yaml", Bytes::from(text)),
             Payload::Module(bytes) => ("application/wasm", bytes),
             Payload::Data { data, idempotency_key } => {

@@ -4,6 +4,7 @@ mod compaction;
 mod export;
 mod get;
 pub mod loading;
+pub mod plugins;
 mod search;
 
 use std::collections::BTreeMap;

@@ -2,10 +2,12 @@
 
 import contextlib
 import json
+import subprocess
 
-from api import KEEPS, TIMEOUT, call, case, own_node, read, topic, values, write
+import server
+from api import KEEPS, TIMEOUT, base, call, case, own_node, read, topic, values, write
 from cluster import until
-from pipeline_api_cases import new_name, preview, settled, shown
+from pipeline_api_cases import COMMAND_SECONDS_MAX, new_name, preview, settled, shown
 from plugin_files import upload
 from processors import Processor, headers
 from registry import AS_BYTES, equal
@@ -170,3 +172,28 @@ def a_pipeline_of_an_earlier_release_ignores_plugins_until_it_is_applied_again()
             write(source, [{"value": 1}])
             assert not is_warned(settled(name))
             equal(values(read(output, AS_BYTES)), [encoded(b"1"), encoded(b"\x01")])
+
+
+@case
+def produce_and_consume_keep_to_bytes_unless_they_are_asked_for_the_plugins():
+    def run(*words, lines="", code=0):
+        command = [server.binary(), *words, "--http", base(), "--bootstrap", node.bootstrap]
+        ended = subprocess.run(command, input=lines, capture_output=True, text=True, timeout=COMMAND_SECONDS_MAX)
+        assert ended.returncode == code, ended
+        return ended
+
+    with own_node() as node:
+        name, line = topic(3), 'globex={"z":1,"a":2}\n'
+        run("wasm", "bind", name, "--value-serde", "json-binary-serde", "--partitioner", "dedicated-keys", "-c", "keys=acme,globex")
+
+        assert "warning" not in run("topic", "produce", name, "-K", "=", "-H", "trace=7", "--plugins", lines=line).stderr
+        assert "input line 1" in run("topic", "produce", name, "--plugins", lines="no JSON\n", code=1).stderr
+        equal(stored(name), [(1, encoded(b"globex"), encoded(b"\x82\xa1z\x01\xa1a\x02"))])
+        equal(headers(read(name)["records"][0]), {"trace": "7"})
+
+        assert "has a serde" in run("topic", "produce", name, "-p", "1", lines="12\n").stderr
+        as_bytes = run("topic", "consume", name, "--exit", "-f", "%v{hex} ")
+        assert as_bytes.stdout == "82a17a01a16102 3132 " and "has a serde" in as_bytes.stderr, as_bytes
+
+        decoded = run("topic", "consume", name, "--exit", "--plugins", "-f", "%k=%v\\n", code=1)
+        assert decoded.stdout == line and "cannot decode offset 1" in decoded.stderr, decoded

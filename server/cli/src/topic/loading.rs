@@ -12,10 +12,10 @@ use crate::http::{HttpArgs, HttpClient, HttpError, Payload};
 use crate::options::ClusterArgs;
 
 /// During an outage, a node tries a write for about this long before it says why it has failed.
-const WRITE_WAIT: Duration = Duration::from_secs(30);
+pub(super) const WRITE_WAIT: Duration = Duration::from_secs(30);
 
 /// Boxed, so that this crate compiles it.
-type Asking<'a, T> = Pin<Box<dyn Future<Output = anyhow::Result<T>> + 'a>>;
+pub(super) type Asking<'a, T> = Pin<Box<dyn Future<Output = anyhow::Result<T>> + 'a>>;
 
 pub struct TopicApi {
     args: HttpArgs,

@@ -29,7 +29,7 @@ pub(super) struct EncodeArgs {
     #[arg(long, value_name = "NAME", requires = "schema")]
     message: Option<String>,
     #[command(flatten)]
-    api: HttpArgs,
+    pub(super) api: HttpArgs,
 }
 
 pub(super) struct Encoder(Vec<(Part, i32, Schema, Option<String>)>);

@@ -13,6 +13,7 @@ use cli::options::{ClusterArgs, IsolationArgs, OutputFormat, Session};
 use cli::output::{is_closed_pipe, joined, tell};
 use cli::stop::Stop;
 use cli::topic::chosen_partitions;
+use cli::topic::plugins::{Access, RemotePlugins, warn_if_bypassed};
 use client::admin::OffsetSpec;
 use client::group_member::Reset;
 use client::{Chunk, GroupEvent, GroupMember, GroupMemberOptions, Isolation, OutOfRange, Tail, TailOptions};
@@ -72,6 +73,9 @@ pub(crate) struct ConsumeArgs {
     /// Print keys and values that have a registered schema as JSON. On a terminal, that is the default.
     #[arg(long)]
     schema: bool,
+    /// Print keys and values as the topic's serdes decode them, through the HTTP API.
+    #[arg(long)]
+    plugins: bool,
     #[command(flatten)]
     api: cli::HttpArgs,
     /// Join this consumer group and commit the offsets of printed records.
@@ -104,6 +108,11 @@ pub(crate) async fn run(cluster: &ClusterArgs, mut args: ConsumeArgs) -> anyhow:
     let session = &cluster.connect().await?;
     args.apply_output()?;
     let mut printer = Printer::new(&args, cluster)?;
+    let plugins = tokio::select! {
+        () = printer.stop.requested() => return Ok(()),
+        found = plugins_of(cluster, session, &args) => found?,
+    };
+    printer.plugins = plugins;
     let mut without_end = tokio::select! {
         () = printer.stop.requested() => return Ok(()),
         found = partition_without_end(session, &args) => found,
@@ -127,6 +136,23 @@ pub(crate) async fn run(cluster: &ClusterArgs, mut args: ConsumeArgs) -> anyhow:
         ),
         None => Ok(()),
     }
+}
+
+/// Without `--plugins`, it only warns of them.
+async fn plugins_of(
+    cluster: &ClusterArgs,
+    session: &Session,
+    args: &ConsumeArgs,
+) -> anyhow::Result<BTreeMap<TopicName, RemotePlugins>> {
+    let mut found = BTreeMap::new();
+    if args.plugins {
+        for topic in &args.topics {
+            found.insert(topic.clone(), RemotePlugins::find(&args.api, cluster, topic).await?);
+        }
+    } else {
+        warn_if_bypassed(&args.api, cluster, session, &args.topics, Access::Read).await;
+    }
+    Ok(found)
 }
 
 /// Finds a partition in which `--exit` would stop early. A new leader serves only the records that it knows to be committed,
@@ -357,6 +383,7 @@ async fn read_as_member(args: &ConsumeArgs, member: &mut GroupMember, printer: &
 /// Prints records up to a count.
 struct Printer {
     form: Form,
+    plugins: BTreeMap<TopicName, RemotePlugins>,
     decoder: Option<Decoder>,
     /// Otherwise a record that cannot be decoded is shown as it is.
     must_decode: bool,
@@ -383,6 +410,7 @@ impl Printer {
         Ok(Printer {
             decoder: (args.schema || matches!(form, Form::Terminal)).then(|| Decoder::new(args.api.clone(), cluster)),
             must_decode: args.schema,
+            plugins: BTreeMap::new(),
             form,
             left: args.count,
             stop: Stop::on_signal_or_closed_output()?,
@@ -422,7 +450,11 @@ impl Printer {
         let mut records = Cow::Borrowed(&records[..records.len().min(wanted)]);
         let index = partition.partition.get();
         let mut buffer: Vec<u8> = Vec::new();
-        let decoded = self.decode(partition, &mut records).await;
+        let by_serdes = match self.plugins.get(&partition.topic) {
+            Some(plugins) => plugins.decode(partition, records.to_mut()).await,
+            None => Ok(()),
+        };
+        let decoded = self.decode(partition, &mut records).await.and(by_serdes);
         for record in records.iter() {
             match &self.form {
                 Form::Format(format) => format.write(&mut buffer, &partition.topic, index, record),

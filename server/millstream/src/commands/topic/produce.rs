@@ -9,6 +9,7 @@ use cli::options::{ClusterArgs, OutputArgs, Session};
 use cli::output::{counted, ignore_closed_pipe, tell};
 use cli::stop::Stop;
 use cli::time::time_argument;
+use cli::topic::plugins::{Access, RemotePlugins, warn_if_bypassed};
 use client::admin::ConfigResource;
 use client::clock::now;
 use client::{Outcome, ProduceRecord, Producer, ProducerOptions};
@@ -57,6 +58,9 @@ pub(crate) struct ProduceArgs {
     lines: LineArgs,
     #[command(flatten)]
     encoding: EncodeArgs,
+    /// Use the topic's serdes and partitioner, through the HTTP API. A serde takes each value as JSON.
+    #[arg(long, conflicts_with_all = ["schema", "key_schema", "compression", "create"])]
+    plugins: bool,
     /// Key for every record.
     #[arg(short, long, conflicts_with = "key_separator")]
     key: Option<String>,
@@ -135,14 +139,23 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: ProduceArgs) -> anyhow::Res
     let producer = Producer::new(session.client.clone(), session.context.clone(), options);
     let mut counts = Counts::default();
     let encoder = args.encoding.encoder(cluster, &args.topic).await?;
+    let api = &args.encoding.api;
+    let plugins = if args.plugins {
+        Some(RemotePlugins::find(api, cluster, &args.topic).await?)
+    } else {
+        None
+    };
     let start = now();
-    let result = write_input(&producer, &args, &encoder, &mut counts).await;
+    let result = write_input(&producer, &args, &encoder, plugins.as_ref(), &mut counts).await;
     if result.is_ok() || counts.written > 0 {
         tell(&format!(
             "{} written to {}",
             counted(counts.written, "record"),
             args.topic
         ));
+    }
+    if !args.plugins && counts.written > 0 {
+        warn_if_bypassed(api, cluster, &session, std::slice::from_ref(&args.topic), Access::Write).await;
     }
     if let Some(earliest) = counts.earliest.filter(|time| *time < start) {
         warn_of_retention(&session, &args.topic, earliest).await;
@@ -211,6 +224,7 @@ async fn write_input(
     producer: &Producer,
     args: &ProduceArgs,
     encoder: &Encoder,
+    plugins: Option<&RemotePlugins>,
     counts: &mut Counts,
 ) -> anyhow::Result<()> {
     let stop = Stop::on_signal()?;
@@ -242,6 +256,11 @@ async fn write_input(
                 let count = producer.partition_count(&args.topic).await?;
                 record = args.check_partition(partition, count).and(record);
             }
+            if let Some(plugins) = plugins
+                && let Ok(Some(found)) = &record
+            {
+                record = plugins.check(found).and(record);
+            }
             match record {
                 Ok(Some(record)) => {
                     counts.without_key += u64::from(record.key.is_none());
@@ -257,7 +276,11 @@ async fn write_input(
         }
         if !records.is_empty() {
             let mut printed: Vec<u8> = Vec::new();
-            for (outcome, line) in producer.send(&args.topic, records).await?.iter().zip(line_numbers) {
+            let outcomes = match plugins {
+                Some(plugins) => plugins.write(&records).await?,
+                None => producer.send(&args.topic, records).await?,
+            };
+            for (outcome, line) in outcomes.iter().zip(line_numbers) {
                 match outcome {
                     Ok(written) => {
                         counts.written += 1;
