@@ -11,6 +11,9 @@ pub trait Joiner: Send {
         None
     }
 
+    /// See [`Transform::forget`](crate::Transform::forget).
+    fn forget(&mut self) {}
+
     /// `matches` holds a left and a right row for each match, with [`NULL`](crate::NULL) for a missing side. Origins
     /// and rejections refer to a match.
     ///

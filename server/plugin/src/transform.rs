@@ -18,6 +18,15 @@ pub trait Transform: Send {
         output: &mut Output,
     ) -> Result<Vec<Rejection>, CallError>;
 
+    /// Drops what the plugin keeps in its own memory. The caller has taken a call back, and a cache in front of a store would
+    /// still hold its rows.
+    fn forget(&mut self) {}
+
+    /// Whether [`Transform::forget`] costs a new instance.
+    fn restarts_to_forget(&self) -> bool {
+        false
+    }
+
     /// Whether an output row gets the headers of its origin before its own.
     fn inherits_headers(&self) -> bool {
         true

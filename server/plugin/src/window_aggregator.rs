@@ -93,6 +93,9 @@ pub trait WindowAggregator: Send {
     /// If the plugin fails, traps or returns an invalid reply.
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError>;
 
+    /// See [`Transform::forget`](crate::Transform::forget).
+    fn forget(&mut self) {}
+
     /// Merges each pair of accumulators.
     ///
     /// # Errors

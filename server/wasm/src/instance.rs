@@ -1,4 +1,4 @@
-//! A running instance that is replaced after a trap.
+//! A running instance that is replaced after a trap, and after a call that was taken back.
 //!
 //! Any trap can leave guest memory inconsistent. The instance is dropped immediately and recreated on the next call.
 //! The caller keeps all durable state.
@@ -127,6 +127,11 @@ impl<G> Instance<G> {
             *output = written;
         }
         Ok(returned)
+    }
+
+    /// The next call gets a new instance.
+    pub(crate) fn discard(&mut self) {
+        self.running = None;
     }
 
     fn make(&self) -> Result<Running<G>, Trap> {

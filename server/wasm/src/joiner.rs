@@ -14,6 +14,10 @@ impl Joiner for GuestJoiner {
         self.as_keying()
     }
 
+    fn forget(&mut self) {
+        self.instance.discard();
+    }
+
     fn join(
         &mut self,
         left: &Batch,

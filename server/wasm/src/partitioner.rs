@@ -25,6 +25,6 @@ impl Partitioner for Instance<partitioning::Guest> {
             let rows = GuestBatch::new(rows, store);
             guest.call_partition(store, topic, rows.argument())
         })?;
-        Ok(check_partitions(&answer, topic, rows.len())?)
+        Ok(check_partitions(&answer, topic, rows.len()).inspect_err(|_| self.discard())?)
     }
 }

@@ -13,7 +13,7 @@ impl Serde for Instance<coding::Guest> {
         let (answer, _) = self.call(CallSettings::default(), |store, guest| {
             guest.call_encode(store, topic, guest_part(part), &guest_items)
         })?;
-        check_items(answer.len(), items.len())?;
+        check_items(answer.len(), items.len()).inspect_err(|_| self.discard())?;
         Ok(answer
             .into_iter()
             .map(|item| item.map(Bytes::from).map_err(short))
@@ -25,7 +25,7 @@ impl Serde for Instance<coding::Guest> {
         let (answer, _) = self.call(CallSettings::default(), |store, guest| {
             guest.call_decode(store, topic, guest_part(part), &guest_items)
         })?;
-        check_items(answer.len(), items.len())?;
+        check_items(answer.len(), items.len()).inspect_err(|_| self.discard())?;
         Ok(answer
             .into_iter()
             .map(|item| item.map(own_datum).map_err(short))

@@ -27,6 +27,14 @@ impl Transform for Instance<processing::Guest> {
         Ok(instance::rejections(answer.map_err(failure)?))
     }
 
+    fn forget(&mut self) {
+        self.discard();
+    }
+
+    fn restarts_to_forget(&self) -> bool {
+        true
+    }
+
     fn on_timers(&mut self, timers: &[Timer], state: &SharedState, output: &mut Output) -> Result<(), CallError> {
         let purpose = CallSettings {
             first_offset: timers.first().map_or(0, |timer| timer.at.millis()),
@@ -118,6 +126,14 @@ impl Transform for Instance<transforming::Guest> {
             }
         }
         Ok(instance::rejections(rejections))
+    }
+
+    fn forget(&mut self) {
+        self.discard();
+    }
+
+    fn restarts_to_forget(&self) -> bool {
+        true
     }
 
     /// A message carries the headers that the plugin wants.

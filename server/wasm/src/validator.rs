@@ -15,7 +15,7 @@ impl Validator for Instance<validation::Guest> {
             guest.call_validate(store, topic, rows.argument())
         })?;
         let rejections = instance::rejections(answer);
-        check_rejections(&rejections, rows.len())?;
+        check_rejections(&rejections, rows.len()).inspect_err(|_| self.discard())?;
         Ok(rejections)
     }
 }

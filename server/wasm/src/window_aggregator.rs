@@ -75,6 +75,10 @@ impl WindowAggregator for GuestAggregator {
         Ok(accumulated)
     }
 
+    fn forget(&mut self) {
+        self.instance.discard();
+    }
+
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {
         let guest_pairs: Vec<(&[u8], &[u8])> = pairs.iter().map(|(left, right)| (&left[..], &right[..])).collect();
         let (merged, _) = self.instance.call(CallSettings::default(), |store, guest| {

@@ -116,10 +116,8 @@ impl Chain {
         }
         Ok(())
     }
-}
 
-impl Steps for Chain {
-    fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
+    fn run_steps(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
         let decoded = self
             .decoder
             .as_deref()
@@ -145,6 +143,20 @@ impl Steps for Chain {
             }
         }
         run.finish(output)
+    }
+}
+
+impl Steps for Chain {
+    fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
+        let stepped = self.run_steps(rows, output);
+
+        // The rows come again, also to the modules before the step that has failed.
+        if stepped.is_err() {
+            for (module, _) in &mut self.modules {
+                module.forget();
+            }
+        }
+        stepped
     }
 }
 

@@ -41,6 +41,10 @@ impl ModuleStep {
         })
     }
 
+    pub(super) fn forget(&mut self) {
+        self.transform.forget();
+    }
+
     fn reply(&mut self, batch: &Batch, inputs: &[OutputRow]) -> Result<Reply, CallError> {
         if inputs.is_empty() {
             return Ok(Reply::default());
@@ -58,6 +62,7 @@ impl ModuleStep {
             let (made, rejected) = self.transform(&part)?;
             if end - start > 1 && made.iter().any(|row| row.origin.is_none()) {
                 self.hides_origins = true;
+                self.forget();
                 continue;
             }
             for mut row in made {

@@ -96,7 +96,7 @@ impl Operator for Aggregation {
     }
 
     fn process(&mut self, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback> {
-        let folded = self.fold(rows)?;
+        let folded = self.fold(rows).inspect_err(|_| self.aggregator.forget())?;
         self.settle(folded, rows, end, step);
         Ok(rows.len())
     }

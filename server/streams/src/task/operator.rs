@@ -57,6 +57,16 @@ impl Plugin {
             },
         })
     }
+
+    /// See [`Transform::forget`].
+    pub(super) fn forget(&mut self) {
+        match self {
+            Plugin::None => {}
+            Plugin::Transform(transform) => transform.forget(),
+            Plugin::Aggregator(aggregator) => aggregator.forget(),
+            Plugin::Joiner(joiner) => joiner.forget(),
+        }
+    }
 }
 
 pub(super) trait Operator: Send {

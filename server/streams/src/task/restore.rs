@@ -233,7 +233,7 @@ fn operator(core: Core, plugin: Plugin) -> Option<Box<dyn Operator>> {
     };
     let operator: Box<dyn Operator> = match (&core.options.definition, plugin) {
         (&Definition::Aligned(rules), Plugin::Aggregator(plugin)) => Box::new(Aggregation::new(core, rules, plugin)),
-        (Definition::Transform, Plugin::Transform(plugin)) => Box::new(Transforming { core, plugin }),
+        (Definition::Transform, Plugin::Transform(plugin)) => Box::new(Transforming::new(core, plugin)),
         (_, plugin) => Box::new(Stepwise::new(core, plugin)?),
     };
     Some(operator)

@@ -8,6 +8,7 @@
 //! timer fires right after the row that makes it due, so results do not depend on where a call ends.
 
 mod call;
+mod prepared;
 mod rekey;
 mod results;
 mod session;
@@ -40,6 +41,7 @@ use crate::definition::Definition;
 use crate::emit::Emit;
 use crate::store::StoreError;
 use call::Call;
+use prepared::Prepared;
 
 /// A row costs far more than a call, so larger calls would only make a rollback dearer.
 const ROWS_PER_CALL_MAX: usize = 2_048;
@@ -128,6 +130,8 @@ pub(super) struct Stepwise {
     plugin: Plugin,
     /// An emission is in progress, and has reached this entry. No row is processed until it has ended.
     emission: Option<Bytes>,
+    /// The rows that the last call has left over.
+    prepared: Option<Prepared<'static>>,
 }
 
 /// Work that comes before the next row.
@@ -157,6 +161,7 @@ impl Stepwise {
             pattern,
             plugin,
             emission,
+            prepared: None,
         })
     }
 
@@ -185,12 +190,55 @@ impl Stepwise {
         self.core.entries.begin_call();
         let mut call = Call::new(&mut self.core, &mut self.plugin);
         let done = work(self.pattern.as_ref(), &mut call).and_then(|done| Ok((done, call.finish()?)));
-        done.inspect_err(|_| self.core.entries.roll_back())
+        if done.is_err() {
+            self.core.entries.roll_back();
+            self.plugin.forget();
+            self.prepared = None;
+        }
+        done
     }
 }
 
 fn first_update() -> Bytes {
     Bytes::copy_from_slice(&Key::new(Table::Unemitted))
+}
+
+/// Processes the first rows, while they are prepared and the call has room. Returns how many.
+fn take_rows(
+    pattern: &dyn Pattern,
+    call: &mut Call<'_>,
+    rows: &Batch,
+    prepared: &Prepared<'_>,
+) -> Result<usize, Setback> {
+    // A row on its own leaves the timers to `catch_up`, so that it is not blamed for their traps.
+    let timers_max = if rows.len() > 1 { usize::MAX } else { 0 };
+
+    for row in rows.rows() {
+        let seen = prepared.rows.row(prepared.done + row.index());
+        (call.cause, call.timer) = (Some((row.input(), row.offset())), None);
+        if let Some((key, time)) = call.core.admit(&seen, &prepared.assigned, &mut call.outcome)? {
+            let accumulator = prepared.accumulators.get(seen.index()).cloned().unwrap_or_default();
+            pattern.on_row(
+                &Event {
+                    row,
+                    key,
+                    time: time.millis(),
+                    has_time: call.core.has_event_time(&row),
+                    accumulator,
+                },
+                call,
+            )?;
+        }
+        // In a stage, the timers that the next row makes due fire before it.
+        if let Some(stage) = call.core.stage.as_deref().filter(|_| row.index() + 1 < rows.len()) {
+            let time = stage.time_of(rows.row(row.index() + 1).offset());
+            call.outcome.stream_time = call.outcome.stream_time.max(time);
+        }
+        if !fire_timers(pattern, call, timers_max)? || call.is_full() || seen.index() + 1 == prepared.rows.len() {
+            return Ok(row.index() + 1);
+        }
+    }
+    Ok(rows.len())
 }
 
 /// Fires up to `limit` timers, while the call has room. Returns whether none remains due.
@@ -229,36 +277,21 @@ impl Operator for Stepwise {
     }
 
     fn process(&mut self, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback> {
-        // A row on its own leaves the timers to `catch_up`, so that it is not blamed for their traps.
-        let timers_max = if rows.len() > 1 { usize::MAX } else { 0 };
-        let (count, outcome) = self.attempt(step, |pattern, call| {
-            let (assigned, accumulators) = call.prepare(rows)?;
-            for row in rows.rows() {
-                (call.cause, call.timer) = (Some((row.input(), row.offset())), None);
-                if let Some((key, time)) = call.core.admit(&row, &assigned, &mut call.outcome)? {
-                    let accumulator = accumulators.get(row.index()).cloned().unwrap_or_default();
-                    pattern.on_row(
-                        &Event {
-                            row,
-                            key,
-                            time: time.millis(),
-                            has_time: call.core.has_event_time(&row),
-                            accumulator,
-                        },
-                        call,
-                    )?;
-                }
-                // In a stage, the timers that the next row makes due fire before it.
-                if let Some(stage) = call.core.stage.as_deref().filter(|_| row.index() + 1 < rows.len()) {
-                    let time = stage.time_of(rows.row(row.index() + 1).offset());
-                    call.outcome.stream_time = call.outcome.stream_time.max(time);
-                }
-                if !fire_timers(pattern, call, timers_max)? || call.is_full() {
-                    return Ok(row.index() + 1);
-                }
-            }
-            Ok(rows.len())
+        if self.prepared.take_if(|rest| !rest.continues_with(rows)).is_some() {
+            self.plugin.forget();
+        }
+
+        let rest = self.prepared.take();
+        let ((count, rest), outcome) = self.attempt(step, |pattern, call| {
+            let prepared = match rest {
+                Some(rest) => rest,
+                None => Prepared::new(rows, call)?,
+            };
+            let count = take_rows(pattern, call, rows, &prepared)?;
+            Ok((count, prepared.rest(count, call.plugin)))
         })?;
+
+        self.prepared = rest;
         self.core.settle_rows(outcome, rows, count, end, step);
         Ok(count)
     }

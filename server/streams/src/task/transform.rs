@@ -3,6 +3,8 @@
 //! An event-time timer fires right after the row that makes it due. A call that turns out to have gone past such a row
 //! is taken back and repeated up to it, so results do not depend on how rows are batched. The same is done for a rejected
 //! row if the call has changed the state. In a stage, the timer fires right before that row.
+//!
+//! The plugin forgets each call that is taken back, so its memory is never ahead of its stores.
 
 mod stores;
 
@@ -24,12 +26,42 @@ use crate::store::StoreError;
 use crate::window::TIME_MS_MAX;
 use stores::Stores;
 
+/// After a call was cut short, this many rows get a call each. They cost about as much as one restart of an interpreter, and such
+/// a call is taken back only if its row changes the state and is then rejected.
+const SINGLE_ROWS: usize = 512;
+
 pub(super) struct Transforming {
-    pub core: Core,
-    pub plugin: Box<dyn Transform>,
+    core: Core,
+    plugin: Box<dyn Transform>,
+    /// See [`SINGLE_ROWS`].
+    single_rows_left: usize,
 }
 
 impl Transforming {
+    pub(super) fn new(core: Core, plugin: Box<dyn Transform>) -> Self {
+        Transforming {
+            core,
+            plugin,
+            single_rows_left: 0,
+        }
+    }
+
+    /// Undoes a failed call, in the stores and in the plugin.
+    fn take_back(&mut self) {
+        self.core.entries.roll_back();
+        self.plugin.forget();
+    }
+
+    /// Undoes a call that has succeeded, but has gone too far.
+    fn cut_short(&mut self, step: &mut Step<'_>) {
+        self.take_back();
+
+        if self.plugin.restarts_to_forget() {
+            self.single_rows_left = SINGLE_ROWS;
+            step.result_traps += 1;
+        }
+    }
+
     /// Calls the plugin with the task's state. Also returns the earliest event-time timer that it has set.
     fn call<T>(
         &mut self,
@@ -57,7 +89,7 @@ impl Transforming {
     }
 
     /// Returns the outcome of all rows, or the number of rows with which to repeat the call.
-    fn transform(&mut self, rows: &Batch) -> Result<Result<Outcome, usize>, Setback> {
+    fn transform(&mut self, rows: &Batch, step: &mut Step<'_>) -> Result<Result<Outcome, usize>, Setback> {
         let times: Vec<_> = rows
             .rows()
             .map(|row| self.core.event_time(&row, row.timestamp()))
@@ -97,14 +129,15 @@ impl Transforming {
         let (rejections, earliest) = self.call(|plugin, state| plugin.transform(&timed, state, &mut output))?;
         plugin::keying::check_rejections(&rejections, rows.len())?;
         if let Some(count) = rows_until(earliest) {
+            self.cut_short(step);
             return Ok(Err(count));
         }
         let (rejected, mut header_total) = (reasons(&rejections), 0);
         if let Some(first) = rejected.keys().next().filter(|_| self.core.entries.written_bytes() > 0) {
+            self.cut_short(step);
             if rows.len() > 1 {
                 return Ok(Err((*first).max(1)));
             }
-            self.core.entries.roll_back();
         }
         // Without state, it does not matter which task gets a key.
         if self.core.entries.written_bytes() > 0 {
@@ -252,6 +285,9 @@ impl Operator for Transforming {
     }
 
     fn rows_per_call(&self) -> usize {
+        if self.single_rows_left > 0 {
+            return 1;
+        }
         self.core.options.limits.rows_per_call.max(1)
     }
 
@@ -262,8 +298,9 @@ impl Operator for Transforming {
         loop {
             let rows = fewer.as_ref().unwrap_or(all);
             let count = rows.len();
-            match self.transform(rows).inspect_err(|_| self.core.entries.roll_back())? {
+            match self.transform(rows, step).inspect_err(|_| self.take_back())? {
                 Ok(outcome) => {
+                    self.single_rows_left = self.single_rows_left.saturating_sub(1);
                     self.core.settle_rows(outcome, all, count, end, step);
                     return Ok(count);
                 }
@@ -289,7 +326,7 @@ impl Operator for Transforming {
                 Some(reason) => Ok(self.give_up_timers(timers, &reason)),
                 None => self.fire(&timers),
             };
-            match fired.inspect_err(|_| self.core.entries.roll_back()) {
+            match fired.inspect_err(|_| self.take_back()) {
                 Ok(outcome) => {
                     self.core.settle(outcome, step);
                     (step.has_progressed, step.any_succeeded) = (true, step.any_succeeded || !is_giving_up);

@@ -37,6 +37,8 @@ mod stage_models;
 #[cfg(test)]
 mod stage_properties;
 #[cfg(test)]
+mod taken_back;
+#[cfg(test)]
 mod upstream;
 #[cfg(test)]
 mod worked_examples;

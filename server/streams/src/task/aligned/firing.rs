@@ -112,7 +112,8 @@ impl Aggregation {
                 finish(self, due, panes, step)?;
                 continue;
             }
-            let trap = match self.results_of(&firings, &causes) {
+            let fired = self.results_of(&firings, &causes);
+            let trap = match fired.inspect_err(|_| self.aggregator.forget()) {
                 Ok((outcome, origins)) => {
                     step.any_succeeded = true;
                     finish(self, due, panes, step)?;
