@@ -42,6 +42,8 @@ pub enum TrapKind {
     Memory,
     /// The call returned an invalid reply.
     BadReply,
+    /// The instance for the call did not start, so no row is to blame.
+    Start,
 }
 
 /// An aborted call. The instance may be unusable, so implementations of the plugin traits replace it before the next

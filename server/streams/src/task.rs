@@ -417,7 +417,7 @@ impl Task {
             self.operator.core_mut().uncommitted.is_changed = true;
         }
         let (before, first, reopening) = (self.counters(), effects.len(), self.core().reopening.clone());
-        let mut step = Step::new(effects, &self.options().limits, self.calls().guest_calls);
+        let mut step = Step::new(effects, self.calls().guest_calls);
         // The step may be long, and an open transaction holds readers back.
         let outcome = match self.core().is_output_due() {
             true => Err(Halt::Yield),

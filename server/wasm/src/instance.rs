@@ -85,7 +85,7 @@ impl<G> Instance<G> {
     ) -> Result<(R, Option<Output>), Trap> {
         let mut running = match self.running.take() {
             Some(running) => running,
-            None => self.make()?,
+            None => self.make().map_err(|trap| Trap::new(TrapKind::Start, trap.reason))?,
         };
         let store = &mut running.store;
         store.data_mut().call = Call {

@@ -1,6 +1,7 @@
 //! Splits a batch into bounded plugin calls and isolates items that cause a trap.
 
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use plugin::serde::check_items;
 use plugin::{Trap, TrapKind};
@@ -9,8 +10,10 @@ use plugin::{Trap, TrapKind};
 const CALL_ITEMS_MAX: usize = 1024;
 /// Maximum bytes per call. A single item may exceed it.
 const CALL_BYTES_MAX: usize = 256 * 1024;
-/// Maximum traps per batch. After that, the remaining items are skipped.
-const TRAPS_MAX: usize = 64;
+/// After this many items of a batch have trapped, the remaining ones are skipped.
+const TRAPPED_MAX: usize = 1_000;
+/// They are also skipped once calls that trap have taken this long. Such a call includes the restart after the last one.
+const TRAPS_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The reason an item failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -19,7 +22,7 @@ pub enum ItemError {
     Refused(String),
     #[error("the plugin trapped: {0}")]
     Trapped(String),
-    #[error("skipped because the plugin trapped {TRAPS_MAX} times in this batch")]
+    #[error("skipped because the plugin trapped too often in this batch")]
     NotTried,
 }
 
@@ -32,14 +35,16 @@ pub(super) fn in_parts<T>(
     // A stack: the next part is at the end.
     let mut waiting = cut(sizes);
     waiting.reverse();
-    let mut traps = 0;
+    let mut trapped = 0;
+    let mut traps_time = Duration::ZERO;
     // A busy machine can cause a timeout, so an isolated item is retried once.
     let mut has_second_chance = true;
     while let Some(part) = waiting.pop() {
-        if traps == TRAPS_MAX {
+        if trapped == TRAPPED_MAX || traps_time > TRAPS_TIME_MAX {
             answers.extend(part.map(|_| Err(ItemError::NotTried)));
             continue;
         }
+        let started = Instant::now();
         let answered = call(part.clone()).and_then(|answered| {
             check_items(answered.len(), part.len())?;
             Ok(answered)
@@ -47,7 +52,7 @@ pub(super) fn in_parts<T>(
         match answered {
             Ok(answered) => answers.extend(answered.into_iter().map(|answer| answer.map_err(ItemError::Refused))),
             Err(trap) => {
-                traps += 1;
+                traps_time += started.elapsed();
                 if part.len() > 1 {
                     let middle = part.start + part.len() / 2;
                     waiting.push(middle..part.end);
@@ -57,6 +62,7 @@ pub(super) fn in_parts<T>(
                     waiting.push(part);
                     continue;
                 } else {
+                    trapped += 1;
                     answers.push(Err(ItemError::Trapped(trap.reason)));
                 }
             }
@@ -139,7 +145,8 @@ mod tests {
             calls += 1;
             Err(trap(TrapKind::Fault))
         });
-        assert_eq!((answers.len(), calls), (20_000, TRAPS_MAX));
+        assert!(calls < 3 * TRAPPED_MAX, "{calls}");
+        assert_eq!(answers[TRAPPED_MAX - 1], Err(ItemError::Trapped("broken".into())));
         assert_eq!(answers[19_999], Err(ItemError::NotTried));
     }
 

@@ -53,7 +53,7 @@ pub struct Limits {
     /// The memory for the records of a repartition topic that wait for their turn. Beyond it, each source still gets an equal share
     /// of as much again.
     pub waiting_bytes: usize,
-    /// Maximum traps per step while isolating bad rows. The task then backs off, or stops if no call succeeded.
+    /// Traps after which a step yields, once it has handled a row.
     pub traps_per_step: u32,
     /// How often a task backs off without progress before it stops.
     pub retries: u32,
@@ -77,7 +77,7 @@ impl Default for Limits {
             step_results: 16_384,
             step_calls: 1_024,
             waiting_bytes: 8 << 20,
-            traps_per_step: 128,
+            traps_per_step: 64,
             retries: 5,
             back_off_min: Duration::from_millis(100),
             back_off_max: Duration::from_secs(30),

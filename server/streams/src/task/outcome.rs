@@ -443,7 +443,7 @@ impl Core {
         self.tally.has_changed_value |= outcome.has_changed_value;
         self.stream_time = outcome.stream_time;
         self.tally.withheld_time = outcome.withheld_time.filter(|it| Some(*it) > outcome.stream_time);
-        step.result_traps += outcome.of_results.traps;
+        step.traps += outcome.of_results.traps;
         self.counters.add(&outcome.counters);
         self.has_changed_keys |= outcome.has_changed_keys;
         self.uncommitted.is_changed = true;

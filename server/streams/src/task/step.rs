@@ -9,12 +9,8 @@ pub(super) struct Step<'a> {
     /// The size of all results and commits so far.
     size_bytes: usize,
     results: usize,
-    /// The number of traps that are still allowed.
-    pub traps_left: u32,
-    /// The traps on results that have become dead letters. They end the step, but never the task.
-    pub result_traps: u32,
-    /// Whether any plugin call has succeeded.
-    pub any_succeeded: bool,
+    /// The calls that have cost an instance. They end the step, but never the task.
+    pub traps: u32,
     /// Whether any row or timer has been handled.
     pub has_progressed: bool,
     /// The task's count of plugin calls when the step began.
@@ -24,15 +20,13 @@ pub(super) struct Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    pub(super) fn new(effects: &'a mut Vec<Effect>, limits: &Limits, calls_before: u64) -> Self {
+    pub(super) fn new(effects: &'a mut Vec<Effect>, calls_before: u64) -> Self {
         Step {
             effects,
             delivery: Delivery::default(),
             size_bytes: 0,
             results: 0,
-            traps_left: limits.traps_per_step,
-            result_traps: 0,
-            any_succeeded: false,
+            traps: 0,
             has_progressed: false,
             calls_before,
             wants_checkpoint: false,
@@ -68,6 +62,6 @@ impl<'a> Step<'a> {
     pub(super) fn is_full(&self, limits: &Limits) -> bool {
         self.size_bytes > limits.step_bytes
             || self.results >= limits.step_results
-            || self.result_traps > limits.traps_per_step / 2
+            || self.traps >= limits.traps_per_step
     }
 }

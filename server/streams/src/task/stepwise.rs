@@ -319,7 +319,7 @@ impl Operator for Stepwise {
             match done {
                 Ok(((), outcome)) => {
                     self.core.settle(outcome, step);
-                    (step.has_progressed, step.any_succeeded) = (true, step.any_succeeded || !is_giving_up);
+                    step.has_progressed = true;
                     (limit, is_repeated) = (most.min(2 * limit), false);
                 }
                 Err(setback) => match self.core.remedy(setback, handled, is_repeated, step)? {

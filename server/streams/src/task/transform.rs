@@ -58,7 +58,7 @@ impl Transforming {
 
         if self.plugin.restarts_to_forget() {
             self.single_rows_left = SINGLE_ROWS;
-            step.result_traps += 1;
+            step.traps += 1;
         }
     }
 
@@ -321,7 +321,7 @@ impl Operator for Transforming {
             }
             self.begin_call(step);
             let timers = stores::take_timers(&mut self.core, clock, now, limit)?;
-            let (count, is_giving_up) = (timers.len(), given_up.is_some());
+            let count = timers.len();
             let fired = match given_up.take() {
                 Some(reason) => Ok(self.give_up_timers(timers, &reason)),
                 None => self.fire(&timers),
@@ -329,7 +329,7 @@ impl Operator for Transforming {
             match fired.inspect_err(|_| self.take_back()) {
                 Ok(outcome) => {
                     self.core.settle(outcome, step);
-                    (step.has_progressed, step.any_succeeded) = (true, step.any_succeeded || !is_giving_up);
+                    step.has_progressed = true;
                     (limit, is_repeated) = (most.min(2 * limit), false);
                 }
                 Err(setback) => match self.core.remedy(setback, count, is_repeated, step)? {

@@ -14,6 +14,9 @@ use super::setback::{Halt, Setback};
 use super::stage::advance_time;
 use super::step::Step;
 
+/// A timeout takes much longer than a restart, so a step allows fewer of them.
+const TRAPS_PER_TIMEOUT: u32 = 4;
+
 /// What to do after a setback.
 pub(super) enum Remedy {
     Repeat,
@@ -24,12 +27,12 @@ pub(super) enum Remedy {
 impl Core {
     pub(super) fn count_trap(&mut self, trap: &Trap, step: &mut Step<'_>) -> Result<(), Halt> {
         self.calls.traps += 1;
-        step.traps_left = step.traps_left.saturating_sub(1);
-        match (step.traps_left, step.any_succeeded) {
-            (1.., _) => Ok(()),
-            (0, true) => Err(Halt::BackOff(format!("too many traps; last trap: {trap}"))),
-            (0, false) => Err(Halt::Stop(format!("the plugin traps on every call; last trap: {trap}"))),
+        match trap.kind {
+            TrapKind::Start => return Err(Halt::BackOff(format!("the plugin failed to start again: {trap}"))),
+            TrapKind::Interrupted => step.traps += TRAPS_PER_TIMEOUT,
+            TrapKind::Fault | TrapKind::Memory | TrapKind::BadReply => step.traps += 1,
         }
+        Ok(())
     }
 
     /// Judges the setback of a call with `items` rows or timers. A busy machine can cause a timeout, so an isolated item
@@ -103,6 +106,10 @@ pub(super) fn work(
             }
             None => operator.process(&rows, position, step),
         };
+        // Bad rows often come in runs, and the search must go on if the step yields.
+        if matches!(processed, Err(Setback::Trap(_))) {
+            operator.core_mut().call_rows = rows.len().div_ceil(2);
+        }
         match processed {
             Ok(count) => {
                 let core = operator.core_mut();
@@ -111,7 +118,7 @@ pub(super) fn work(
                 } else {
                     core.call_rows.max(2 * count)
                 };
-                (start, step.any_succeeded) = (start + count, true);
+                start += count;
             }
             Err(setback) => match operator
                 .core_mut()

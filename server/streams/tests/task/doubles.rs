@@ -79,6 +79,8 @@ pub(crate) struct PluginControls {
     pub(crate) failures: Vec<Option<CallError>>,
     /// Trap when one of these windows (by start) is fired.
     pub(crate) trap_at_firing: Vec<i64>,
+    /// Ask for a retry when any window is fired.
+    pub(crate) retry_at_firing: bool,
     /// Trap when this accumulator is merged.
     pub(crate) trap_at_merging: Option<&'static str>,
     /// Leave the origins of results out.
@@ -201,6 +203,10 @@ impl WindowAggregator for Listing {
     }
 
     fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
+        if self.wishes.lock().unwrap().retry_at_firing {
+            return Err(Failure::Retry("not now".into()).into());
+        }
+
         let mut wishes = self.wishes.lock().expect("no test panics while it holds the wishes");
         wishes.reasons.extend(firings.iter().map(|firing| firing.reason));
         for (index, firing) in (0u32..).zip(firings) {

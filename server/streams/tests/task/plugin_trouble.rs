@@ -75,25 +75,41 @@ fn many_poison_rows_slow_the_task_down_and_do_not_stop_it() {
         feed(&mut task, &events, &mut shell);
         assert_eq!(shell.stopped, None);
     }
-    assert!(!shell.back_offs.is_empty(), "the budget was never spent");
+    assert!(shell.yields > 0, "the budget was never spent");
     assert_eq!(shell.dead.len(), bad.len());
     assert_eq!(shell.results.len(), 512 - bad.len());
 }
 
 #[test]
-fn a_plugin_that_traps_at_every_call_stops_the_task() {
-    let all: Vec<usize> = (0..512).collect();
+fn a_long_run_of_traps_gives_dead_letters_in_bounded_steps() {
+    let bad: Vec<usize> = (0..200).collect();
     let (mut task, _, mut shell) = task(&options(Emit::Update));
-    feed(&mut task, &rows(512, &all, Behaviour::Trap), &mut shell);
-    assert!(
-        shell.stopped.as_ref().unwrap().contains("every call"),
-        "{:?}",
-        shell.stopped
-    );
-    assert!(task.calls().traps <= u64::from(task.options().limits.traps_per_step));
-    let before = task.calls();
-    feed(&mut task, &rows(512, &all, Behaviour::Trap), &mut shell);
-    assert_eq!(task.calls(), before, "a stopped task calls nobody");
+    feed(&mut task, &rows(512, &bad, Behaviour::Trap), &mut shell);
+
+    assert_eq!((shell.dead.len(), shell.results.len()), (200, 312));
+    assert_eq!(*task.state(), TaskState::Running);
+    assert_eq!(task.calls().traps, 9 + 200, "only the first row needs a search");
+    assert!(shell.yields >= 3, "{}", shell.yields);
+}
+
+#[test]
+fn a_long_run_of_windows_that_trap_gives_dead_letters_in_bounded_steps() {
+    let events: Vec<Event> = (0..202).map(|index| event("k", 10 * index)).collect();
+    let (mut task, wishes, mut shell) = task(&options(Emit::Final));
+    wishes.lock().unwrap().trap_at_firing = (0..200).map(|index| 10 * index).collect();
+    feed(&mut task, &events, &mut shell);
+
+    assert_eq!((shell.dead.len(), shell.results.len()), (200, 1));
+    assert!(shell.yields >= 3, "{}", shell.yields);
+}
+
+#[test]
+fn no_row_is_blamed_for_an_instance_that_does_not_start() {
+    let (mut task, wishes, mut shell) = task(&options(Emit::Update));
+    wishes.lock().unwrap().failures = vec![Some(Trap::new(TrapKind::Start, "no schema").into())];
+    feed(&mut task, &rows(1, &[], Behaviour::Fold), &mut shell);
+
+    assert_eq!((shell.dead.len(), shell.back_offs.len()), (0, 1));
 }
 
 #[test]

@@ -51,11 +51,10 @@ fn a_replayed_input_changes_nothing() {
 fn a_result_that_was_due_comes_after_the_restore_without_new_rows() {
     // The plugin takes the rows and then refuses the results: the rows are committed, the results are still due.
     let wishes = std::sync::Arc::new(std::sync::Mutex::new(PluginControls::default()));
-    let mut options = options(10, 0);
-    options.limits.traps_per_step = 1;
+    let options = options(10, 0);
     let mut task = restore(&options, Listing::wishing(&wishes), vec![]);
     let mut shell = Shell::default();
-    wishes.lock().unwrap().trap_at_firing = vec![0];
+    wishes.lock().unwrap().retry_at_firing = true;
     feed(&mut task, &[event("k", 1), event("k", 12)], &mut shell);
     assert_eq!((shell.results.len(), shell.dead.len()), (0, 0));
     assert_eq!(shell.back_offs.len(), 1);
@@ -65,7 +64,7 @@ fn a_result_that_was_due_comes_after_the_restore_without_new_rows() {
     assert_eq!(shell.results.len(), 1);
     assert_eq!(shell.results[0].rows, "0");
     // The same without a restore.
-    wishes.lock().unwrap().trap_at_firing.clear();
+    wishes.lock().unwrap().retry_at_firing = false;
     shell.run(&mut task, Task::resume);
     assert_eq!(shell.results[1..], shell.results[..1]);
 }

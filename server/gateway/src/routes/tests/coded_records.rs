@@ -113,24 +113,30 @@ async fn a_record_that_a_serde_refuses_or_traps_on_fails_alone() {
 async fn good_records_behind_many_traps_are_not_skipped_with_the_bad_ones() {
     let server = TestServer::open(Limits::default()).await;
     let stored =
-        r#"{"value":"<TRAP>","value_format":"text"},"#.repeat(100) + r#"{"value":"<1>","value_format":"text"}"#;
+        r#"{"value":"<TRAP>","value_format":"text"},"#.repeat(1_001) + r#"{"value":"<1>","value_format":"text"}"#;
     assert_eq!(server.write("one", &stored).await.0, 200);
     server.bind("one", "value_serde", SERDE).await;
 
     let (status, body) = server.read("one/export?values=true&skip_errors=true").await;
-    assert!(status == 422 && body.contains("trapped 64 times"), "{body}");
+    assert!(status == 422 && body.contains("trapped too often"), "{body}");
     let filtered = server
         .read("one/export?values=true&skip_errors=true&filter=value==1")
         .await;
     assert!(filtered.0 == 200 && filtered.1.contains("\n1\n\r"), "{filtered:?}");
 
     let target = "/api/v1/topics/one/ingest?on_error=skip";
-    let values = format!("[1,{}2]", r#""trap","#.repeat(100));
+    let values = format!("[1,{}2]", r#""trap","#.repeat(1_001));
     let (status, _, body) = server
         .call("POST", target, "Content-Type: application/json\r\n", &values)
         .await;
-    assert!(status == 422 && body.contains("trapped 64 times"), "{body}");
-    assert_eq!(server.node.log_end("one"), 101);
+    assert!(status == 422 && body.contains("trapped too often"), "{body}");
+    assert_eq!(server.node.log_end("one"), 1_002);
+
+    let values = format!("[1,{}2]", r#""trap","#.repeat(200));
+    let (_, _, body) = server
+        .call("POST", target, "Content-Type: application/json\r\n", &values)
+        .await;
+    assert_eq!(server.node.log_end("one"), 1_004, "{body}");
 }
 
 #[tokio::test]

@@ -105,6 +105,10 @@ impl Aggregation {
         let mut ranges: Vec<Range<usize>> = std::iter::once(0..due.panes.len()).collect();
         let mut interrupted = None;
         while let Some(range) = ranges.pop() {
+            if range.start > 0 && step.traps >= self.core.options.limits.traps_per_step {
+                return Err(Halt::Yield);
+            }
+
             let panes = &due.panes[range.clone()];
             let owing = panes.iter().filter(|pane| pane.owes_result);
             let (firings, causes): (Vec<_>, Vec<_>) = owing.map(|pane| self.firing(due, pane)).unzip();
@@ -115,7 +119,6 @@ impl Aggregation {
             let fired = self.results_of(&firings, &causes);
             let trap = match fired.inspect_err(|_| self.aggregator.forget()) {
                 Ok((outcome, origins)) => {
-                    step.any_succeeded = true;
                     finish(self, due, panes, step)?;
                     match self.core.stage.is_some() {
                         true => self.core.settle(outcome, step),

@@ -119,7 +119,9 @@ fn run_after(
         calls.guest_calls += 1;
         let reply = match steps.run(&batch.slice(range.clone())) {
             Ok(reply) => reply,
-            Err(CallError::Trap(trap)) if outcome.of_results.traps < TRAPS_PER_CALL_MAX => {
+            Err(CallError::Trap(trap))
+                if trap.kind != TrapKind::Start && outcome.of_results.traps < TRAPS_PER_CALL_MAX =>
+            {
                 calls.traps += 1;
                 outcome.of_results.traps += 1;
                 if range.len() > 1 {

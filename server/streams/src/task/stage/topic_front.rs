@@ -214,7 +214,6 @@ impl Core {
             let setback = match front.steps.run(&rows) {
                 Ok(reply) => {
                     front.rows_per_call = front.rows_per_call.max(2 * count);
-                    step.any_succeeded = true;
                     break (rows, reply);
                 }
                 Err(error) => Setback::from(error),
