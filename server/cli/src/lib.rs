@@ -23,7 +23,6 @@ pub mod pipeline;
 pub mod quota;
 pub mod schema;
 pub mod security;
-mod size;
 pub mod stop;
 pub mod time;
 pub mod token;

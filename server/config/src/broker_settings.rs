@@ -238,6 +238,10 @@ pub struct BrokerSettings {
     pub http_cors_origins: Vec<String>,
     /// `millstream.http.access.log`.
     pub http_access_log: bool,
+    /// `millstream.plugin.call.time.max.ms`.
+    pub plugin_call_time_max_ms: u64,
+    /// `millstream.plugin.memory.max.bytes`.
+    pub plugin_memory_max_bytes: u64,
     /// `millstream.http.connections.max.idle.ms`; `None` if idle connections stay open.
     pub http_idle_max: Option<Duration>,
     /// The settings of topics without overrides. For other topics, use [`TopicSettings::resolve`].
@@ -304,6 +308,8 @@ impl BrokerSettings {
             http_allowed_hosts: http_allowed_hosts(values)?,
             http_cors_origins: http_cors_origins(values)?,
             http_access_log: values.boolean("millstream.http.access.log")?,
+            plugin_call_time_max_ms: values.count("millstream.plugin.call.time.max.ms")?,
+            plugin_memory_max_bytes: values.count("millstream.plugin.memory.max.bytes")?,
             http_idle_max: limit(values, "millstream.http.connections.max.idle.ms")?
                 .filter(|millis| *millis > 0)
                 .map(Duration::from_millis),

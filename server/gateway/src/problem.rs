@@ -496,7 +496,7 @@ impl From<ModuleError> for Problem {
             ModuleError::Interface(_) => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_interface"),
             ModuleError::Describe(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_described"),
             ModuleError::Kind { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),
-            ModuleError::Start(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_started"),
+            ModuleError::Start(_) | ModuleError::AboveLimit { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "not_started"),
         };
         Problem::new(status, code, error.to_string())
     }

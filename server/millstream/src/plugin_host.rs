@@ -3,19 +3,25 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use plugin::{Host, Module, ModuleError};
+use config::BrokerSettings;
+use plugin::{Host, Module, ModuleError, ModuleLimits};
 use wasm::Engine;
 
 pub(crate) struct LazyHost {
     /// The directory for compiled code.
     folder: PathBuf,
+    allowed: ModuleLimits,
     engine: Mutex<Option<Engine>>,
 }
 
 impl LazyHost {
-    pub(crate) fn new(folder: PathBuf) -> Self {
+    pub(crate) fn new(folder: PathBuf, settings: &BrokerSettings) -> Self {
         LazyHost {
             folder,
+            allowed: ModuleLimits {
+                call_time_ms: Some(settings.plugin_call_time_max_ms),
+                memory_bytes: Some(settings.plugin_memory_max_bytes),
+            },
             engine: Mutex::new(None),
         }
     }
@@ -26,7 +32,7 @@ impl LazyHost {
         if let Some(engine) = engine.as_ref() {
             return Ok(engine.clone());
         }
-        let made = Engine::new(Some(self.folder.clone()));
+        let made = Engine::allowing(Some(self.folder.clone()), self.allowed);
         let made = made.map_err(|error| ModuleError::Start(format!("{:#}", anyhow::Error::new(error))))?;
         Ok(engine.insert(made).clone())
     }

@@ -124,6 +124,7 @@ impl Compiler<'_> {
                     name: step.state_name().to_owned(),
                     module: self.digest(module),
                     config: module.settings(),
+                    limits: module.limits,
                 };
                 self.open.push(index, action);
                 return;
@@ -168,6 +169,7 @@ impl Compiler<'_> {
         open.name = processor_name(pipeline, name);
         open.deployment.module = module;
         open.deployment.config = state.module.map(Module::settings).unwrap_or_default();
+        open.deployment.limits = state.module.map(|module| module.limits).unwrap_or_default();
         open.deployment.late_topic = pipeline.late_topic.as_ref().map(|topic| topic.value.clone());
         open.deployment.operation = Operation {
             idle_after_ms: pipeline.idle_after_ms,
@@ -284,6 +286,7 @@ impl Draft {
                 paused: false,
                 previous: None,
                 is_shadow: false,
+                limits: plugin::ModuleLimits::UNSET,
                 first_partitions: None,
                 first_offsets: Vec::new(),
                 changelog_id: None,

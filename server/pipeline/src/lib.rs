@@ -5,5 +5,6 @@ pub mod duration;
 pub mod file;
 pub mod plan;
 pub mod run;
+pub mod size;
 pub mod trial;
 pub mod yaml;

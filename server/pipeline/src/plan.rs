@@ -204,6 +204,10 @@ impl Findings {
             }
             _ => {}
         }
+        if old.deployment.limits != new.deployment.limits {
+            self.changes
+                .push(format!("`call_time` or `memory` of step {name} changes"));
+        }
         // The values of a configuration may be secret.
         let parts = [
             ("module", old.deployment.module != new.deployment.module),

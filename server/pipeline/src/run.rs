@@ -20,7 +20,7 @@ use expression::{Header, Payload, Record, Scope};
 use model::{Timestamp, TopicName};
 use plugin::schemas::Decoder;
 use plugin::stage::{Action, LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
-use plugin::{Deployment, Digest, Row, Transform};
+use plugin::{Deployment, Digest, InstanceLimits, Row, Transform};
 use streams::Plugin;
 use streams::emit::{WINDOW_END, WINDOW_START};
 
@@ -42,6 +42,7 @@ pub trait Resources {
         step: &str,
         module: Digest,
         config: &BTreeMap<String, String>,
+        limits: InstanceLimits,
     ) -> Result<Box<dyn Transform>, String>;
 
     fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String>;

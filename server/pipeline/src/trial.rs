@@ -106,7 +106,7 @@ impl Environment {
                 replaying: false,
             },
             config: Arc::new(deployment.config.clone()),
-            limits: InstanceLimits::PROCESSOR,
+            limits: InstanceLimits::of_processor(deployment.limits),
             logs: Arc::clone(&self.logs),
             measurements: Arc::default(),
             schemas: self.schemas.clone(),
@@ -148,9 +148,11 @@ impl Resources for TaskResources<'_> {
         _step: &str,
         module: Digest,
         config: &BTreeMap<String, String>,
+        limits: InstanceLimits,
     ) -> Result<Box<dyn Transform>, String> {
         let settings = InstanceSettings {
             config: Arc::new(config.clone()),
+            limits,
             ..self.settings.clone()
         };
         let started = self.environment.module(module)?.transform(settings);

@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 use crate::descriptor::Descriptor;
 use crate::faults::Allowance;
 use crate::given_time;
-use crate::host::Digest;
+use crate::host::{Digest, ModuleLimits};
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
 use crate::schemas::{InputFormat, OutputSchema};
@@ -223,6 +223,8 @@ pub struct Deployment {
     pub max_future_ms: Option<i64>,
     #[serde(default)]
     pub config: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "ModuleLimits::is_unset", default)]
+    pub limits: ModuleLimits,
     pub paused: bool,
     /// What a rollback returns to.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -562,6 +564,7 @@ mod tests {
             paused: false,
             previous: None,
             is_shadow: false,
+            limits: ModuleLimits::UNSET,
             owner: None,
             stage: None,
             first_partitions: None,

@@ -46,6 +46,14 @@ pub enum TrapKind {
     Start,
 }
 
+impl TrapKind {
+    /// Whether the same row may pass on a new instance. The machine may have been busy, or earlier calls have left garbage.
+    #[must_use]
+    pub fn is_transient(self) -> bool {
+        matches!(self, TrapKind::Interrupted | TrapKind::Memory)
+    }
+}
+
 /// An aborted call. The instance may be unusable, so implementations of the plugin traits replace it before the next
 /// call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

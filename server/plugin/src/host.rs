@@ -5,11 +5,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{PartitionIndex, TopicName};
+use serde::{Deserialize, Serialize};
 
 use crate::descriptor::{Descriptor, Task};
 use crate::logs::Logs;
@@ -183,6 +185,13 @@ pub enum ModuleError {
     Kind { wanted: &'static str, got: World },
     #[error("the plugin failed to start: {0}")]
     Start(String),
+    #[error("`{option}` is {wanted}, but this node allows at most {max} ({key})")]
+    AboveLimit {
+        option: &'static str,
+        wanted: u64,
+        max: u64,
+        key: &'static str,
+    },
 }
 
 /// A call's CPU time includes the host's work for it, such as copying records and reading stores. The quick build of `make run` does
@@ -196,19 +205,105 @@ pub struct InstanceLimits {
     pub memory_bytes: usize,
     /// CPU time per call. Time used by other threads does not count.
     pub call_time: Duration,
+    /// CPU time for starting. Some language runtimes initialize slowly.
+    pub start_time: Duration,
+    /// What the user has set. `None` where these limits cannot be set.
+    pub chosen: Option<ModuleLimits>,
 }
 
 impl InstanceLimits {
-    /// Limits for processors.
+    /// The default limits for processors.
     pub const PROCESSOR: InstanceLimits = InstanceLimits {
         memory_bytes: 64 << 20,
         call_time: Duration::from_millis(100 * BUILD_SLOWDOWN),
+        start_time: Duration::from_secs(1),
+        chosen: Some(ModuleLimits::UNSET),
     };
     /// Limits for plugins on the request path: partitioners, serdes and validators.
     pub const REQUEST: InstanceLimits = InstanceLimits {
-        memory_bytes: 64 << 20,
         call_time: Duration::from_millis(10 * BUILD_SLOWDOWN),
+        chosen: None,
+        ..InstanceLimits::PROCESSOR
     };
+
+    #[must_use]
+    pub fn of_processor(chosen: ModuleLimits) -> Self {
+        let mut limits = InstanceLimits {
+            chosen: Some(chosen),
+            ..InstanceLimits::PROCESSOR
+        };
+        if let Some(call_time_ms) = chosen.call_time_ms {
+            limits.call_time = Duration::from_millis(call_time_ms.saturating_mul(BUILD_SLOWDOWN));
+            limits.start_time = limits.start_time.max(limits.call_time);
+        }
+        if let Some(memory_bytes) = chosen.memory_bytes {
+            limits.memory_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
+        }
+        limits
+    }
+
+    /// The time for a call whose largest record or accumulator has this size. A call can be split, but a record cannot.
+    #[must_use]
+    pub fn time_for(&self, largest_bytes: usize) -> Duration {
+        /// Several times what Go and the interpreters need to parse and write JSON.
+        const TIME_PER_KIB: Duration = Duration::from_millis(4);
+        const ADDED_TIME_MAX: Duration = Duration::from_secs(10);
+
+        let kibibytes = u32::try_from(largest_bytes >> 10).unwrap_or(u32::MAX);
+        self.call_time
+            .saturating_add(ADDED_TIME_MAX.min(TIME_PER_KIB * kibibytes))
+    }
+}
+
+/// The limits that a deployment or a step sets for its module, or the most that an operator lets them set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ModuleLimits {
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub call_time_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub memory_bytes: Option<u64>,
+}
+
+impl ModuleLimits {
+    pub const UNSET: ModuleLimits = ModuleLimits {
+        call_time_ms: None,
+        memory_bytes: None,
+    };
+    pub const CALL_TIME_MS: RangeInclusive<u64> = 1..=30_000;
+    /// A module has addresses of 32 bits.
+    pub const MEMORY_BYTES: RangeInclusive<u64> = 1 << 20..=4 << 30;
+
+    #[must_use]
+    pub fn is_unset(&self) -> bool {
+        *self == ModuleLimits::UNSET
+    }
+
+    /// # Errors
+    /// If a limit is above the operator's.
+    pub fn check_within(self, allowed: ModuleLimits) -> Result<(), ModuleError> {
+        let check = |option, wanted: Option<u64>, max: Option<u64>, key| match wanted.zip(max) {
+            Some((wanted, max)) if wanted > max => Err(ModuleError::AboveLimit {
+                option,
+                wanted,
+                max,
+                key,
+            }),
+            _ => Ok(()),
+        };
+
+        check(
+            "call_time_ms",
+            self.call_time_ms,
+            allowed.call_time_ms,
+            "millstream.plugin.call.time.max.ms",
+        )?;
+        check(
+            "memory_bytes",
+            self.memory_bytes,
+            allowed.memory_bytes,
+            "millstream.plugin.memory.max.bytes",
+        )
+    }
 }
 
 /// The task, configuration, limits, log and metrics of an instance.
@@ -302,5 +397,22 @@ mod tests {
         for text in ["", "00", &"g0".repeat(32), &"ä".repeat(32), &"0".repeat(65)] {
             assert_eq!(text.parse::<Digest>(), Err(DigestError), "{text}");
         }
+    }
+
+    #[test]
+    fn a_release_has_the_documented_limits() {
+        for (limits, call_time_ms) in [(InstanceLimits::PROCESSOR, 100), (InstanceLimits::REQUEST, 10)] {
+            assert_eq!(limits.call_time, Duration::from_millis(call_time_ms * BUILD_SLOWDOWN));
+            assert_eq!(limits.start_time, Duration::from_secs(1));
+            assert_eq!(limits.memory_bytes, 64 << 20);
+
+            let added_ms =
+                [1_023, 200 << 10, usize::MAX].map(|size| (limits.time_for(size) - limits.call_time).as_millis());
+            assert_eq!(added_ms, [0, 800, 10_000]);
+        }
+        assert_eq!(
+            InstanceLimits::of_processor(ModuleLimits::UNSET),
+            InstanceLimits::PROCESSOR
+        );
     }
 }

@@ -50,7 +50,7 @@ pub use columns::{ColumnsError, NULL};
 pub use deployment::{Deployment, ProcessorName, TopicPlugins};
 pub use descriptor::{Descriptor, Parameter, Task};
 pub use error::{CallError, Failure, Rejection, Trap, TrapKind};
-pub use host::{Digest, Host, InstanceLimits, InstanceSettings, Module, ModuleError, ModuleInfo, World};
+pub use host::{Digest, Host, InstanceLimits, InstanceSettings, Module, ModuleError, ModuleInfo, ModuleLimits, World};
 pub use joiner::Joiner;
 pub use keying::{Keying, Keys, KeysColumns};
 pub use logs::Logs;

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::batch::Batch;
 use crate::deployment::ProcessorName;
 use crate::error::{CallError, Rejection};
-use crate::host::Digest;
+use crate::host::{Digest, ModuleLimits};
 use crate::output::Output;
 use crate::string_encoded::text;
 
@@ -114,6 +114,8 @@ pub enum Action {
         #[serde(with = "text")]
         module: Digest,
         config: BTreeMap<String, String>,
+        #[serde(skip_serializing_if = "ModuleLimits::is_unset", default)]
+        limits: ModuleLimits,
     },
     /// Added before an aggregate. It drops tombstones, and rejects records without a key.
     PrepareAggregate,

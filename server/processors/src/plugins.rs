@@ -14,7 +14,7 @@ use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
 use plugin::stage::{Action, Stage};
 use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::validator::WriteRules;
-use plugin::{Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
+use plugin::{Digest, Host, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
 use registry::{Inquirer, NodeCatalog};
 use streams::Plugin;
 use tokio::sync::{Mutex, watch};
@@ -117,11 +117,14 @@ impl Plugins {
         check::check(name, deployment, module, processors)?;
         let settings = self.trial_settings(name, deployment, crate::owner::of(deployment));
         for step in deployment.stage.iter().flat_map(Stage::steps) {
-            if let Action::Wasm { module, config, .. } = &step.action
+            if let Action::Wasm {
+                module, config, limits, ..
+            } = &step.action
                 && self.modules.has(module)
             {
                 let settings = InstanceSettings {
                     config: Arc::new(config.clone()),
+                    limits: InstanceLimits::of_processor(*limits),
                     ..settings.clone()
                 };
                 self.modules

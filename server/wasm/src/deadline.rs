@@ -33,12 +33,21 @@ impl Deadline {
         }
     }
 
+    /// Lets the call go on for `reserve` beyond its limit.
+    pub(crate) fn extend(&mut self, reserve: Duration) {
+        self.ends_at = self.ends_at.saturating_add(reserve);
+    }
+
+    pub(crate) fn time_left(&self) -> Duration {
+        self.ends_at.saturating_sub(thread_time())
+    }
+
     /// The number of ticks until the next clock check.
     ///
     /// # Errors
     /// If the deadline has expired.
     pub(crate) fn ticks_left(&self) -> Result<u64, Exceeded> {
-        let left = self.ends_at.saturating_sub(thread_time());
+        let left = self.time_left();
         if left.is_zero() {
             return Err(Exceeded { limit: self.limit });
         }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::Thread;
 
-use plugin::host::{Digest, Host, Module, ModuleError};
+use plugin::host::{Digest, Host, Module, ModuleError, ModuleLimits};
 use wasmtime::Config;
 
 use crate::compiled_plugin::{CompiledPlugin, cache::Cache, compiler::Compiler};
@@ -39,6 +39,8 @@ pub struct Engine {
 
 pub(crate) struct Shared {
     pub(crate) wasmtime: wasmtime::Engine,
+    /// The most that an instance may set.
+    pub(crate) allowed: ModuleLimits,
     compiler: Compiler,
     ticker: Ticker,
     /// Modules that are still referenced.
@@ -53,6 +55,14 @@ impl Engine {
     /// # Errors
     /// If the machine cannot run WebAssembly or the directory is unusable.
     pub fn new(cache: Option<PathBuf>) -> Result<Self, EngineError> {
+        Engine::allowing(cache, ModuleLimits::UNSET)
+    }
+
+    /// Like [`Engine::new`], but an instance that sets higher limits than `allowed` does not start.
+    ///
+    /// # Errors
+    /// See [`Engine::new`].
+    pub fn allowing(cache: Option<PathBuf>, allowed: ModuleLimits) -> Result<Self, EngineError> {
         let machine = |error: wasmtime::Error| EngineError::Machine(error.into());
         let wasmtime = wasmtime::Engine::new(&config()).map_err(machine)?;
         let cache = cache
@@ -63,6 +73,7 @@ impl Engine {
         Ok(Engine {
             shared: Arc::new(Shared {
                 wasmtime,
+                allowed,
                 compiler: Compiler::new(cache),
                 ticker,
                 loaded: Mutex::default(),

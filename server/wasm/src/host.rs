@@ -98,6 +98,7 @@ impl HostState {
             limits: InstanceLimits {
                 memory_bytes,
                 call_time: start_time,
+                ..InstanceLimits::REQUEST
             },
             logs: Arc::new(Logs::new()),
             measurements: Arc::new(Measurements::new()),

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use plugin::host::{InstanceSettings, ModuleError};
+use plugin::host::{InstanceLimits, InstanceSettings, ModuleError};
 use plugin::state::SharedState;
-use plugin::{Batch, CallError, Failure, Output, Rejection, Trap, TrapKind};
+use plugin::{Batch, CallError, Failure, NULL, Output, Rejection, Trap, TrapKind};
 use wasmtime::component::Instance as WasmtimeInstance;
 use wasmtime::{Store, UpdateDeadline};
 
@@ -19,8 +19,8 @@ use crate::host::{Call, HostState};
 use crate::limits::{HANDLES_MAX, HOST_CALL_BYTES_MAX};
 use crate::trap;
 
-/// CPU time allowed for startup. Some language runtimes initialize slowly.
-pub(crate) const START_TIME: Duration = Duration::from_secs(1);
+/// CPU time allowed for startup, unless a deployment sets more.
+pub(crate) const START_TIME: Duration = InstanceLimits::PROCESSOR.start_time;
 
 /// `G` is the instance's exports that calls need.
 pub(crate) struct Instance<G> {
@@ -28,6 +28,18 @@ pub(crate) struct Instance<G> {
     settings: InstanceSettings,
     load: Box<Load<G>>,
     running: Option<Running<G>>,
+    late_start: LateStart,
+}
+
+/// Whether the guest does part of its start on first use, such as compiling regular expressions. Each of its instances then gets
+/// the time of a start once more, as a reserve for its calls.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LateStart {
+    Unknown,
+    /// A single item has timed out. Callers repeat it once.
+    Suspected,
+    /// A call has succeeded because of the reserve.
+    Seen,
 }
 
 /// Finds the exports in an instance that was just made.
@@ -36,6 +48,8 @@ type Load<G> = dyn Fn(&mut Store<HostState>, &WasmtimeInstance) -> wasmtime::Res
 struct Running<G> {
     store: Store<HostState>,
     guest: G,
+    /// See [`LateStart`].
+    reserve: Duration,
 }
 
 /// Per-call settings.
@@ -44,13 +58,51 @@ pub(crate) struct CallSettings {
     pub(crate) first_offset: i64,
     pub(crate) output: Option<Output>,
     pub(crate) state: Option<SharedState>,
+    pub(crate) items: Items,
+}
+
+/// The records, windows or timers of a call, as far as they decide its time.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Items {
+    count: usize,
+    largest_bytes: usize,
+}
+
+impl Items {
+    pub(crate) fn of_sizes(sizes: impl ExactSizeIterator<Item = usize>) -> Self {
+        Items {
+            count: sizes.len(),
+            largest_bytes: sizes.max().unwrap_or(0),
+        }
+    }
+
+    pub(crate) fn of_rows(rows: &Batch) -> Self {
+        let size = |length: u32| if length == NULL { 0 } else { length as usize };
+        let spans = rows.columns().spans.chunks_exact(4);
+        Items::of_sizes(spans.map(|spans| size(spans[1]) + size(spans[3])))
+    }
+
+    /// Each item is combined with one of `others`.
+    pub(crate) fn combined_with(self, others: Items) -> Self {
+        Items {
+            largest_bytes: self.largest_bytes + others.largest_bytes,
+            ..self
+        }
+    }
 }
 
 impl CallSettings {
+    pub(crate) fn of_items(items: Items) -> Self {
+        CallSettings {
+            items,
+            ..CallSettings::default()
+        }
+    }
+
     pub(crate) fn of_rows(rows: &Batch) -> Self {
         CallSettings {
             first_offset: rows.columns().base_offset,
-            ..CallSettings::default()
+            ..CallSettings::of_items(Items::of_rows(rows))
         }
     }
 }
@@ -63,11 +115,16 @@ impl<G> Instance<G> {
         settings: InstanceSettings,
         load: impl Fn(&mut Store<HostState>, &WasmtimeInstance) -> wasmtime::Result<G> + Send + 'static,
     ) -> Result<Self, ModuleError> {
+        if let Some(chosen) = settings.limits.chosen {
+            chosen.check_within(plugin.shared.allowed)?;
+        }
+
         let mut instance = Instance {
             plugin: plugin.itself.upgrade().expect("the caller holds the module"),
             settings,
             load: Box::new(load),
             running: None,
+            late_start: LateStart::Unknown,
         };
         let running = instance.make().map_err(|trap| ModuleError::Start(trap.reason))?;
         instance.running = Some(running);
@@ -92,11 +149,37 @@ impl<G> Instance<G> {
             output: purpose.output,
             state: purpose.state,
             first_offset: purpose.first_offset,
-            ..Call::new(self.settings.limits.call_time)
+            ..Call::new(self.settings.limits.time_for(purpose.items.largest_bytes))
         };
+        store.data_mut().call.deadline.extend(running.reserve);
+
         let _in_flight = self.plugin.shared.running();
-        let returned = begin_call(store).and_then(|()| call(store, &running.guest));
-        let returned = returned.map_err(|error| trap::from_error(&error, store.data_mut()))?;
+        let returned = match begin_call(store).and_then(|()| call(store, &running.guest)) {
+            Ok(returned) => returned,
+            Err(error) => {
+                let trap = trap::from_error(&error, store.data_mut());
+                if trap.kind == TrapKind::Interrupted {
+                    // An endless loop gets the reserve only once.
+                    let is_suspect = running.reserve.is_zero() && purpose.items.count <= 1;
+                    self.late_start = match self.late_start {
+                        LateStart::Seen => LateStart::Seen,
+                        _ if is_suspect => LateStart::Suspected,
+                        _ => LateStart::Unknown,
+                    };
+                }
+                return Err(self.with_advice(trap));
+            }
+        };
+
+        if !running.reserve.is_zero() {
+            let time_left = store.data().call.deadline.time_left();
+            if time_left < running.reserve {
+                running.reserve = time_left;
+                self.late_start = LateStart::Seen;
+            }
+        }
+
+        store.data_mut().limiter.end_call();
         store.data_mut().end_lines();
         let output = store.data_mut().call.output.take();
         store.data_mut().call.state = None;
@@ -135,15 +218,37 @@ impl<G> Instance<G> {
     }
 
     fn make(&self) -> Result<Running<G>, Trap> {
-        let mut store = store(&self.plugin.shared, HostState::new(self.settings.clone(), START_TIME));
+        let start_time = self.settings.limits.start_time;
+        let reserve = match self.late_start {
+            LateStart::Unknown => Duration::ZERO,
+            LateStart::Suspected | LateStart::Seen => start_time,
+        };
+
+        let mut store = store(&self.plugin.shared, HostState::new(self.settings.clone(), start_time));
         let _in_flight = self.plugin.shared.running();
         let started = self.initialise(&mut store);
         store.data_mut().end_lines();
         match started {
-            Ok(Ok(guest)) => Ok(Running { store, guest }),
+            Ok(Ok(guest)) => Ok(Running { store, guest, reserve }),
             Ok(Err(reason)) => Err(Trap::new(TrapKind::Fault, format!("init: {reason}"))),
-            Err(error) => Err(trap::from_error(&error, store.data_mut())),
+            Err(error) => Err(self.with_advice(trap::from_error(&error, store.data_mut()))),
         }
+    }
+
+    /// Names the option that raises the limit which the guest has hit.
+    fn with_advice(&self, mut trap: Trap) -> Trap {
+        let advice = match trap.kind {
+            _ if self.settings.limits.chosen.is_none() => return trap,
+            TrapKind::Interrupted => {
+                "; raise `call_time` of the step, or `call_time_ms` (--call-time) of the deployment"
+            }
+            TrapKind::Memory => "; raise `memory` of the step, or `memory_bytes` (--memory) of the deployment",
+            TrapKind::Fault | TrapKind::BadReply | TrapKind::Start => return trap,
+        };
+
+        let line_end = trap.reason.find('\n').unwrap_or(trap.reason.len());
+        trap.reason.insert_str(line_end, advice);
+        Trap::new(trap.kind, trap.reason)
     }
 
     fn initialise(&self, store: &mut Store<HostState>) -> wasmtime::Result<Result<G, String>> {

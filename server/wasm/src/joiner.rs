@@ -4,7 +4,7 @@ use plugin::{Batch, CallError, Joiner, Keying, Output, Rejection};
 
 use crate::bindings::exports::millstream::plugin::joining;
 use crate::guest_batch::GuestBatch;
-use crate::instance::{self, CallSettings, failure};
+use crate::instance::{self, CallSettings, Items, failure};
 use crate::keying::Keyed;
 
 pub(crate) type GuestJoiner = Keyed<joining::Guest>;
@@ -25,9 +25,10 @@ impl Joiner for GuestJoiner {
         matches: &[[u32; 2]],
         output: &mut Output,
     ) -> Result<Vec<Rejection>, CallError> {
+        let items = Items::of_rows(left).combined_with(Items::of_rows(right));
         let answer = self
             .instance
-            .call_with_output(CallSettings::default(), output, |store, guest| {
+            .call_with_output(CallSettings::of_items(items), output, |store, guest| {
                 let [left, right] = [left, right].map(|it| GuestBatch::new(it, store));
                 guest
                     .main

@@ -13,7 +13,10 @@ pub(crate) const HANDLES_MAX: usize = 1_000;
 pub(crate) const HOST_CALL_BYTES_MAX: usize = 128 << 20;
 /// Native stack of a guest.
 pub(crate) const STACK_BYTES_MAX: usize = 512 << 10;
-/// An instance that has grown past this share of its memory is replaced between two calls, as memory never shrinks.
+/// What an instance has after this many calls is what it needs, such as tables that it builds on first use. A new one would
+/// need as much.
+const FIRST_CALLS: u32 = 4;
+/// An instance that has then used this share of its remaining memory is replaced between two calls, as memory never shrinks.
 const RECYCLE_ABOVE_PERCENT: usize = 60;
 
 /// The instance asked for more memory than it may have.
@@ -29,6 +32,9 @@ pub(crate) struct MemoryExceeded {
 pub(crate) struct Limiter {
     memory_limit: usize,
     memory_bytes: usize,
+    /// See [`FIRST_CALLS`].
+    needed_bytes: usize,
+    first_calls_left: u32,
 }
 
 impl Limiter {
@@ -36,11 +42,20 @@ impl Limiter {
         Limiter {
             memory_limit,
             memory_bytes: 0,
+            needed_bytes: 0,
+            first_calls_left: FIRST_CALLS,
+        }
+    }
+
+    pub(crate) fn end_call(&mut self) {
+        if self.first_calls_left > 0 {
+            self.first_calls_left -= 1;
+            self.needed_bytes = self.memory_bytes;
         }
     }
 
     pub(crate) fn wants_recycling(&self) -> bool {
-        self.memory_bytes > self.memory_limit / 100 * RECYCLE_ABOVE_PERCENT
+        self.memory_bytes - self.needed_bytes > (self.memory_limit - self.needed_bytes) / 100 * RECYCLE_ABOVE_PERCENT
     }
 }
 
@@ -90,5 +105,19 @@ mod tests {
             error.to_string(),
             "the instance asked for 1001 bytes of memory, the limit is 1000"
         );
+    }
+
+    #[test]
+    fn only_memory_that_grows_after_the_first_calls_causes_a_restart() {
+        let mut limiter = Limiter::new(1_000);
+        limiter.memory_growing(0, 800, None).unwrap();
+        for _ in 0..2 * FIRST_CALLS {
+            limiter.end_call();
+            assert!(!limiter.wants_recycling());
+        }
+
+        limiter.memory_growing(800, 921, None).unwrap();
+        limiter.end_call();
+        assert!(limiter.wants_recycling());
     }
 }

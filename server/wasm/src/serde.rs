@@ -5,12 +5,13 @@ use plugin::serde::{Datum, Part, check_items};
 use plugin::{Serde, Trap};
 
 use crate::bindings::exports::millstream::plugin::coding;
-use crate::instance::{CallSettings, Instance};
+use crate::instance::{CallSettings, Instance, Items};
 
 impl Serde for Instance<coding::Guest> {
     fn encode(&mut self, topic: &str, part: Part, items: &[Datum]) -> Result<Vec<Result<Bytes, String>>, Trap> {
         let guest_items: Vec<_> = items.iter().map(datum).collect();
-        let (answer, _) = self.call(CallSettings::default(), |store, guest| {
+        let purpose = CallSettings::of_items(Items::of_sizes(items.iter().map(size_bytes)));
+        let (answer, _) = self.call(purpose, |store, guest| {
             guest.call_encode(store, topic, guest_part(part), &guest_items)
         })?;
         check_items(answer.len(), items.len()).inspect_err(|_| self.discard())?;
@@ -22,7 +23,8 @@ impl Serde for Instance<coding::Guest> {
 
     fn decode(&mut self, topic: &str, part: Part, items: &[Bytes]) -> Result<Vec<Result<Datum, String>>, Trap> {
         let guest_items: Vec<&[u8]> = items.iter().map(|item| &item[..]).collect();
-        let (answer, _) = self.call(CallSettings::default(), |store, guest| {
+        let purpose = CallSettings::of_items(Items::of_sizes(items.iter().map(Bytes::len)));
+        let (answer, _) = self.call(purpose, |store, guest| {
             guest.call_decode(store, topic, guest_part(part), &guest_items)
         })?;
         check_items(answer.len(), items.len()).inspect_err(|_| self.discard())?;
@@ -37,6 +39,13 @@ impl Serde for Instance<coding::Guest> {
             guest.call_json_schema(store, topic, guest_part(part))
         })?;
         Ok(answer)
+    }
+}
+
+fn size_bytes(datum: &Datum) -> usize {
+    match datum {
+        Datum::Json(text) | Datum::Text(text) => text.len(),
+        Datum::Raw(bytes) => bytes.len(),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::bindings::exports::millstream::plugin::{processing, transforming};
 use crate::bindings::millstream::plugin::{timers, types};
 use crate::guest_batch::GuestBatch;
 use crate::host::output_row;
-use crate::instance::{self, CallSettings, Instance, failure};
+use crate::instance::{self, CallSettings, Instance, Items, failure};
 
 impl Transform for Instance<processing::Guest> {
     fn transform(
@@ -40,6 +40,7 @@ impl Transform for Instance<processing::Guest> {
             first_offset: timers.first().map_or(0, |timer| timer.at.millis()),
             state: Some(state.clone()),
             output: None,
+            items: Items::of_sizes(timers.iter().map(|timer| timer.key.len())),
         };
         let fired: Vec<_> = timers.iter().map(fired).collect();
         let answer = self.call_with_output(purpose, output, |store, guest| guest.call_on_timers(store, &fired))?;

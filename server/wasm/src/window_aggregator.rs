@@ -10,7 +10,7 @@ use wasmtime::component::{Instance, InstancePre};
 use crate::bindings::exports::millstream::plugin::{aggregation, column_aggregation};
 use crate::guest_batch::GuestBatch;
 use crate::host::HostState;
-use crate::instance::{self, CallSettings, failure};
+use crate::instance::{self, CallSettings, Items, failure};
 use crate::keying::Keyed;
 use crate::pane_columns::{accumulators, firings_fit, panes_fit, with_firings, with_panes};
 
@@ -54,7 +54,10 @@ impl WindowAggregator for GuestAggregator {
     }
 
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
-        let purpose = CallSettings::of_rows(rows);
+        let sizes = panes.iter().map(|pane| pane.accumulator.map_or(0, <[u8]>::len));
+        let mut purpose = CallSettings::of_rows(rows);
+        purpose.items = purpose.items.combined_with(Items::of_sizes(sizes));
+
         let (answer, _) = self.instance.call(purpose, |store, guest| {
             let rows = GuestBatch::new(rows, store);
             let Some(columns) = guest.main.columns.as_ref().filter(|_| panes_fit(panes)) else {
@@ -81,7 +84,8 @@ impl WindowAggregator for GuestAggregator {
 
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {
         let guest_pairs: Vec<(&[u8], &[u8])> = pairs.iter().map(|(left, right)| (&left[..], &right[..])).collect();
-        let (merged, _) = self.instance.call(CallSettings::default(), |store, guest| {
+        let items = Items::of_sizes(pairs.iter().map(|(left, right)| left.len() + right.len()));
+        let (merged, _) = self.instance.call(CallSettings::of_items(items), |store, guest| {
             guest.main.records.call_merge(store, &guest_pairs)
         })?;
         plugin::serde::check_items(merged.len(), pairs.len())?;
@@ -91,6 +95,7 @@ impl WindowAggregator for GuestAggregator {
     fn fire(&mut self, firings: &[Firing<'_>], output: &mut Output) -> Result<(), CallError> {
         let purpose = CallSettings {
             first_offset: firings.first().map_or(0, |firing| firing.window.start.millis()),
+            items: Items::of_sizes(firings.iter().map(|firing| firing.accumulator.len())),
             ..CallSettings::default()
         };
         let answer = self.instance.call_with_output(purpose, output, |store, guest| {

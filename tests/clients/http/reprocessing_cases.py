@@ -189,6 +189,17 @@ def a_shadow_deletes_only_its_own_topics():
 
 
 @case
+def a_deployment_sets_the_limits_of_its_module_up_to_those_of_the_node():
+    with own_node():
+        sums = Sums()
+        assert sums.deploy("a", call_time_ms=5000, memory_bytes=128 << 20)["call_time_ms"] == 5000
+        assert sums.deploy("a")["memory_bytes"] == 128 << 20
+
+        assert "millstream.plugin.call.time.max.ms" in sums.deploy("a", call_time_ms=5001)["detail"]
+        assert "millstream.plugin.memory.max.bytes" in sums.deploy("a", memory_bytes=1 << 30)["detail"]
+
+
+@case
 def a_rollback_needs_the_previous_module():
     with own_node():
         sums = Sums()

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use model::record_batch::{Batch, BatchError, DecompressionLimit, RecordReader, RecordView};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
-use plugin::{BatchBuilder, InstanceLimits, TrapKind, Validator};
+use plugin::{BatchBuilder, InstanceLimits, Validator};
 use storage::AppendError;
 
 use super::unavailable;
@@ -117,7 +117,7 @@ impl<'a> Search<'a> {
                     continue;
                 }
                 // A busy machine can cause a timeout.
-                Err(trap) if trap.kind == TrapKind::Interrupted && !is_retry => {
+                Err(trap) if trap.kind.is_transient() && !is_retry => {
                     is_retry = true;
                     continue;
                 }
@@ -173,7 +173,7 @@ mod tests {
     use bytes::Bytes;
     use model::Timestamp;
     use model::record_batch::{BatchOptions, Compression};
-    use plugin::{Rejection, Trap};
+    use plugin::{Rejection, Trap, TrapKind};
 
     use super::*;
 

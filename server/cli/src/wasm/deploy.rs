@@ -9,6 +9,7 @@ use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use hyper::{Method, StatusCode};
 use model::{Timestamp, TopicName};
+use pipeline::size::size_argument;
 use plugin::deployment::From;
 use plugin::host::{Digest, MODULE_BYTES_MAX};
 use serde_json::{Value, json};
@@ -24,7 +25,6 @@ use crate::http::{HttpClient, Payload};
 use crate::offset_argument::OffsetArgument;
 use crate::options::OutputFormat;
 use crate::output::{print_json, tell};
-use crate::size::size_argument;
 use crate::time::{TIME_FORMS, time_argument};
 
 const DEPLOY_EXAMPLES: &str = "\
@@ -115,6 +115,12 @@ pub(crate) struct DeployArgs {
     /// Memory of each task for its state; the rest is on disk (64KiB to 4GiB; 64MiB for a new processor).
     #[arg(long, value_name = "SIZE", value_parser = size_argument)]
     cache_bytes: Option<i64>,
+    /// CPU time of one call into the module (100ms for a new processor).
+    #[arg(long, value_name = "DURATION", value_parser = duration_argument)]
+    call_time: Option<i64>,
+    /// Memory of the module in each task (64MiB for a new processor).
+    #[arg(long, value_name = "SIZE", value_parser = size_argument)]
+    memory: Option<i64>,
     /// Where a new processor starts: earliest, latest, offset:N, time:MILLISECONDS, or a time.
     ///
     /// A time is RFC 3339 (UTC if it has no zone), a date, relative such as -90m, or @MILLISECONDS.
@@ -271,6 +277,8 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
         "commit_interval_ms": args.commit_interval,
         "commit_bytes": args.commit_bytes,
         "cache_bytes": args.cache_bytes,
+        "call_time_ms": args.call_time,
+        "memory_bytes": args.memory,
         "allow": (!args.allow.is_empty()).then(|| Vec::from_iter(args.allow.iter().filter(|it| *it != "none"))),
         "config": config,
         "owner": args.owner,
@@ -424,6 +432,8 @@ mod tests {
             ("--guarantee exactly_once", "guarantee", json!("exactly_once")),
             ("--commit-interval 0ms", "commit_interval_ms", json!(0)),
             ("--commit-bytes 4096", "commit_bytes", json!(4_096)),
+            ("--call-time 2s", "call_time_ms", json!(2_000)),
+            ("--memory 2MiB", "memory_bytes", json!(2_097_152)),
             ("--cache-bytes 1MiB", "cache_bytes", json!(1_048_576)),
             ("--from 1970-01-02", "from", json!("time:86400000")),
             ("--from time:1970-01-01T00:00:01Z", "from", json!("time:1000")),

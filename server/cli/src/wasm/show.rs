@@ -1,12 +1,12 @@
 //! Formats processors, modules and tasks as tables. Missing fields are shown as `-`.
 
 use model::rfc3339::utc;
+use pipeline::size::shown_size;
 use serde_json::Value;
 
 use crate::duration::shown;
 use crate::http::items;
 use crate::output::{Table, joined, print_line};
-use crate::size::shown_size;
 
 /// Number of digits in an abbreviated digest.
 const DIGEST_SHOWN: usize = 12;

@@ -111,6 +111,16 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .check(Check::OneOf(&["warn", "allow", "refuse"]))
         .in_effect()
         .doc("What a node does if a listener beyond loopback admits callers without a login: warn, allow, or refuse to start."),
+    long("millstream.plugin.call.time.max.ms")
+        .default("5000")
+        .at_least(100)
+        .in_effect()
+        .doc("The most CPU time for one call that a processor or a step may set for its module."),
+    long("millstream.plugin.memory.max.bytes")
+        .default("536870912")
+        .at_least(67_108_864)
+        .in_effect()
+        .doc("The most memory in each task that a processor or a step may set for its module."),
     string("millstream.produce.validation")
         .default("records")
         .check(Check::OneOf(VALIDATIONS))

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use model::TopicName;
+use plugin::ModuleLimits;
 use plugin::deployment::{CLOCK_SKEW_MS, Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
 use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use plugin::schemas::OutputSchema;
@@ -86,6 +87,14 @@ pub(crate) struct ProcessorSpec<'a> {
     /// processor gets 64 MiB and an existing one keeps its value.
     #[schema(value_type = Option<u64>, minimum = 65_536, maximum = 4_294_967_296_u64)]
     cache_bytes: Option<&'a RawValue>,
+    /// The CPU time of one call into the module, up to `millstream.plugin.call.time.max.ms`. If omitted, a new processor gets 100
+    /// and an existing one keeps its value.
+    #[schema(value_type = Option<u64>, minimum = 1, maximum = 30_000)]
+    call_time_ms: Option<&'a RawValue>,
+    /// The memory of the module in each task, up to `millstream.plugin.memory.max.bytes`. If omitted, a new processor gets 64 MiB
+    /// and an existing one keeps its value.
+    #[schema(value_type = Option<u64>, minimum = 1_048_576, maximum = 4_294_967_296_u64)]
+    memory_bytes: Option<&'a RawValue>,
     /// How far a record's event time may be ahead of its arrival; null for no limit. A record beyond the limit
     /// goes to the dead-letter topic and does not advance stream time. If omitted, a new processor gets `grace_ms` +
     /// 60000 and an existing one keeps its value.
@@ -189,6 +198,7 @@ impl ProcessorSpec<'_> {
             paused: false,
             previous: None,
             is_shadow: false,
+            limits: self.limits()?,
             owner: None,
             stage: None,
             first_partitions: None,
@@ -239,6 +249,13 @@ impl ProcessorSpec<'_> {
             Some("exactly_once") => Ok(Guarantee::ExactlyOnce),
             Some(_) => Err(Problem::field("guarantee", "must be exactly_once or at_least_once")),
         }
+    }
+
+    fn limits(&self) -> Result<ModuleLimits, Problem> {
+        Ok(ModuleLimits {
+            call_time_ms: within("call_time_ms", self.call_time_ms, ModuleLimits::CALL_TIME_MS)?,
+            memory_bytes: within("memory_bytes", self.memory_bytes, ModuleLimits::MEMORY_BYTES)?,
+        })
     }
 
     fn state(&self) -> Result<StateSettings, Problem> {

@@ -97,6 +97,14 @@ pub(crate) struct Processor {
     commit_bytes: u64,
     /// The memory of each task for its state.
     cache_bytes: u64,
+    /// The CPU time of one call into the module, if the deployment sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    call_time_ms: Option<u64>,
+    /// The memory of the module in each task, if the deployment sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    memory_bytes: Option<u64>,
     /// How far a record's event time may be ahead of its arrival; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
@@ -210,6 +218,8 @@ impl Processor {
             commit_interval_ms: deployment.state.commit_interval_ms,
             commit_bytes: deployment.state.commit_bytes,
             cache_bytes: deployment.state.cache_bytes,
+            call_time_ms: deployment.limits.call_time_ms,
+            memory_bytes: deployment.limits.memory_bytes,
             max_future_ms: deployment.max_future_ms,
             allow: deployment.allow.clone(),
             config: without_pipeline_secrets(gateway, deployment, shown_config(&deployment.config, module)),

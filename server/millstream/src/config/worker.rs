@@ -18,8 +18,9 @@ use quorum::exchange::LOG_FOLDER;
 use super::holds_data;
 use crate::directories::draw;
 
-/// A worker has an HTTP API and nothing else of a broker.
+/// A worker has an HTTP API, plugins and nothing else of a broker.
 const KEY_PREFIX: &str = "millstream.http.";
+const PLUGIN_PREFIX: &str = "millstream.plugin.";
 const TLS_PREFIX: &str = "listener.name.http.ssl.";
 const LOGINS_KEY: &str = "millstream.http.authentication";
 const ID_FILE: &str = "worker.id";
@@ -34,13 +35,13 @@ pub(crate) struct WorkerArgs {
     /// Directory for the worker's id, and for its copies of modules and state. Each worker needs its own.
     #[arg(long, value_name = "DIR", default_value = "./millstream-worker")]
     pub(crate) data_dir: PathBuf,
-    /// Set a configuration key of the HTTP API, such as millstream.http.listeners. Overrides the environment.
+    /// Set a configuration key of the HTTP API or of plugins, such as millstream.http.listeners. Overrides the environment.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<Setting>,
 }
 
 impl WorkerArgs {
-    /// Only the settings of the HTTP API mean anything. With logins, the worker also has an authorizer.
+    /// Only the settings of the HTTP API and of plugins mean anything. With logins, the worker also has an authorizer.
     pub(crate) fn settings(&self) -> anyhow::Result<(BrokerSettings, SecuritySettings)> {
         for setting in &self.settings {
             check_key(&setting.name)?;
@@ -51,7 +52,7 @@ impl WorkerArgs {
         let inherited = inherited.map(|(name, value)| Setting { name, value });
         let mut properties = ServerProperties::single_node()
             .with_settings(inherited.filter(|it| {
-                [KEY_PREFIX, TLS_PREFIX]
+                [KEY_PREFIX, PLUGIN_PREFIX, TLS_PREFIX]
                     .iter()
                     .any(|prefix| it.name.starts_with(prefix))
             }))
@@ -86,7 +87,7 @@ fn check_key(name: &str) -> anyhow::Result<()> {
     let keys = Vec::from_iter(
         all(Scope::Broker)
             .map(|key| key.name)
-            .filter(|key| key.starts_with(KEY_PREFIX)),
+            .filter(|key| key.starts_with(KEY_PREFIX) || key.starts_with(PLUGIN_PREFIX)),
     );
     if keys.contains(&name) || name.starts_with(TLS_PREFIX) || AUTHORIZER_KEYS.contains(&name) {
         return Ok(());

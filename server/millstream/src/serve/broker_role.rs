@@ -116,7 +116,7 @@ impl BrokerRole {
         );
         let node = broker.broker().clone();
         client.follow(move |topic| node.id_and_partitions(topic));
-        let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER)));
+        let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER), &settings));
         let history_file = Some(data_directory.join(HISTORY_FILE));
         let processors = Runtime::start(RuntimeParts {
             metadata_directory: Some(prepared.metadata_directory),

@@ -109,7 +109,7 @@ async fn serve(
         acls.refresh(true).await;
     }
 
-    let host = Arc::new(LazyHost::new(directory.join(COMPILED_FOLDER)));
+    let host = Arc::new(LazyHost::new(directory.join(COMPILED_FOLDER), &settings));
     let runtime = worker.start_runtime(host, directory.to_owned(), registry);
     let plugins = runtime.plugins();
     http.open(GatewayParts {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use expression::Aggregation;
 use model::TopicName;
+use plugin::ModuleLimits;
 use plugin::operation::Operation;
 use plugin::stage::{Action, Template};
 
@@ -74,6 +75,7 @@ pub(crate) struct Module {
     pub(crate) path: Located<String>,
     /// Each value has the position of its name.
     pub(crate) config: BTreeMap<String, Located<String>>,
+    pub(crate) limits: ModuleLimits,
 }
 
 impl Step {

@@ -31,7 +31,7 @@ impl Pipeline {
         let (mut places, mut errors) = (Vec::new(), Vec::new());
         for (index, step) in self.steps.iter_mut().enumerate() {
             let step_name = step.state_name().to_owned();
-            let Some(Module { path, config }) = step.module_mut() else {
+            let Some(Module { path, config, .. }) = step.module_mut() else {
                 continue;
             };
             let parameters = module(&path.value)
@@ -76,7 +76,7 @@ impl Pipeline {
     pub fn hidden_parameters(&self, digest: &dyn Fn(&str) -> Option<Digest>) -> BTreeSet<(String, Option<Digest>)> {
         let mut hidden = BTreeSet::new();
         for step in &self.steps {
-            let Some(Module { path, config }) = step.module() else {
+            let Some(Module { path, config, .. }) = step.module() else {
                 continue;
             };
             for (name, _) in config.iter().filter(|(_, setting)| setting.value == HIDDEN) {

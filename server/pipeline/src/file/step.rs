@@ -2,6 +2,7 @@
 
 use expression::Scope;
 use model::TopicName;
+use plugin::ModuleLimits;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
 use plugin::operation::WindowSpec;
 use plugin::stage::{Action, Branch, Template};
@@ -12,6 +13,7 @@ use super::reader::{Fields, Reader};
 use super::summary::brief;
 use super::{FIELDS_MAX, FileError, ROUTES_MAX, STEPS_MAX};
 use crate::compile::SOURCE;
+use crate::size::{shown_size, size_argument};
 use crate::yaml::{Entry, Node, Value};
 
 pub(super) const KINDS: &[&str] = &[
@@ -31,7 +33,17 @@ pub(super) const KINDS: &[&str] = &[
 pub(super) const EXPLODE_FIELDS: &[&str] = &["items", "as"];
 pub(super) const ROUTE_FIELDS: &[&str] = &["when", "to"];
 pub(super) const DEDUPE_FIELDS: &[&str] = &["name", "by", "within"];
-pub(super) const AGGREGATE_FIELDS: &[&str] = &["name", "window", "emit", "emit_interval", "fields", "module", "config"];
+pub(super) const AGGREGATE_FIELDS: &[&str] = &[
+    "name",
+    "window",
+    "emit",
+    "emit_interval",
+    "fields",
+    "module",
+    "config",
+    "call_time",
+    "memory",
+];
 pub(super) const LOOKUP_FIELDS: &[&str] = &["topic", "key", "as"];
 pub(super) const JOIN_FIELDS: &[&str] = &[
     "name",
@@ -47,7 +59,7 @@ pub(super) const JOIN_FIELDS: &[&str] = &[
     "history",
     "as",
 ];
-pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "config"];
+pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "config", "call_time", "memory"];
 
 /// The variables of a record that comes straight from a topic.
 pub(super) const TOPIC_SCOPE: Scope = Scope {
@@ -250,7 +262,10 @@ impl Reader<'_> {
         let has_window = operation
             .as_ref()
             .is_none_or(|it| it.window != Some(WindowSpec::Global {}));
-        let aggregator = match (fields.get("fields"), fields.get("module").or(fields.get("config"))) {
+        let of_module = ["module", "config", "call_time", "memory"]
+            .into_iter()
+            .find_map(|name| fields.get(name));
+        let aggregator = match (fields.get("fields"), of_module) {
             (Some(_), Some(other)) => self.fail(other.at, format!("`{}` cannot be combined with `fields`", other.name)),
             (Some(entry), None) => self.aggregate_fields(&entry.value, has_window),
             (None, Some(_)) => self.module(&fields).map(Aggregator::Module),
@@ -316,7 +331,35 @@ impl Reader<'_> {
             value: self.text(entry)?.to_owned(),
             at: entry.value.at,
         };
-        Some(Module { path, config })
+        let limits = self.module_limits(fields);
+        Some(Module { path, config, limits })
+    }
+
+    fn module_limits(&mut self, fields: &Fields<'_>) -> ModuleLimits {
+        let times_ms =
+            ModuleLimits::CALL_TIME_MS.start().cast_signed()..=ModuleLimits::CALL_TIME_MS.end().cast_signed();
+        let call_time_ms = fields.get("call_time").and_then(|entry| self.duration(entry, times_ms));
+
+        ModuleLimits {
+            call_time_ms: call_time_ms.map(i64::unsigned_abs),
+            memory_bytes: fields.get("memory").and_then(|entry| self.memory_bytes(entry)),
+        }
+    }
+
+    fn memory_bytes(&mut self, entry: &Entry) -> Option<u64> {
+        let range = ModuleLimits::MEMORY_BYTES;
+        if let Ok(bytes) = size_argument(self.text(entry)?)
+            && range.contains(&bytes.unsigned_abs())
+        {
+            return Some(bytes.unsigned_abs());
+        }
+
+        let least = shown_size(range.start().cast_signed());
+        let most = shown_size(range.end().cast_signed());
+        self.fail(
+            entry.value.at,
+            format!("`memory` must be a size from {least} to {most}, such as 128MiB"),
+        )
     }
 
     /// Reads the fields of a step that can have a name, and that name.

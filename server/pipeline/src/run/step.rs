@@ -97,8 +97,14 @@ impl Compiled {
                 Template::new(key)?,
                 field.clone(),
             ),
-            Action::Wasm { name, module, config } => {
-                let transform = resources.transform(name, *module, config)?;
+            Action::Wasm {
+                name,
+                module,
+                config,
+                limits,
+            } => {
+                let limits = plugin::InstanceLimits::of_processor(*limits);
+                let transform = resources.transform(name, *module, config, limits)?;
                 return Ok(Compiled::Module(ModuleStep::new(label, transform, resources.clock())));
             }
             Action::PrepareAggregate => Work::PrepareAggregate,

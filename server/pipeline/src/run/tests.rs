@@ -96,6 +96,7 @@ fn wasm(name: &str) -> Action {
         name: name.to_owned(),
         module: Digest::new([0; 32]),
         config: BTreeMap::new(),
+        limits: plugin::ModuleLimits::UNSET,
     }
 }
 
@@ -173,7 +174,13 @@ struct Doubles {
 }
 
 impl Resources for Doubles {
-    fn transform(&mut self, step: &str, _: Digest, _: &BTreeMap<String, String>) -> Result<Box<dyn Transform>, String> {
+    fn transform(
+        &mut self,
+        step: &str,
+        _: Digest,
+        _: &BTreeMap<String, String>,
+        _: plugin::InstanceLimits,
+    ) -> Result<Box<dyn Transform>, String> {
         let (habit, calls) = (step.to_owned(), self.calls.clone());
         Ok(Box::new(Words { habit, calls }))
     }

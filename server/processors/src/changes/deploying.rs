@@ -37,6 +37,9 @@ pub struct Omitted {
 
 impl Omitted {
     fn keep(self, wanted: &mut Deployment, current: &Deployment) {
+        wanted.limits.call_time_ms = wanted.limits.call_time_ms.or(current.limits.call_time_ms);
+        wanted.limits.memory_bytes = wanted.limits.memory_bytes.or(current.limits.memory_bytes);
+
         if self.commit_interval_ms {
             wanted.state.commit_interval_ms = current.state.commit_interval_ms;
         }

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use plugin::Trap;
 use plugin::serde::check_items;
-use plugin::{Trap, TrapKind};
 
 /// Maximum items per call. A call has a 10 ms deadline.
 const CALL_ITEMS_MAX: usize = 1024;
@@ -57,7 +57,7 @@ pub(super) fn in_parts<T>(
                     let middle = part.start + part.len() / 2;
                     waiting.push(middle..part.end);
                     waiting.push(part.start..middle);
-                } else if trap.kind == TrapKind::Interrupted && has_second_chance {
+                } else if trap.kind.is_transient() && has_second_chance {
                     has_second_chance = false;
                     waiting.push(part);
                     continue;
@@ -91,6 +91,8 @@ fn cut(sizes: &[usize]) -> Vec<Range<usize>> {
 
 #[cfg(test)]
 mod tests {
+    use plugin::TrapKind;
+
     use super::*;
 
     fn trap(kind: TrapKind) -> Trap {

@@ -16,7 +16,7 @@ use plugin::pipeline::{DeployedPipeline, PipelineName};
 use plugin::running::{DeploymentError, TaskStatus};
 use plugin::schemas::Decoder;
 use plugin::stage::{LookupTable, Order, Source, StageSteps, Writer};
-use plugin::{Deployment, Digest, InstanceSettings, Module, ModuleError, Transform};
+use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Module, ModuleError, Transform};
 use streams::{Definition, Plugin, ResultRow, Task};
 use tokio::time::timeout;
 
@@ -121,11 +121,13 @@ impl Resources for TaskResources<'_> {
         _step: &str,
         module: Digest,
         config: &BTreeMap<String, String>,
+        limits: InstanceLimits,
     ) -> Result<Box<dyn Transform>, String> {
         let loaded = self.modules.get(&module);
         let loaded = loaded.ok_or_else(|| format!("module {module} is not loaded"))?;
         let settings = InstanceSettings {
             config: Arc::new(config.clone()),
+            limits,
             ..self.settings.clone()
         };
         loaded.transform(settings).map_err(|error| describe(&error))

@@ -58,6 +58,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         paused: false,
         previous: None,
         is_shadow: false,
+        limits: plugin::ModuleLimits::UNSET,
         owner: None,
         stage: None,
         first_partitions: None,

@@ -50,7 +50,7 @@ impl Core {
         match setback {
             Setback::Halt(halt) => Err(halt),
             _ if items > 1 => Ok(Remedy::Split),
-            Setback::Trap(trap) if trap.kind == TrapKind::Interrupted && !is_repeated => Ok(Remedy::Repeat),
+            Setback::Trap(trap) if trap.kind.is_transient() && !is_repeated => Ok(Remedy::Repeat),
             Setback::Invalid(reason) => Err(Halt::Stop(reason)),
             Setback::Trap(Trap { reason, .. }) | Setback::TooLarge(reason) => Ok(Remedy::GiveUp(reason)),
         }

@@ -133,12 +133,21 @@ fn an_instance_that_does_not_start_says_why() {
 #[ignore = "needs built plugins; `make test-all` runs it"]
 fn memory_that_a_guest_hoards_is_taken_back_between_calls() {
     let mut guest = aggregator("evil", &[]);
-    for _ in 0..5 {
-        assert_eq!(count(&mut *guest, "hoard 45"), Ok(2));
+    for _ in 0..40 {
+        assert_eq!(count(&mut *guest, "hoard 4"), Ok(2));
     }
-    // Less than 60 % of the limit is kept from call to call, so the third time it is too much.
-    let hoards = [10, 20, 40].map(|mebibytes| count(&mut *guest, &format!("hoard {mebibytes}")).is_ok());
-    assert_eq!(hoards, [true, true, false]);
+}
+
+#[test]
+#[ignore = "needs built plugins; `make test-all` runs it"]
+fn a_large_instance_is_kept_until_it_must_forget() {
+    let mut guest = aggregator("evil", &[]);
+    assert_eq!(count(&mut *guest, "hoard 45"), Ok(2));
+    guest.forget();
+    assert_eq!(count(&mut *guest, "hoard 45"), Ok(2));
+
+    let reason = trap(count(&mut *guest, "hoard 45")).reason;
+    assert!(reason.contains("67108864") && reason.contains("--memory"), "{reason}");
 }
 
 #[test]

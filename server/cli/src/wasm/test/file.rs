@@ -1,8 +1,10 @@
 //! Parses a test file. docs/processing/testing.md describes the format.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use anyhow::ensure;
+use plugin::ModuleLimits;
 use plugin::operation::Operation;
 use serde_json::{Map, Value};
 use streams::Definition;
@@ -40,6 +42,7 @@ pub(super) trait Subject {
 pub(super) struct Deployment {
     pub(super) operation: Operation,
     pub(super) definition: Definition,
+    pub(super) limits: ModuleLimits,
     pub(super) config: BTreeMap<String, String>,
     pub(super) extra_outputs: Vec<String>,
 }
@@ -118,7 +121,13 @@ fn test<S: Subject>(node: &Node<'_>, subject: S) -> anyhow::Result<Test<S>> {
 /// Each field comes from the first layer that has it.
 fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment> {
     for layer in layers {
-        layer.allow(&[OPERATION_FIELDS, &["config", "extra_outputs"]].concat())?;
+        layer.allow(
+            &[
+                OPERATION_FIELDS,
+                &["config", "extra_outputs", "call_time_ms", "memory_bytes"],
+            ]
+            .concat(),
+        )?;
     }
     let field = |name: &str| layers.iter().find_map(|layer| layer.get(name));
     let mut fields = Map::new();
@@ -142,6 +151,10 @@ fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment
     Ok(Deployment {
         definition: Definition::of(&operation).map_err(|error| test.error(format_args!("deployment: {error}")))?,
         operation,
+        limits: ModuleLimits {
+            call_time_ms: limit(field("call_time_ms"), ModuleLimits::CALL_TIME_MS)?,
+            memory_bytes: limit(field("memory_bytes"), ModuleLimits::MEMORY_BYTES)?,
+        },
         config: config.collect::<anyhow::Result<_>>()?,
         extra_outputs: outputs
             .iter()
@@ -149,6 +162,15 @@ fn deployment(test: &Node<'_>, layers: &[Node<'_>]) -> anyhow::Result<Deployment
             .map(Node::text)
             .collect::<anyhow::Result<_>>()?,
     })
+}
+
+fn limit(node: Option<Node<'_>>, range: RangeInclusive<u64>) -> anyhow::Result<Option<u64>> {
+    let Some(node) = node else { return Ok(None) };
+
+    match node.json()?.as_u64() {
+        Some(number) if range.contains(&number) => Ok(Some(number)),
+        _ => Err(node.error(format!("expected a number from {} to {}", range.start(), range.end()))),
+    }
 }
 
 /// Adds the fields that a stored deployment has, but that a user need not write.

@@ -136,7 +136,7 @@ fn settings(
             replaying: false,
         },
         config: Arc::new(deployment.config.clone()),
-        limits: InstanceLimits::PROCESSOR,
+        limits: InstanceLimits::of_processor(deployment.limits),
         logs: Arc::clone(logs),
         measurements: Arc::default(),
         schemas: Some(schemas),

@@ -225,6 +225,8 @@ fn invalid_steps_are_refused() {
         ("- set: §{}", "at least one field"),
         ("- set:\n    a: 1\n    §a: 2", "already set on line 5"),
         ("- set: { §order.total: 1 }", "top-level field"),
+        ("- wasm: { module: m, memory: §128 }", "a size from 1MiB to 4GiB"),
+        ("- wasm: { module: m, call_time: §1h }", "between 1ms and 30s"),
         ("- remove: [a, §value.secret]", "top-level field"),
         ("- remove: §a, b", "as a list"),
         ("- route: §{ when: true, to: t }", "must be a list"),

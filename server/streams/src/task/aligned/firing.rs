@@ -134,7 +134,7 @@ impl Aggregation {
             if range.len() > 1 {
                 let middle = range.start + range.len() / 2;
                 ranges.extend([middle..range.end, range.start..middle]);
-            } else if trap.kind == TrapKind::Interrupted && interrupted.replace(range.start) != Some(range.start) {
+            } else if trap.kind.is_transient() && interrupted.replace(range.start) != Some(range.start) {
                 ranges.push(range);
             } else {
                 finish(self, due, panes, step)?;

@@ -129,7 +129,7 @@ fn run_after(
                     ranges.extend([middle..range.end, range.start..middle]);
                     continue;
                 }
-                if trap.kind == TrapKind::Interrupted && interrupted.replace(range.start) != Some(range.start) {
+                if trap.kind.is_transient() && interrupted.replace(range.start) != Some(range.start) {
                     ranges.push(range);
                     continue;
                 }

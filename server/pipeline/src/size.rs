@@ -3,7 +3,10 @@
 const UNITS: [(&str, i64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 /// Parses a size argument into bytes.
-pub(crate) fn size_argument(text: &str) -> Result<i64, String> {
+///
+/// # Errors
+/// If the text is no size.
+pub fn size_argument(text: &str) -> Result<i64, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = match &text[digits.len()..] {
         "" => Some(1),
@@ -18,7 +21,8 @@ pub(crate) fn size_argument(text: &str) -> Result<i64, String> {
 }
 
 /// Formats a size in the largest unit that represents it exactly.
-pub(crate) fn shown_size(bytes: i64) -> String {
+#[must_use]
+pub fn shown_size(bytes: i64) -> String {
     match UNITS.iter().find(|(_, unit)| bytes != 0 && bytes % unit == 0) {
         Some((name, unit)) => format!("{}{name}", bytes / unit),
         None => bytes.to_string(),
