@@ -1,6 +1,9 @@
 //! The recent log entries of one deployment.
 //!
 //! The rate and total size are limited. Entries dropped by the rate limit are counted.
+//!
+//! The plugin's errors, its other entries, the node's errors and the node's other entries each have a queue with its own rate.
+//! The largest queue makes room, so a flood in one costs the others nothing.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,7 +17,7 @@ use crate::error::shorten_to;
 pub const KEPT_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries retained per deployment.
 pub const KEPT_ENTRIES_MAX: usize = 2_000;
-/// Rate limit per deployment, with a burst of one second.
+/// Rate limit per queue, with a burst of one second.
 pub const BYTES_PER_SECOND_MAX: usize = 64 << 10;
 /// Longest message, and longest name or value of a field, in bytes.
 pub const TEXT_BYTES_MAX: usize = 4 << 10;
@@ -71,10 +74,21 @@ pub struct Logs {
 
 #[derive(Debug, Default)]
 struct LogBuffer {
-    entries: VecDeque<LogEntry>,
-    size_bytes: usize,
+    queues: [Queue; 4],
     next: u64,
     left_out: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Author {
+    Plugin,
+    Node,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    entries: VecDeque<LogEntry>,
+    size_bytes: usize,
     /// The token bucket: last refill time and remaining bytes.
     allowance: Option<(Timestamp, usize)>,
 }
@@ -85,9 +99,33 @@ impl Logs {
         Logs::default()
     }
 
-    /// Adds an entry, or counts it as dropped if it exceeds the rate limit.
+    /// Adds an entry of the plugin, or counts it as dropped if it exceeds the rate limit.
     pub fn push(
         &self,
+        now: Timestamp,
+        partition: PartitionIndex,
+        level: Level,
+        message: String,
+        fields: Vec<(String, String)>,
+    ) {
+        self.add(Author::Plugin, now, partition, level, message, fields);
+    }
+
+    /// Like [`Logs::push`], for what the node says about the plugin.
+    pub fn push_from_node(
+        &self,
+        now: Timestamp,
+        partition: PartitionIndex,
+        level: Level,
+        message: String,
+        fields: Vec<(String, String)>,
+    ) {
+        self.add(Author::Node, now, partition, level, message, fields);
+    }
+
+    fn add(
+        &self,
+        author: Author,
         now: Timestamp,
         partition: PartitionIndex,
         level: Level,
@@ -111,25 +149,28 @@ impl Logs {
         };
         kept.next += 1;
         let size = entry.size_bytes();
-        if !kept.allow(now, size) {
+        let queue = &mut kept.queues[2 * author as usize + usize::from(level == Level::Error)];
+        if !queue.allow(now, size) {
             kept.left_out += 1;
             return;
         }
-        kept.size_bytes += size;
-        kept.entries.push_back(entry);
-        while kept.entries.len() > KEPT_ENTRIES_MAX || kept.size_bytes > KEPT_BYTES_MAX {
-            let oldest = kept.entries.pop_front().map_or(0, |entry| entry.size_bytes());
-            kept.size_bytes -= oldest;
-        }
+
+        queue.size_bytes += size;
+        queue.entries.push_back(entry);
+        kept.trim(KEPT_ENTRIES_MAX, |queue| queue.entries.len());
+        kept.trim(KEPT_BYTES_MAX, |queue| queue.size_bytes);
     }
 
     /// Up to `limit` of the latest entries from sequence `from` on, the oldest first.
     #[must_use]
     pub fn entries(&self, from: u64, limit: usize) -> Vec<LogEntry> {
         let kept = self.lock();
-        let first = kept.entries.partition_point(|entry| entry.sequence < from);
-        let skipped = first.max(kept.entries.len().saturating_sub(limit));
-        kept.entries.range(skipped..).cloned().collect()
+        let all = kept.queues.iter().flat_map(|queue| &queue.entries);
+        let mut entries: Vec<&LogEntry> = all.filter(|entry| entry.sequence >= from).collect();
+        entries.sort_by_key(|entry| entry.sequence);
+
+        let skipped = entries.len().saturating_sub(limit);
+        entries.into_iter().skip(skipped).cloned().collect()
     }
 
     /// The number of entries dropped by the rate limit.
@@ -145,6 +186,21 @@ impl Logs {
 }
 
 impl LogBuffer {
+    /// Removes the oldest entries of the largest queue until all queues together are within the limit.
+    fn trim(&mut self, limit: usize, measure: fn(&Queue) -> usize) {
+        while self.queues.iter().map(measure).sum::<usize>() > limit {
+            let largest = self
+                .queues
+                .iter_mut()
+                .max_by_key(|queue| measure(queue))
+                .expect("there are four queues");
+            let oldest = largest.entries.pop_front().expect("the largest queue has an entry");
+            largest.size_bytes -= oldest.size_bytes();
+        }
+    }
+}
+
+impl Queue {
     fn allow(&mut self, now: Timestamp, size: usize) -> bool {
         let (since, left) = self.allowance.unwrap_or((now, BYTES_PER_SECOND_MAX));
         let waited_ms = usize::try_from(now.millis().saturating_sub(since.millis())).unwrap_or(0);
@@ -215,5 +271,22 @@ mod tests {
             (KEPT_BYTES_MAX - 2 * TEXT_BYTES_MAX..=KEPT_BYTES_MAX).contains(&bytes),
             "{bytes}"
         );
+    }
+
+    #[test]
+    fn errors_and_the_lines_of_the_node_survive_a_flood() {
+        let logs = Logs::new();
+        let now = Timestamp::from_millis(0);
+        let partition = PartitionIndex::new(0);
+
+        (0..2_000).for_each(|_| push(&logs, 0, "x"));
+        logs.push_from_node(now, partition, Level::Warn, "the warning".into(), Vec::new());
+        logs.push(now, partition, Level::Error, "the error".into(), Vec::new());
+        (0..5_000).for_each(|second| push(&logs, second * 1_000, "x"));
+
+        let entries = logs.entries(0, usize::MAX);
+        assert_eq!(entries.len(), KEPT_ENTRIES_MAX);
+        assert_eq!(entries[0].message, "the warning");
+        assert_eq!(entries[1].message, "the error");
     }
 }

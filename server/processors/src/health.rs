@@ -114,7 +114,7 @@ impl Plugins {
             let fields = vec![("processor_fault".to_owned(), fault.code.to_owned())];
             processor
                 .logs
-                .push(now, PartitionIndex::new(0), Level::Warn, message, fields);
+                .push_from_node(now, PartitionIndex::new(0), Level::Warn, message, fields);
         }
         *logged = faults.iter().map(|it| it.code).collect();
         (status, faults)

@@ -648,7 +648,7 @@ impl Job {
 
     pub(super) fn log(&self, level: Level, message: String, fields: Vec<(String, String)>) {
         let now = client::clock::now();
-        self.logs.push(now, self.partition(), level, message, fields);
+        self.logs.push_from_node(now, self.partition(), level, message, fields);
     }
 }
 
