@@ -10,6 +10,7 @@ mod init;
 mod language;
 mod logs;
 mod operation;
+mod removals;
 mod reprocess;
 pub(crate) mod show;
 pub(crate) mod test;

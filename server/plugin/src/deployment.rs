@@ -271,13 +271,16 @@ impl Owner {
     }
 }
 
-/// The module and configuration of a processor before their last change.
+/// A processor before the last change of its module, configuration, outputs or event time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreviousVersion {
     pub version: u64,
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
     pub module: Option<Digest>,
     pub config: BTreeMap<String, String>,
+    /// Its other settings, without a configuration or a previous version. `None` in records that predate the field.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub settings: Option<Box<Deployment>>,
 }
 
 impl Deployment {

@@ -200,6 +200,18 @@ def a_deployment_sets_the_limits_of_its_module_up_to_those_of_the_node():
 
 
 @case
+def a_rollback_restores_outputs_and_event_time():
+    with own_node():
+        sums = Sums()
+        settings = {"extra_outputs": [f"{sums.name}-rest"], "late_topic": f"{sums.name}-late", "time": "field:at"}
+        sums.deploy("a", **settings)
+        assert "extra_outputs" not in sums.deploy("a")
+
+        restored = sums.call("POST", "/rollback", {}, ok=200).json
+        assert {name: restored.get(name) for name in settings} == settings
+
+
+@case
 def a_rollback_needs_the_previous_module():
     with own_node():
         sums = Sums()

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::Processor;
 use super::operation::{OperationArgs, without_nulls};
+use super::removals::removals;
 use super::show::{module_line, processors, text};
 use crate::config::{key_value, topic_name};
 use crate::digest;
@@ -195,6 +196,9 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
         wanted["module"] = find_or_upload(api, module).await?.into();
     }
     let hints = hints(&wanted);
+    // If the processor cannot be read, the deployment's own error says why.
+    let current = api.get(&args.name.path()).await.unwrap_or_default();
+    let removed = removals(&current, &wanted);
     let wanted = Payload::Json(wanted);
     let (status, processor) = api.send(Method::PUT, &args.name.path(), wanted).await?;
     let done = if status == StatusCode::CREATED {
@@ -203,6 +207,14 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
         "changed"
     };
     tell(&format!("{} {done}", args.name.0));
+    if !removed.is_empty() {
+        tell(&format!(
+            "warning: these settings were left out, so they are removed: {}. To undo the deployment, run \
+             `millstream wasm rollback {}`.",
+            removed.join(", "),
+            args.name.0
+        ));
+    }
     if status == StatusCode::CREATED {
         hints.into_iter().for_each(tell);
     } else {

@@ -22,7 +22,7 @@ pub(crate) enum Verb {
     Compare(CompareArgs),
     /// Upgrade a processor to its shadow's module and settings, and delete the shadow. State and position are kept.
     Promote(NameArgs),
-    /// Return a processor to its previous module and settings. State and position are kept.
+    /// Return a processor to its previous module, settings and outputs. State and position are kept.
     Rollback(NameArgs),
 }
 

@@ -134,7 +134,7 @@ pub(crate) struct Processor {
     pipeline: Option<String>,
 }
 
-/// The module and configuration of a processor before their last change.
+/// The module and configuration of the version that a rollback returns to.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PreviousProcessor {
     version: u64,

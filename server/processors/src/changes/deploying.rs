@@ -191,11 +191,21 @@ impl Plugins {
 
 /// The successor of `current`. The version increases only if something changed.
 pub(super) fn after(wanted: Deployment, current: &Deployment) -> Deployment {
-    let is_upgrade = wanted.module != current.module || wanted.config != current.config;
+    let is_upgrade = wanted.module != current.module
+        || wanted.config != current.config
+        || !wanted.written_topics().eq(current.written_topics())
+        || wanted.operation.time != current.operation.time
+        || wanted.operation.idle_after_ms != current.operation.idle_after_ms;
     let replaced = is_upgrade.then(|| PreviousVersion {
         version: current.version,
         module: current.module,
         config: current.config.clone(),
+        settings: Some(Box::new(Deployment {
+            config: BTreeMap::new(),
+            previous: None,
+            first_offsets: Vec::new(),
+            ..current.clone()
+        })),
     });
     let mut next = Deployment {
         previous: replaced.or_else(|| current.previous.clone()),

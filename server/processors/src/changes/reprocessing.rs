@@ -55,6 +55,10 @@ impl Plugins {
             paused: false,
             ..paused.clone()
         };
+        // The old output lacks the replayed results, so a rollback must not return to it.
+        if let Some(settings) = next.previous.as_mut().and_then(|previous| previous.settings.as_mut()) {
+            settings.output = next.output.clone();
+        }
         // Whatever can refuse the request comes before the state is discarded.
         owner::adopt(&self.client, context, name, &mut next).await?;
         self.check_outside_pipelines(name, Some(&next))?;
@@ -73,7 +77,7 @@ impl Plugins {
         Ok(next)
     }
 
-    /// Returns to the previous module and configuration, and keeps the state.
+    /// Returns to the previous version, and keeps the state.
     pub async fn roll_back(self: &Arc<Self>, context: &CallContext, name: &ProcessorName) -> Result<Deployment, Error> {
         let mut writer = Writer::begin(self).await?;
         let current = self.find_primary(name)?;
@@ -86,16 +90,31 @@ impl Plugins {
             let detail = format!("module {module} of version {version} was deleted; upload it again");
             return Err(Error::new(Refusal::ModuleDeleted, detail));
         }
-        let mut next = Deployment {
-            version: current.version.saturating_add(1),
+
+        let settings = previous
+            .settings
+            .map_or_else(|| Deployment::clone(&current), |settings| *settings);
+        let mut wanted = Deployment {
             module: previous.module,
             config: previous.config,
-            previous: None,
-            ..Deployment::clone(&current)
+            from: current.from,
+            owner: current.owner.clone(),
+            ..settings
         };
+        // The state may depend on a grace period that was raised since.
+        wanted.operation.window.clone_from(&current.operation.window);
+        let mut next = Deployment {
+            version: current.version.saturating_add(1),
+            previous: None,
+            ..after(wanted, &current)
+        };
+
         owner::adopt(&self.client, context, name, &mut next).await?;
+        self.check_outside_pipelines(name, Some(&next))?;
         check(self, name, &next).await?;
-        writer.write_processor(name, Some(&next)).await?;
+        topics::check_changelog_exists(&writer, name, &current).await?;
+        prepare_topics(&writer, name, &next, false).await?;
+        writer.change_processor(name, Some(&next), false).await?;
         Ok(next)
     }
 

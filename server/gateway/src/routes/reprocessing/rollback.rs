@@ -1,4 +1,4 @@
-//! `POST /api/v1/processors/{name}/rollback`: returns to the previous module and configuration.
+//! `POST /api/v1/processors/{name}/rollback`: returns to the previous version.
 
 use axum::Json;
 use axum::extract::State;
@@ -11,7 +11,8 @@ use crate::routes::processors::{Processor, expect_nothing};
 
 /// Roll a processor back
 ///
-/// The next version has the module and configuration from before their last change. State and position are kept. Only
+/// The next version has the settings from before the last change of the module, configuration, outputs or event time.
+/// State and position are kept. Only
 /// one step back is possible, so a repeated request does not undo the rollback.
 #[schema_attributes::operation(
     tag = "processors",
