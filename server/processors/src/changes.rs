@@ -22,10 +22,10 @@ use client::CallContext;
 use client::conditional::Append;
 use model::{BrokerId, Offset, TopicName};
 use plugin::dead_letter::RedriveProgress;
-use plugin::deployment::{DeploymentsKey, encode_value};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, encode_value};
 use plugin::pipeline::{PipelineName, StoredPipeline};
 use plugin::validator::VALIDATORS_TOPIC;
-use plugin::{Deployment, ProcessorName, TopicPlugins};
+use plugin::{Deployment, Digest, ProcessorName, TopicPlugins};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
@@ -229,10 +229,11 @@ impl Drop for Writer<'_> {
 
 impl Plugins {
     /// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
-    /// bypass their topic's plugins. Requests that have records share their lookups.
+    /// bypass their topic's plugins. Requests that have records share their lookups, and wait only for the modules that they call.
     pub async fn catch_up(&self, has_records: bool) -> Result<(), Error> {
-        if self.await_progress(CATCH_UP_WAIT_MAX, || self.is_caught_up()).await {
-            let current = follow_other_nodes(self);
+        let is_ready = || self.is_caught_up() || (has_records && self.has_read(&[DEPLOYMENTS_TOPIC]));
+        if self.await_progress(CATCH_UP_WAIT_MAX, is_ready).await {
+            let current = follow_other_nodes(self, has_records);
             return match has_records {
                 true => self.recent_lookup.ensure(current).await,
                 false => current.await,
@@ -240,6 +241,12 @@ impl Plugins {
         }
         let detail = "this node is still loading its modules and deployments";
         Err(Error::new(Refusal::NotReady, detail))
+    }
+
+    /// Waits for a module that this node may still be reading or compiling. Returns false if that takes too long.
+    pub(crate) async fn await_module(&self, digest: &Digest) -> bool {
+        let is_decided = || self.modules.has(digest) || (self.is_only_broker() && self.is_caught_up());
+        self.await_progress(CATCH_UP_WAIT_MAX, is_decided).await
     }
 
     /// Runs a change of several steps to its end, even if the client goes away.
@@ -259,7 +266,7 @@ impl Plugins {
 
 /// Waits until this node has applied the changes that other nodes have acknowledged. A topic whose leader does not
 /// answer is skipped, so that reads go on during a failover.
-async fn follow_other_nodes(plugins: &Plugins) -> Result<(), Error> {
+async fn follow_other_nodes(plugins: &Plugins, has_records: bool) -> Result<(), Error> {
     let context = &plugins.context;
     if plugins.worker_fault().is_some() || !has_other_brokers(plugins, context).await {
         return Ok(());
@@ -273,6 +280,9 @@ async fn follow_other_nodes(plugins: &Plugins) -> Result<(), Error> {
             _ => Ok(()),
         }
     };
+    if has_records {
+        return follow(InternalTopic::Deployments).await;
+    }
     tokio::try_join!(follow(InternalTopic::Modules), follow(InternalTopic::Deployments)).map(drop)
 }
 

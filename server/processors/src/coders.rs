@@ -254,6 +254,14 @@ impl Coders {
         bound: &Bound,
         work: impl FnOnce(&mut T) -> R + Send + 'static,
     ) -> Result<R, PluginUnavailable> {
+        if !self.plugins.await_module(&bound.binding.digest).await {
+            return Err(PluginUnavailable {
+                topic: bound.topic.clone(),
+                role: bound.role,
+                reason: "this node is still loading the module".to_owned(),
+            });
+        }
+
         let pool = pools.of(bound, &self.plugins);
         let permit = pool.room().acquire_owned().await;
         let turn = self.calls.clone().acquire_owned().await;

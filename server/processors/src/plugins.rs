@@ -7,7 +7,7 @@ use std::time::Duration;
 use client::{CallContext, Client, Producer};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
-use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, ProcessorName, TopicPlugins};
 use plugin::placement::Placement;
 use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
@@ -57,7 +57,11 @@ impl Plugins {
 
     /// Whether modules and deployments have been read to the end since startup. Until then some may seem to be missing.
     pub fn is_caught_up(&self) -> bool {
-        let mut topics = self.reached.iter();
+        self.has_read(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC])
+    }
+
+    pub(crate) fn has_read(&self, wanted: &[&str]) -> bool {
+        let mut topics = self.reached.iter().filter(|(topic, _)| wanted.contains(topic));
         topics.all(|(topic, reached)| reached.load(Ordering::Acquire) || self.placement.layout().topic(topic).is_none())
     }
 

@@ -1,6 +1,7 @@
 //! Tests of processors on an in-process node. Native plugins trigger failures at exact moments, which real modules
 //! cannot do. Restarts, kills and other cases are in tests/acceptance/processors.py.
 
+mod compiling;
 mod exactly_once;
 mod fencing;
 pub(crate) mod node;

@@ -29,8 +29,15 @@ struct Double {
     word: String,
 }
 
+/// The module `slow` compiles for as long as a test holds this lock.
+pub(super) static COMPILER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 impl Host for Doubles {
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
+        if module == b"slow" {
+            drop(COMPILER.blocking_lock());
+        }
+
         let info = ModuleInfo {
             digest: Digest::new(Sha256::digest(module).into()),
             size_bytes: module.len() as u64,
