@@ -229,7 +229,15 @@ impl Processor {
             previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
                 version: previous.version,
                 module: previous.module.map(|digest| digest.to_string()),
-                config: shown_config(&previous.config, previous.module.map(|it| gateway.plugins.module(&it))),
+                // An upgrade may have declared a parameter secret, and kept its value.
+                config: shown_config(
+                    &previous.config,
+                    previous
+                        .module
+                        .iter()
+                        .chain(&deployment.module)
+                        .map(|digest| gateway.plugins.module(digest)),
+                ),
             }),
             shadow_of: Shadow::primary_of(name, deployment).map(str::to_owned),
             pipeline: deployment.pipeline().map(str::to_owned),

@@ -28,9 +28,9 @@ impl context::Host for HostState {
         Ok(self.settings.config.get(&name).cloned())
     }
 
-    /// A deployment has no secrets yet.
-    fn secret(&mut self, _name: String) -> Result<Option<String>> {
-        Ok(None)
+    /// A secret is a parameter that the node does not show.
+    fn secret(&mut self, name: String) -> Result<Option<String>> {
+        context::Host::config(self, name)
     }
 
     /// -1 before the first row.
@@ -52,5 +52,23 @@ impl context::Host for HostState {
 
     fn seed(&mut self) -> Result<u64> {
         Ok(HostState::seed(self))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_secret_is_read_from_the_configuration() {
+        let mut host = HostState::undeployed(0, Duration::ZERO);
+        host.settings.config = Arc::new(BTreeMap::from([("token".to_owned(), "hush".to_owned())]));
+
+        let secret = context::Host::secret(&mut host, "token".to_owned()).unwrap();
+        assert_eq!(secret.as_deref(), Some("hush"));
     }
 }
