@@ -98,10 +98,15 @@ impl Runner {
             Arc::clone(logs),
             Some(Arc::new(registry::MemoryCatalog::default())),
         );
-        let settings = TrialSettings {
+        let mut settings = TrialSettings {
             now: Timestamp::from_millis(now_ms()),
             ..TrialSettings::default()
         };
+        // A node stores accumulators wherever a call ends, so each record must find a stored one.
+        let mut stages = compiled.stages.iter();
+        if stages.any(|(_, stage)| stage.module.is_some() && stage.operation.window.is_some()) {
+            settings.limits.rows_per_call = 1;
+        }
         Ok(Runner {
             trial: environment.start(&compiled.stages, settings)?,
             compiled: compiled.clone(),

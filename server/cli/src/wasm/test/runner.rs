@@ -50,10 +50,14 @@ impl Runner {
             }
             _ => {
                 deployment.operation.kind().check_module(Some(world))?;
-                let options = TaskOptions {
+                let mut options = TaskOptions {
                     outputs: u32::try_from(settings.task.outputs.len())?,
                     ..TaskOptions::of(&deployment.operation)?
                 };
+                // A node stores accumulators wherever a call ends, so each record must find a stored one.
+                if deployment.operation.window.is_some() {
+                    options.limits.rows_per_call = 1;
+                }
                 let plugin = Plugin::start(&deployment.definition, Some(module), settings)?;
                 Subject::Processor {
                     trial: Box::new(Trial::new(options, plugin, Timestamp::from_millis(now_ms()))?),
