@@ -497,7 +497,7 @@ impl From<ModuleError> for Problem {
             ModuleError::Describe(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_described"),
             ModuleError::Program(_) => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_script"),
             ModuleError::Kind { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),
-            ModuleError::Start(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_started"),
+            ModuleError::Start(_) | ModuleError::AboveLimit { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "not_started"),
         };
         Problem::new(status, code, error.to_string())
     }

@@ -205,6 +205,10 @@ impl Findings {
             }
             _ => {}
         }
+        if old.deployment.limits != new.deployment.limits {
+            self.changes
+                .push(format!("`call_time` or `memory` of step {name} changes"));
+        }
 
         let is_script = plugin::script::is_script(&new.deployment.config);
         // The values of a configuration may be secret.

@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 use crate::descriptor::Descriptor;
 use crate::faults::Allowance;
 use crate::given_time;
-use crate::host::Digest;
+use crate::host::{Digest, ModuleLimits};
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
 use crate::schemas::{InputFormat, OutputSchema};
@@ -226,6 +226,8 @@ pub struct Deployment {
     pub max_future_ms: Option<i64>,
     #[serde(default)]
     pub config: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "ModuleLimits::is_unset", default)]
+    pub limits: ModuleLimits,
     pub paused: bool,
     /// What a rollback returns to.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -272,13 +274,16 @@ impl Owner {
     }
 }
 
-/// The module and configuration of a processor before their last change.
+/// A processor before the last change of its module, configuration, outputs or event time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreviousVersion {
     pub version: u64,
     #[serde(with = "optional_text", skip_serializing_if = "Option::is_none", default)]
     pub module: Option<Digest>,
     pub config: BTreeMap<String, String>,
+    /// Its other settings, without a configuration or a previous version. `None` in records that predate the field.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub settings: Option<Box<Deployment>>,
 }
 
 impl Deployment {
@@ -580,6 +585,7 @@ mod tests {
             paused: false,
             previous: None,
             is_shadow: false,
+            limits: ModuleLimits::UNSET,
             owner: None,
             stage: None,
             first_partitions: None,

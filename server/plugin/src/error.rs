@@ -42,6 +42,16 @@ pub enum TrapKind {
     Memory,
     /// The call returned an invalid reply.
     BadReply,
+    /// The instance for the call did not start, so no row is to blame.
+    Start,
+}
+
+impl TrapKind {
+    /// Whether the same row may pass on a new instance. The machine may have been busy, or earlier calls have left garbage.
+    #[must_use]
+    pub fn is_transient(self) -> bool {
+        matches!(self, TrapKind::Interrupted | TrapKind::Memory)
+    }
 }
 
 /// An aborted call. The instance may be unusable, so implementations of the plugin traits replace it before the next

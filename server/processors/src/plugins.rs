@@ -7,14 +7,14 @@ use std::time::Duration;
 use client::{CallContext, Client, Producer};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
-use plugin::deployment::{Deployment, ProcessorName, TopicPlugins};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, ProcessorName, TopicPlugins};
 use plugin::placement::Placement;
 use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
 use plugin::stage::{Action, Stage};
 use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::validator::WriteRules;
-use plugin::{Digest, Host, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
+use plugin::{Digest, Host, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
 use registry::{Inquirer, NodeCatalog};
 use streams::Plugin;
 use tokio::sync::{Mutex, watch};
@@ -57,7 +57,11 @@ impl Plugins {
 
     /// Whether modules and deployments have been read to the end since startup. Until then some may seem to be missing.
     pub fn is_caught_up(&self) -> bool {
-        let mut topics = self.reached.iter();
+        self.has_read(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC])
+    }
+
+    pub(crate) fn has_read(&self, wanted: &[&str]) -> bool {
+        let mut topics = self.reached.iter().filter(|(topic, _)| wanted.contains(topic));
         topics.all(|(topic, reached)| reached.load(Ordering::Acquire) || self.placement.layout().topic(topic).is_none())
     }
 
@@ -117,11 +121,14 @@ impl Plugins {
         check::check(name, deployment, module, processors)?;
         let settings = self.trial_settings(name, deployment, crate::owner::of(deployment));
         for step in deployment.stage.iter().flat_map(Stage::steps) {
-            if let Action::Wasm { module, config, .. } = &step.action
+            if let Action::Wasm {
+                module, config, limits, ..
+            } = &step.action
                 && self.modules.has(module)
             {
                 let settings = InstanceSettings {
                     config: Arc::new(config.clone()),
+                    limits: InstanceLimits::of_processor(*limits),
                     ..settings.clone()
                 };
                 self.modules

@@ -12,6 +12,7 @@ mod timers;
 pub(crate) mod wasi;
 
 pub(crate) use output::output_row;
+pub(crate) use printing::is_rust_panic;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -98,6 +99,7 @@ impl HostState {
             limits: InstanceLimits {
                 memory_bytes,
                 call_time: start_time,
+                ..InstanceLimits::REQUEST
             },
             logs: Arc::new(Logs::new()),
             measurements: Arc::new(Measurements::new()),

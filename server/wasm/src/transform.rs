@@ -7,7 +7,7 @@ use crate::bindings::exports::millstream::plugin::{processing, transforming};
 use crate::bindings::millstream::plugin::{timers, types};
 use crate::guest_batch::GuestBatch;
 use crate::host::output_row;
-use crate::instance::{self, CallSettings, Instance, failure};
+use crate::instance::{self, CallSettings, Instance, Items, failure};
 
 impl Transform for Instance<processing::Guest> {
     fn transform(
@@ -27,11 +27,20 @@ impl Transform for Instance<processing::Guest> {
         Ok(instance::rejections(answer.map_err(failure)?))
     }
 
+    fn forget(&mut self) {
+        self.discard();
+    }
+
+    fn restarts_to_forget(&self) -> bool {
+        true
+    }
+
     fn on_timers(&mut self, timers: &[Timer], state: &SharedState, output: &mut Output) -> Result<(), CallError> {
         let purpose = CallSettings {
             first_offset: timers.first().map_or(0, |timer| timer.at.millis()),
             state: Some(state.clone()),
             output: None,
+            items: Items::of_sizes(timers.iter().map(|timer| timer.key.len())),
         };
         let fired: Vec<_> = timers.iter().map(fired).collect();
         let answer = self.call_with_output(purpose, output, |store, guest| guest.call_on_timers(store, &fired))?;
@@ -118,6 +127,14 @@ impl Transform for Instance<transforming::Guest> {
             }
         }
         Ok(instance::rejections(rejections))
+    }
+
+    fn forget(&mut self) {
+        self.discard();
+    }
+
+    fn restarts_to_forget(&self) -> bool {
+        true
     }
 
     /// A message carries the headers that the plugin wants.

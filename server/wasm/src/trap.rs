@@ -4,7 +4,7 @@ use plugin::{ColumnsError, Trap, TrapKind};
 use wasmtime::WasmBacktrace;
 
 use crate::deadline::Exceeded;
-use crate::host::HostState;
+use crate::host::{HostState, is_rust_panic};
 use crate::limits::MemoryExceeded;
 
 const FRAMES_MAX: usize = 8;
@@ -38,7 +38,8 @@ pub(crate) fn from_error(error: &wasmtime::Error, state: &mut HostState) -> Trap
     let has_aborted = error.downcast_ref() == Some(&wasmtime::Trap::UnreachableCodeReached);
 
     let mut reason = match (&state.call.last_error, &state.call.printed.crash_report) {
-        (Some(message), _) if has_aborted => message.clone(),
+        // An SDK logs an exception before the Rust code of its interpreter panics, whose report then adds nothing.
+        (Some(message), report) if has_aborted && report.as_deref().is_none_or(is_rust_panic) => message.clone(),
         (_, Some(report)) => report.clone(),
         (Some(message), None) => format!("{message} ({cause})"),
         (None, None) => cause,

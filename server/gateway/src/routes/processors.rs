@@ -100,6 +100,14 @@ pub(crate) struct Processor {
     commit_bytes: u64,
     /// The memory of each task for its state.
     cache_bytes: u64,
+    /// The CPU time of one call into the module, if the deployment sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    call_time_ms: Option<u64>,
+    /// The memory of the module in each task, if the deployment sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    memory_bytes: Option<u64>,
     /// How far a record's event time may be ahead of its arrival; null for no limit.
     #[schema(required)]
     max_future_ms: Option<i64>,
@@ -129,7 +137,7 @@ pub(crate) struct Processor {
     pipeline: Option<String>,
 }
 
-/// The module and configuration of a processor before their last change.
+/// The module and configuration of the version that a rollback returns to.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PreviousProcessor {
     version: u64,
@@ -214,6 +222,8 @@ impl Processor {
             commit_interval_ms: deployment.state.commit_interval_ms,
             commit_bytes: deployment.state.commit_bytes,
             cache_bytes: deployment.state.cache_bytes,
+            call_time_ms: deployment.limits.call_time_ms,
+            memory_bytes: deployment.limits.memory_bytes,
             max_future_ms: deployment.max_future_ms,
             allow: deployment.allow.clone(),
             config: without_pipeline_secrets(gateway, deployment, shown_config(&deployment.config, module)),
@@ -223,7 +233,15 @@ impl Processor {
             previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
                 version: previous.version,
                 module: previous.module.map(|digest| digest.to_string()),
-                config: shown_config(&previous.config, previous.module.map(|it| gateway.plugins.module(&it))),
+                // An upgrade may have declared a parameter secret, and kept its value.
+                config: shown_config(
+                    &previous.config,
+                    previous
+                        .module
+                        .iter()
+                        .chain(&deployment.module)
+                        .map(|digest| gateway.plugins.module(digest)),
+                ),
             }),
             shadow_of: Shadow::primary_of(name, deployment).map(str::to_owned),
             pipeline: deployment.pipeline().map(str::to_owned),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use expression::Aggregation;
 use model::TopicName;
+use plugin::ModuleLimits;
 use plugin::operation::Operation;
 use plugin::script::Script;
 use plugin::stage::{Action, Template};
@@ -75,6 +76,7 @@ pub(crate) struct Module {
     pub(crate) path: Located<String>,
     /// Each value has the position of its name.
     pub(crate) config: BTreeMap<String, Located<String>>,
+    pub(crate) limits: ModuleLimits,
     /// Set if the module is made from the text of the step.
     pub(crate) script: Option<Script>,
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use plugin::script::{LINES_ABOVE, Mistake, Script};
-use plugin::{Digest, ModuleError};
+use plugin::{Digest, ModuleError, ModuleLimits};
 use sha2::{Digest as _, Sha256};
 
 use super::chain::{Located, Module, Step};
@@ -120,6 +120,7 @@ impl Reader<'_> {
                 at,
             },
             config: parameters(at),
+            limits: ModuleLimits::default(),
             script: Some(script),
         })
     }

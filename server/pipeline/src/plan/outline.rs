@@ -134,9 +134,16 @@ impl Stateless<'_> {
             // The number of an output depends on the other routes of its stage.
             (Action::Route(_), Action::Route(_)) => self.text == other.text,
             // The parameter of a script is only its place in the file.
-            (Action::Wasm { module, config, .. }, Action::Wasm { module: second, .. }) if is_script(config) => {
-                module == second && self.text == other.text
-            }
+            (
+                Action::Wasm {
+                    module, config, limits, ..
+                },
+                Action::Wasm {
+                    module: other_module,
+                    limits: other_limits,
+                    ..
+                },
+            ) if is_script(config) => module == other_module && limits == other_limits && self.text == other.text,
             (one, other) => one == other,
         }
     }

@@ -75,8 +75,11 @@ impl Printed {
 
 fn begins_crash_report(line: &str) -> bool {
     let starts = ["panic: ", "fatal error: ", "Fatal Python error: ", "Assertion failed: "];
-    starts.iter().any(|start| line.starts_with(start))
-        || (line.starts_with("thread '") && line.contains(" panicked at "))
+    starts.iter().any(|start| line.starts_with(start)) || is_rust_panic(line)
+}
+
+pub(crate) fn is_rust_panic(report: &str) -> bool {
+    report.starts_with("thread '") && report.contains(" panicked at ")
 }
 
 #[cfg(test)]

@@ -77,10 +77,14 @@ impl Runner {
             World::Validator => Subject::Validator(module.validator(settings)?),
             _ => {
                 deployment.operation.kind().check_module(Some(world))?;
-                let options = TaskOptions {
+                let mut options = TaskOptions {
                     outputs: u32::try_from(settings.task.outputs.len())?,
                     ..TaskOptions::of(&deployment.operation)?
                 };
+                // A node stores accumulators wherever a call ends, so each record must find a stored one.
+                if deployment.operation.window.is_some() {
+                    options.limits.rows_per_call = 1;
+                }
                 let plugin = Plugin::start(&deployment.definition, Some(module), settings)?;
                 Subject::Processor {
                     trial: Box::new(Trial::new(options, plugin, Timestamp::from_millis(now_ms()))?),
@@ -174,7 +178,7 @@ fn settings(
             replaying: false,
         },
         config: Arc::new(deployment.config.clone()),
-        limits: InstanceLimits::PROCESSOR,
+        limits: InstanceLimits::of_processor(deployment.limits),
         logs: Arc::clone(logs),
         measurements: Arc::default(),
         schemas: Some(schemas),
