@@ -127,10 +127,11 @@ impl FromRequest<Gateway> for ModuleBody {
     type Rejection = Problem;
 
     async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
-        let is_one_of = |types: [&str; 2]| types.iter().any(|wanted| require_type(&request, wanted).is_ok());
-        let is_script = is_one_of(JAVASCRIPT_TYPES);
+        let is_one_of =
+            |request: &Request, types: [&str; 2]| types.iter().any(|wanted| require_type(request, wanted).is_ok());
+        let is_script = is_one_of(&request, JAVASCRIPT_TYPES);
         // Generated clients know only one content type for bytes.
-        if !is_script && !is_one_of([WASM, OCTET_STREAM]) {
+        if !is_script && !is_one_of(&request, [WASM, OCTET_STREAM]) {
             return Err(unsupported(format!(
                 "the content type must be {WASM} or {}",
                 JAVASCRIPT_TYPES[0]

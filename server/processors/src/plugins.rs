@@ -25,6 +25,7 @@ use crate::error::Error;
 use crate::modules::Modules;
 use crate::recent_lookup::RecentLookup;
 use crate::reports::Reports;
+use crate::scripts::Scripts;
 use crate::tasks::{TaskBoard, check_kept, input_id};
 
 pub struct Plugins {
@@ -116,29 +117,37 @@ impl Plugins {
         name: &ProcessorName,
         deployment: &Deployment,
         module: Option<&ModuleInfo>,
+        scripts: &Scripts,
         processors: &[Deployed],
     ) -> Result<(), DeploymentError> {
+        let available = |digest: Digest| {
+            if self.modules.has(&digest) {
+                self.modules.load(&digest).map(Some)
+            } else {
+                Ok(scripts.new_module(digest))
+            }
+        };
+
         check::check(name, deployment, module, processors)?;
         let settings = self.trial_settings(name, deployment, crate::owner::of(deployment));
         for step in deployment.stage.iter().flat_map(Stage::steps) {
             if let Action::Wasm {
                 module, config, limits, ..
             } = &step.action
-                && self.modules.has(module)
+                && let Some(module) = available(*module)?
             {
                 let settings = InstanceSettings {
                     config: Arc::new(config.clone()),
                     limits: InstanceLimits::of_processor(*limits),
                     ..settings.clone()
                 };
-                self.modules
-                    .load(module)?
-                    .transform(settings)
-                    .map_err(check::start_refusal)?;
+                module.transform(settings).map_err(check::start_refusal)?;
             }
         }
-        if let Some(digest) = deployment.module.filter(|it| self.modules.has(it)) {
-            let (module, options) = (self.modules.load(&digest)?, check::options(deployment)?);
+        if let Some(digest) = deployment.module
+            && let Some(module) = available(digest)?
+        {
+            let options = check::options(deployment)?;
             Plugin::start(&options.definition, Some(&*module), settings).map_err(check::start_refusal)?;
         }
         Ok(())

@@ -33,7 +33,7 @@ export function Rollback() {
           onClose={() => setOpen(false)}
         >
           <p>
-            This returns to the previous module and parameters. The state, the position and the results are kept, so that module
+            This returns to the previous module, parameters and outputs. The state, the position and the results are kept, so that module
             must be able to read the current state. Only one step back is possible.
           </p>
         </ActionDialog>

@@ -65,7 +65,7 @@ function summaryOf(binding: Binding): string {
   const validator = binding.validator ? "The validator checks the records of all producers." : "Records are not validated.";
   const others = isEmpty({ ...binding, validator: null })
     ? "No serde or partitioner is bound."
-    : "Serdes and the partitioner apply to the HTTP API and this UI, not to Kafka clients.";
+    : "Serdes and the partitioner apply to the HTTP API, this UI and pipelines, not to Kafka clients.";
   return `${validator} ${others}`;
 }
 
@@ -98,7 +98,7 @@ function BindDialog({ topic, current, onClose }: { topic: string; current: Bindi
           {isWorker
             ? "These plugins"
             : "A validator checks the new records of all producers, including Kafka clients and processors. The other plugins"}{" "}
-          apply only to the HTTP API and this UI. Stored messages are not affected. Upload modules on the <Link to="/processors">Processors</Link> page.
+          apply only to the HTTP API, this UI and pipelines. Stored messages are not affected. Upload modules on the <Link to="/processors">Processors</Link> page.
         </p>
         <QueryState query={uploaded} what="modules" />
         <div className="form">

@@ -23,7 +23,7 @@ macro_rules! example {
         (
             match $language {
                 Language::Rust => embed!("plugins/examples/", $name, "/src/lib.rs"),
-                Language::Javascript => embed!("plugins/sdk/javascript/examples/", $name, ".js"),
+                Language::Javascript | Language::Typescript => embed!("plugins/sdk/javascript/examples/", $name, ".js"),
                 Language::Python => embed!("plugins/sdk/python/examples/", $python_name, ".py"),
                 Language::Go => embed!("plugins/sdk/go/examples/", $name, "/main.go"),
             },
@@ -117,7 +117,7 @@ fn manifests(language: Language) -> Files {
             ("sdk/Cargo.toml", RUST_SDK_MANIFEST),
             (".gitignore", "/plugin.wasm\n/target/\n"),
         ],
-        Language::Javascript => &[
+        Language::Javascript | Language::Typescript => &[
             ("package.json", JAVASCRIPT_MANIFEST),
             (".gitignore", "/plugin.wasm\n/build/\n/node_modules/\n"),
         ],
@@ -137,7 +137,7 @@ fn sdk(language: Language) -> Files {
             "src/schemas.rs", "src/serde.rs", "src/store.rs", "src/timers.rs", "src/transform.rs", "src/validator.rs",
             "src/window_aggregator.rs"
         ),
-        Language::Javascript => sdk!("javascript":
+        Language::Javascript | Language::Typescript => sdk!("javascript":
             "package.json", "build.js", "exports.js", "host.js", "index.js", "output.js", "plugin.js", "rows.js",
             "text.js"
         ),

@@ -175,7 +175,9 @@ impl<'a> Planner<'a> {
                 module_info(self.plugins, digest, &self.new_modules).or_else(|| candidate.scripts.new_info(digest))
             });
             let (plugins, name, stage) = (Arc::clone(self.plugins), name.clone(), stage.clone());
-            let checked = blocking(move || plugins.check_stage(&name, &stage, module.as_ref(), &others)).await?;
+            let scripts = candidate.scripts.clone();
+            let checked =
+                blocking(move || plugins.check_stage(&name, &stage, module.as_ref(), &scripts, &others)).await?;
             checked.map_err(|error| in_terms_of_file(error, &candidate.name))?;
         }
         self.processors = all;
