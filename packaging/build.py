@@ -92,6 +92,7 @@ def stage_licenses(directory: Path) -> None:
         crates += libraries.plugin_crates(module.stem)
     write(directory / "rust-crates.txt", notices.render("Licenses of the crates that Millstream is built from", crates))
     write(directory / "web-ui.txt", notices.web_ui())
+    write(directory / "javascript-interpreter.txt", notices.interpreter())
     toolchain = Path(output("rustc", "--print", "sysroot").strip())
     write(directory / "rust-standard-library.html", (toolchain / "share/doc/rust/COPYRIGHT-library.html").read_bytes())
 

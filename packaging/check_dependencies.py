@@ -50,7 +50,7 @@ def main() -> None:
         sys.exit("the examples in this file fail")
     policy = tomllib.loads(POLICY.read_text("utf-8"))
     workspaces = {"server": libraries.server_crates(), "plugins": libraries.plugin_crates()}
-    used = sorted(set(libraries.web_ui_packages()).union(*workspaces.values()))
+    used = sorted(set(libraries.web_ui_packages()).union(libraries.interpreter_packages(), *workspaces.values()))
     allowed = set(policy["licenses"])
     findings = [f"{library}: license is not allowed" for library in used if not is_allowed(library.license, allowed)]
     for workspace, crates in workspaces.items():
@@ -61,6 +61,7 @@ def main() -> None:
     # The packages need a license text for each library.
     notices.render("", libraries.server_crates("millstream"))
     notices.web_ui()
+    notices.interpreter()
     print(f"{len(used)} libraries: all licenses are allowed, no unexpected duplicates")
 
 

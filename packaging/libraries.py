@@ -1,4 +1,4 @@
-"""Lists the third-party libraries in the lock files: Rust crates and the npm packages of the web UI."""
+"""Lists the third-party libraries in the lock files: Rust crates and the npm packages of the web UI and of the interpreter."""
 
 import json
 import subprocess
@@ -8,6 +8,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 # These are development dependencies, but they add a little of their own code to the bundle.
 BUNDLERS = ("rolldown", "vite")
+# These packages of the JavaScript SDK add nothing to the interpreter.
+INTERPRETER_TOOLS = ("@jridgewell/sourcemap-codec", "moment")
+# The engine that componentize-qjs links in, and the source of the locale data. No lock file names them.
+INTERPRETER_PARTS = {"cldr": "Unicode-3.0", "quickjs-ng": "MIT", "rquickjs": "MIT", "wasi-libc": "MIT"}
 
 
 @dataclass(frozen=True, order=True)
@@ -56,4 +60,16 @@ def web_ui_packages() -> list[Library]:
         name = path.rpartition("node_modules/")[2]
         if path and (not entry.get("dev") or name in BUNDLERS):
             found.append(Library(name, entry["version"], entry.get("license", "unknown"), ROOT / "web-ui" / path))
+    return sorted(found)
+
+
+def interpreter_packages() -> list[Library]:
+    """Returns what the JavaScript interpreter contains. The packages' directories exist only after `npm ci`."""
+    sdk = ROOT / "plugins/sdk/javascript"
+    found = [Library(name, "embedded", terms, ROOT / "packaging/licenses" / name) for name, terms in INTERPRETER_PARTS.items()]
+
+    for path, entry in json.loads((sdk / "package-lock.json").read_bytes())["packages"].items():
+        name = path.rpartition("node_modules/")[2]
+        if path and not entry.get("optional") and name not in INTERPRETER_TOOLS:
+            found.append(Library(name, entry["version"], entry.get("license", "unknown"), sdk / path))
     return sorted(found)

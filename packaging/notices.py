@@ -2,15 +2,18 @@
 """Collects the license texts of third-party libraries.
 
 Run this file after `npm ci` in web-ui to regenerate web-ui-licenses.txt. That file is committed so that packaging needs no Node.
+plugins/javascript-interpreter runs it with the argument `interpreter`, which regenerates interpreter-licenses.txt.
 """
 
 import re
+import sys
 from collections import defaultdict
 from pathlib import Path
 
-from libraries import ROOT, Library, web_ui_packages
+from libraries import ROOT, Library, interpreter_packages, web_ui_packages
 
 WEB_UI_NOTICES = ROOT / "packaging/web-ui-licenses.txt"
+INTERPRETER_NOTICES = ROOT / "packaging/interpreter-licenses.txt"
 # License files that are in a library's repository, but not in its published package.
 UNPUBLISHED_LICENSES = ROOT / "packaging/licenses"
 LICENSE_FILE = re.compile(r"(un|mit-|apache-)?licen[sc]e|copying|copyright|notice", re.IGNORECASE)
@@ -64,16 +67,25 @@ def listed(notices: str) -> set[str]:
     return {line for heading in notices.split(f"\n{RULE}\n")[1::2] for line in heading.splitlines()}
 
 
-def web_ui() -> str:
-    """Returns the committed notices of the web UI. Exits if they do not match the lock file."""
-    text = WEB_UI_NOTICES.read_text("utf-8")
-    if changed := listed(text) ^ set(map(str, web_ui_packages())):
-        raise SystemExit(
-            f"{WEB_UI_NOTICES.name} is out of date for {', '.join(sorted(changed))}: "
-            "run `npm ci` in web-ui, then packaging/notices.py"
-        )
+def committed(file: Path, libraries: list[Library], remedy: str) -> str:
+    """Returns committed notices. Exits if they do not match the libraries of the lock file."""
+    text = file.read_text("utf-8")
+    if changed := listed(text) ^ set(map(str, libraries)):
+        raise SystemExit(f"{file.name} is out of date for {', '.join(sorted(changed))}: run {remedy}")
     return text
 
 
+def web_ui() -> str:
+    return committed(WEB_UI_NOTICES, web_ui_packages(), "`npm ci` in web-ui, then packaging/notices.py")
+
+
+def interpreter() -> str:
+    return committed(INTERPRETER_NOTICES, interpreter_packages(), "plugins/javascript-interpreter")
+
+
 if __name__ == "__main__":
-    WEB_UI_NOTICES.write_text(render("Licenses of the libraries in Millstream's web UI", web_ui_packages()), "utf-8")
+    if sys.argv[1:] == ["interpreter"]:
+        TITLE = "Licenses of the libraries in Millstream's JavaScript interpreter"
+        INTERPRETER_NOTICES.write_text(render(TITLE, interpreter_packages()), "utf-8")
+    else:
+        WEB_UI_NOTICES.write_text(render("Licenses of the libraries in Millstream's web UI", web_ui_packages()), "utf-8")

@@ -1,38 +1,32 @@
-// Compiles plugin.js in the current directory to build/plugin.wasm. `millstream wasm build` runs this with Node.
+// Compiles plugin.ts or plugin.js in the current directory to build/plugin.wasm. `millstream wasm build` runs this.
 
-import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
-/** The imports and exports of each world, in addition to those that all worlds have. */
-const WORLDS = {
-  processor: [["output", "state", "timers"], ["processing"]],
-  "window-aggregator": [["output"], ["aggregation"]],
-  "keyed-aggregator": [["output"], ["aggregation", "keying"]],
-  joiner: [["output"], ["joining"]],
-  validator: [[], ["validation"]],
-};
+import { bundle } from "./compiler/bundle.js";
+import { SDK, compile } from "./compiler/component.js";
 
-const { default: plugin } = await import(pathToFileURL("plugin.js"));
-if (!WORLDS[plugin?.world]) {
-  console.error("plugin.js needs `export default` with the result of transform, aggregator, joiner or validator");
-  process.exit(1);
+const SECTION = "millstream-program";
+/** The plugin is in the snapshot, but only this custom section makes the host call `load`, which tells it the kind. */
+const EMPTY_PROGRAM = Buffer.from([0, SECTION.length + 1, SECTION.length, ...Buffer.from(SECTION)]);
+
+try {
+  const files = ["plugin.ts", "plugin.js"].filter(existsSync);
+  if (files.length !== 1) throw new Error("the project needs either plugin.js or plugin.ts");
+
+  const { code, lines } = await bundle(files[0]);
+  const loader = `
+    import { snapshot } from "./runtime/snapshot.js";
+    import bundle from "./bundle.js";
+    const load = await snapshot(bundle, ${JSON.stringify(lines)}).catch((text) => {
+      throw Object.assign(new Error(text), { stack: "" });
+    });`;
+  const component = await compile(join(SDK, "wit/millstream.wit"), loader, { "bundle.js": code });
+
+  mkdirSync("build", { recursive: true });
+  writeFileSync("build/plugin.wasm", Buffer.concat([component, EMPTY_PROGRAM]));
+} catch (error) {
+  // The bundler has printed its own errors.
+  if (!error.errors) console.error(error.message.replace(/^.*module evaluation: (Error: )?/s, ""));
+  process.exitCode = 1;
 }
-const [ownImports, ownExports] = WORLDS[plugin.world];
-const imports = ["context", "conversions", "log", "metrics", ...ownImports];
-const entry = [
-  ...imports.map((name) => `import * as ${name} from "millstream:plugin/${name}@0.1.0";`),
-  'import { adapt } from "millstream/exports.js";',
-  'import plugin from "../plugin.js";',
-  `export const { lifecycle, ${ownExports} } = adapt(plugin, { ${imports} });`,
-];
-mkdirSync("build", { recursive: true });
-writeFileSync("build/entry.js", `${entry.join("\n")}\n`);
-
-const wit = fileURLToPath(new URL("wit", import.meta.url));
-const options = ["--wit", wit, "--world", plugin.world, "--js", "build/entry.js", "--output", "build/plugin.wasm"];
-const compiled = spawnSync("node_modules/.bin/componentize-qjs", [...options, "--sync", "--stub-wasi"], {
-  stdio: "inherit",
-});
-if (compiled.error) throw compiled.error;
-process.exit(compiled.status ?? 1);

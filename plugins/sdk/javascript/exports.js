@@ -1,28 +1,59 @@
-// Adapts a plugin to the WIT exports of its world. The entry module that build.js writes calls this.
+// Adapts a plugin to the exports of the WIT world `interpreter`.
 
+import { reason, report } from "./errors.js";
 import { config, imports, log } from "./host.js";
+import { parseJson, toJson } from "./json.js";
 import { Output } from "./output.js";
 import { Arena, Batch, NULL, rowsOf } from "./rows.js";
+import { fromStored, isPlainJson, toStored } from "./stored.js";
 import { convertWith, toBytes, toText } from "./text.js";
 
-/** @import { Aggregator, Descriptor, Joiner, Plugin, Transform, Validator } from "./plugin.js" */
+/** @import { Aggregator, Descriptor, Joiner, Partitioner, Plugin, Serde, Transform, Validator } from "./plugin.js" */
 /** @import { Row } from "./rows.js" */
 /** @typedef {ConstructorParameters<typeof Batch>[0]} Packed */
 /** @typedef {{ row: number, reason: string }} Rejection */
+/** @typedef {Record<string, (...values: any[]) => unknown>} Functions */
+/** @typedef {Plugin & { processing?: Functions }} Loaded A pipeline's step handles whole batches itself. */
 
 /**
- * @param {Plugin} plugin
  * @param {Record<string, any>} host The WIT imports by interface name.
+ * @param {(program: Uint8Array) => Loaded} load Throws a string to refuse the program.
  */
-export function adapt({ definition }, host) {
-  return {
-    lifecycle: lifecycle(definition, host),
-    processing: reporting(processing(definition)),
-    aggregation: reporting(aggregation(definition)),
-    keying: reporting(keying(definition)),
-    joining: reporting(joining(definition)),
-    validation: reporting(validation(definition)),
+export function adapt(host, load) {
+  /** @type {Record<string, (definition: any) => Functions>} */
+  const adapters = { processing, aggregation, keying, joining, validation, partitioning, coding };
+  /** @type {Loaded} */
+  let plugin;
+
+  /** @type {Record<string, Functions>} */
+  const exports = {
+    interpreting: {
+      load(program) {
+        Object.assign(imports, { conversions: host.conversions, log: host.log, random: host.random });
+        convertWith(host.conversions);
+
+        plugin = load(program);
+        return plugin.world;
+      },
+    },
+    lifecycle: {
+      describe: () => reporting(() => lifecycle(plugin.definition, host).describe()),
+      init: () => lifecycle(plugin.definition, host).init(),
+    },
   };
+
+  // The compiler needs every exported function before there is a plugin.
+  for (const [name, adapter] of Object.entries(adapters)) {
+    /** @type {Functions | undefined} */
+    let functions;
+    exports[name] = {};
+
+    for (const member of Object.keys(adapter(undefined))) {
+      exports[name][member] = (...values) =>
+        reporting(() => (functions ??= plugin.processing ?? adapter(plugin.definition))[member](...values));
+    }
+  }
+  return exports;
 }
 
 /**
@@ -35,15 +66,15 @@ function lifecycle(plugin, host) {
     doc: parameter.doc ?? "",
     fallback: parameter.default === undefined ? null : String(parameter.default),
     required: parameter.required ?? false,
-    secret: false,
+    secret: Boolean(parameter.secret),
   }));
   const { version = "0.1.0", doc = "", stores = [] } = plugin;
   return {
     describe: () => ({ name: plugin.name, version, doc, parameters, inputs: [], outputs: [], stores }),
     init() {
-      Object.assign(imports, host);
+      const { state, timers, ...common } = host;
+      Object.assign(imports, common, "transform" in plugin && { state, timers });
       host.conversions.packBatches();
-      convertWith(host.conversions);
       for (const { name, fallback, required } of parameters) {
         const value = host.context.config(name) ?? fallback;
         if (value !== null) config[name] = value;
@@ -89,9 +120,9 @@ function processing(plugin) {
 /** @param {Aggregator<unknown, unknown>} plugin */
 function aggregation(plugin) {
   /** @type {(accumulator: unknown) => Uint8Array} */
-  const encode = (accumulator) => toBytes(plugin.encode ? plugin.encode(accumulator) : JSON.stringify(accumulator));
+  const encode = (accumulator) => toBytes(plugin.encode ? plugin.encode(accumulator) : toStored(accumulator));
   /** @type {(bytes: Uint8Array) => unknown} */
-  const decode = (bytes) => (plugin.decode ? plugin.decode(bytes) : JSON.parse(toText(bytes)));
+  const decode = (bytes) => (plugin.decode ? plugin.decode(bytes) : fromStored(toText(bytes)));
   return {
     /**
      * @param {Packed} packed
@@ -128,7 +159,7 @@ function aggregation(plugin) {
       firings.forEach((firing, index) => {
         output.origin = index;
         const { key, acc, window } = firing;
-        if (!plugin.fire) return output.emit(key, acc);
+        if (!plugin.fire) return output.emit(key, plugin.encode || isPlainJson(acc) ? acc : toJson(decode(acc)));
         const [start, end, timestamp] = [window.start, window.end, firing.timestamp].map(Number);
         plugin.fire({ key, start, end, timestamp, reason: firing.reason }, decode(acc), output);
       });
@@ -191,6 +222,45 @@ function validation(plugin) {
   };
 }
 
+/** @param {Partitioner} plugin */
+function partitioning(plugin) {
+  return {
+    /** @type {(topic: { partitions: number }, packed: Packed) => number[]} */
+    partition({ partitions }, packed) {
+      const rows = new Batch(packed);
+      const BatchRow = rowsOf(rows);
+
+      return Array.from({ length: rows.length }, (_, index) => {
+        const chosen = plugin.partition(new BatchRow(index), partitions) ?? -1;
+        if (Number.isInteger(chosen) && chosen >= -1 && chosen < partitions) return chosen | 0;
+
+        const found = `the ${typeof chosen} ${chosen}`;
+        throw new RangeError(`partition must return an integer from 0 to ${partitions - 1}, not ${found}`);
+      });
+    },
+  };
+}
+
+/** @param {Serde} plugin */
+function coding(plugin) {
+  /** @type {(convert: (item: any) => unknown) => (topic: string, part: string, items: unknown[]) => unknown} */
+  const eachItem = (convert) => (_topic, _part, items) =>
+    items.map((item) => {
+      try {
+        return { tag: "ok", val: convert(item) };
+      } catch (error) {
+        return { tag: "err", val: reason(error) };
+      }
+    });
+
+  return {
+    // The bytes are copied, because an encoder may use its buffer again for the next item.
+    encode: eachItem(({ tag, val }) => new Uint8Array(toBytes(plugin.encode(tag === "json" ? parseJson(val) : val)))),
+    decode: eachItem((bytes) => ({ tag: "json", val: toJson(plugin.decode(bytes)) })),
+    jsonSchema: () => null,
+  };
+}
+
 /**
  * Calls `handle` for each index and turns exceptions into rejections.
  * @param {number} length
@@ -210,26 +280,15 @@ function rejecting(length, handle) {
 
 /**
  * Logs an uncaught exception before it traps the call, because the host reports the last logged error as the reason.
- * @param {Record<string, (...values: any[]) => unknown>} functions
+ * @param {() => unknown} call
  */
-function reporting(functions) {
-  const entries = Object.entries(functions).map(([name, call]) => [
-    name,
-    (/** @type {unknown[]} */ ...values) => {
-      try {
-        return call(...values);
-      } catch (error) {
-        log("error", error instanceof Error ? `${error}\n${error.stack}`.trim() : String(error));
-        throw error;
-      }
-    },
-  ]);
-  return Object.fromEntries(entries);
-}
-
-/** @param {unknown} error */
-function reason(error) {
-  return error instanceof Error && error.name === "Error" ? error.message : String(error);
+function reporting(call) {
+  try {
+    return call();
+  } catch (error) {
+    log("error", report(error));
+    throw error;
+  }
 }
 
 /** @type {(name: string, accumulator: unknown) => unknown} */

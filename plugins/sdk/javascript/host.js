@@ -22,6 +22,12 @@ export const imports = {};
  */
 export const config = {};
 
+/**
+ * What the plugin has asked for during its build, when there is no host.
+ * @type {Set<"clock" | "log" | "random">}
+ */
+export const missed = new Set();
+
 /** @param {string} name */
 export function imported(name) {
   const found = imports[name];
@@ -46,7 +52,7 @@ function oneOf(what, value, choices) {
  * @param {string} message
  */
 export function log(level, message) {
-  imported("log").log(oneOf("log level", level, LEVELS), String(message), []);
+  imported("log").log(oneOf("log level", level, LEVELS), String(message).toWellFormed(), []);
 }
 
 /**

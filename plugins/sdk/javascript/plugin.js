@@ -10,7 +10,7 @@
  * @property {string} name
  * @property {string} [version]
  * @property {string} [doc]
- * @property {Record<string, { doc: string, default?: string, required?: boolean }>} [parameters]
+ * @property {Record<string, { doc: string, default?: string, required?: boolean, secret?: boolean }>} [parameters]
  * @property {() => void} [start] Runs once per instance, after `config` is filled. Throw to refuse the configuration.
  */
 
@@ -42,8 +42,8 @@
  * @property {(accumulator: Accumulator, input: Input) => Accumulator} fold
  * @property {(left: Accumulator, right: Accumulator) => Accumulator} merge
  * @property {(firing: Firing, accumulator: Accumulator, output: Output) => void} [fire] The default emits the key and
- *   the encoded accumulator.
- * @property {(accumulator: Accumulator) => Bytes} [encode] The default is JSON.
+ *   the accumulator as JSON, or the result of `encode`.
+ * @property {(accumulator: Accumulator) => Bytes} [encode] The default keeps the types of the accumulator.
  * @property {(bytes: Uint8Array) => Accumulator} [decode]
  */
 
@@ -55,6 +55,18 @@
 /**
  * @typedef {object} Validator
  * @property {(topic: string, row: Row) => void} validate Throw to reject the row.
+ */
+
+/**
+ * @typedef {object} Partitioner
+ * @property {(row: Row, partitionCount: number) => number | null | undefined} partition Return undefined or -1 to
+ *   leave the choice to the producer.
+ */
+
+/**
+ * @typedef {object} Serde Converts between a JSON value and bytes. An integer beyond 2^53 is a BigInt.
+ * @property {(value: any) => Bytes} encode Throw to refuse the value.
+ * @property {(bytes: Uint8Array) => unknown} decode Throw to refuse the bytes.
  */
 
 /** @typedef {{ world: string, definition: any }} Plugin */
@@ -82,6 +94,27 @@ export function joiner(definition) {
 /** @param {Descriptor & Validator} definition */
 export function validator(definition) {
   return plugin("validator", definition, ["validate"]);
+}
+
+/** @param {Descriptor & Partitioner} definition */
+export function partitioner(definition) {
+  return plugin("partitioner", definition, ["partition"]);
+}
+
+/** @param {Descriptor & Serde} definition */
+export function serde(definition) {
+  return plugin("serde", definition, ["encode", "decode"]);
+}
+
+/**
+ * @param {any} exported The default export of a file.
+ * @returns {Plugin}
+ */
+export function asPlugin(exported) {
+  if (typeof exported?.world === "string" && exported.definition) return exported;
+
+  const kinds = "transform, aggregator, joiner, validator, partitioner or serde";
+  throw new Error(`the file needs \`export default\` with the result of ${kinds}`);
 }
 
 /**

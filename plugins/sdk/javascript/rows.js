@@ -45,6 +45,17 @@ export class Batch {
     const joined = imported("conversions").valuesAsText(this.arena, byteOffset, byteOffset + byteLength);
     return (this.texts = joined.split("\0"));
   }
+
+  /**
+   * Does the same for the keys, whose spans come right before those of the values.
+   * @returns {string[]}
+   */
+  decodeKeys() {
+    if (this.texts === NO_TEXTS || this.length === 0) return NO_TEXTS;
+
+    const start = this.spans.byteOffset - 2 * this.spans.BYTES_PER_ELEMENT;
+    return imported("conversions").valuesAsText(this.arena, start, start + this.spans.byteLength).split("\0");
+  }
 }
 
 /** One row of a batch. `rowsOf` creates rows and sets their fields, without this class's constructor. */
@@ -168,7 +179,7 @@ export class Arena {
  * @param {ArrayLike<number>} spans
  * @param {number} at
  */
-function slice(arena, spans, at) {
+export function slice(arena, spans, at) {
   const length = spans[at + 1];
   return length === NULL ? null : arena.subarray(spans[at], spans[at] + length);
 }

@@ -1,6 +1,6 @@
 // Converts between text and UTF-8.
 //
-// QuickJS has no TextEncoder or TextDecoder, so the host does it. While the module loads, there is no host yet.
+// QuickJS has no TextEncoder or TextDecoder, so the host does it. During a build, there is no host.
 
 /** @typedef {Uint8Array | string} Bytes Text is stored as UTF-8. */
 
@@ -31,6 +31,14 @@ export function toText(bytes) {
   const text = utf8.decode(bytes);
   if (text === null) throw new Error("the text is not UTF-8");
   return text;
+}
+
+/**
+ * Decodes UTF-8. Bytes that are not valid are returned unchanged.
+ * @param {Uint8Array} bytes
+ */
+export function textOrBytes(bytes) {
+  return utf8.decode(bytes) ?? bytes;
 }
 
 /**

@@ -17,7 +17,7 @@ const PYTHON: &str = "Python 3.10 or later, with venv";
 
 pub(super) fn build_javascript(folder: &Path) -> anyhow::Result<Built> {
     require(folder, &["package.json", "sdk/build.js"])?;
-    install(folder, "package.json", "node_modules", || {
+    install(folder, &["package.json", "sdk/package.json"], "node_modules", || {
         // The compiler is a development dependency, which npm omits if NODE_ENV is `production`.
         let arguments = ["install", "--include=dev", "--no-audit", "--no-fund"];
         tool::run(Command::new("npm").args(arguments), folder, NODE)
@@ -29,7 +29,7 @@ pub(super) fn build_javascript(folder: &Path) -> anyhow::Result<Built> {
 pub(super) fn build_python(folder: &Path) -> anyhow::Result<Built> {
     require(folder, &["requirements.txt", "sdk/millstream/build.py"])?;
     let python = std::path::absolute(folder.join(".venv/bin/python")).context("finding the project's directory")?;
-    install(folder, "requirements.txt", ".venv", || {
+    install(folder, &["requirements.txt"], ".venv", || {
         tool::run(Command::new("python3").args(["-m", "venv", ".venv"]), folder, PYTHON)?;
         let arguments = [
             "--quiet",
@@ -59,21 +59,26 @@ fn require(folder: &Path, files: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the installer unless the last installation succeeded with the same manifest.
+/// Runs the installer unless the last installation succeeded with the same manifests.
 fn install(
     folder: &Path,
-    manifest: &str,
+    manifests: &[&str],
     installed: &str,
     installer: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let wanted = fs::read(folder.join(manifest)).with_context(|| format!("reading {manifest}"))?;
+    let mut wanted = Vec::new();
+    for manifest in manifests {
+        wanted.extend(fs::read(folder.join(manifest)).with_context(|| format!("reading {manifest}"))?);
+    }
+
     let installed = folder.join(installed);
     let stamp = installed.join(".millstream-installed");
     if fs::read(&stamp).is_ok_and(|found| found == wanted) {
         return Ok(());
     }
     tell(&format!(
-        "installing the packages of {manifest} in {}",
+        "installing the packages of {} in {}",
+        manifests.join(" and "),
         installed.display()
     ));
     installer()?;
@@ -98,7 +103,7 @@ mod tests {
         let installs = |manifest: &str, succeeds: bool| {
             fs::write(folder.path().join("manifest"), manifest).unwrap();
             let mut ran = false;
-            let installed = install(folder.path(), "manifest", "packages", || {
+            let installed = install(folder.path(), &["manifest"], "packages", || {
                 ran = true;
                 fs::create_dir_all(folder.path().join("packages"))?;
                 ensure!(succeeds, "no network");

@@ -81,7 +81,24 @@ const JAVASCRIPT_MANIFEST: &str = r#"{
   "private": true,
   "type": "module",
   "dependencies": { "millstream": "file:sdk" },
-  "devDependencies": { "componentize-qjs": "0.5.0" }
+  "devDependencies": { "@types/node": "20.19.43", "typescript": "5.9.3" }
+}
+"#;
+
+/// Gives an editor and `tsc` the types in the SDK's comments.
+const TYPESCRIPT_CONFIG: &str = r#"{
+  "compilerOptions": {
+    "allowJs": true,
+    "paths": { "millstream": ["./sdk/index.js"] },
+    "module": "preserve",
+    "target": "es2024",
+    "lib": ["es2024"],
+    "types": ["node"],
+    "strict": true,
+    "skipLibCheck": true,
+    "noEmit": true
+  },
+  "include": ["plugin.*s"]
 }
 "#;
 
@@ -119,6 +136,7 @@ fn manifests(language: Language) -> Files {
         ],
         Language::Javascript | Language::Typescript => &[
             ("package.json", JAVASCRIPT_MANIFEST),
+            ("tsconfig.json", TYPESCRIPT_CONFIG),
             (".gitignore", "/plugin.wasm\n/build/\n/node_modules/\n"),
         ],
         Language::Python => &[
@@ -138,8 +156,12 @@ fn sdk(language: Language) -> Files {
             "src/window_aggregator.rs"
         ),
         Language::Javascript | Language::Typescript => sdk!("javascript":
-            "package.json", "build.js", "exports.js", "host.js", "index.js", "output.js", "plugin.js", "rows.js",
-            "text.js"
+            "package.json", "build.js", "compiler/bundle.js", "compiler/component.js", "errors.js", "exports.js",
+            "host.js", "index.js", "json.js", "output.js", "plugin.js", "rows.js", "runtime/buffer.js",
+            "runtime/console.js", "runtime/crypto.js", "runtime/date.js", "runtime/encoding.js", "runtime/globals.js",
+            "runtime/intl.js", "runtime/intl/collation.js", "runtime/intl/data.json", "runtime/intl/dates.js",
+            "runtime/intl/layouts.js", "runtime/intl/locales.js", "runtime/intl/numbers.js", "runtime/intl/zones.js",
+            "runtime/random.js", "runtime/snapshot.js", "runtime/zlib.js", "stored.js", "text.js"
         ),
         Language::Python => sdk!("python":
             "millstream/__init__.py", "millstream/build.py", "millstream/exports.py", "millstream/host.py",

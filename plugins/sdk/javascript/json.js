@@ -1,0 +1,70 @@
+// Reads and writes plain JSON in which large integers keep their digits.
+//
+// A reviver or a replacer makes the engine's functions several times slower, so only values that need one get one.
+
+const { parse, stringify, rawJSON } = /** @type {any} */ (JSON);
+const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
+
+/**
+ * An integer beyond 2^53 becomes a BigInt.
+ * @param {string} text
+ * @returns {unknown}
+ */
+export function parseJson(text) {
+  const value = parse(text);
+  return hasLargeNumber(typeof value === "object" ? value : [value]) ? parse(text, exactInteger) : value;
+}
+
+/**
+ * Unlike JSON.stringify, this writes a BigInt as its digits, a Set or a typed array as an array, and a Map as an object.
+ * @param {unknown} value
+ * @returns {string}
+ */
+export function toJson(value) {
+  try {
+    // A Set and a Map give the first of these texts, and a typed array the second.
+    const text = stringify(value);
+    if (!text.includes("{}") && !text.includes('{"0":')) return text;
+  } catch {
+    // The second attempt throws again, unless the cause was a BigInt.
+  }
+
+  const text = stringify(value, plain);
+  if (text === undefined) throw new TypeError(`expected a JSON value, got ${typeof value}`);
+  return text;
+}
+
+/**
+ * @param {any} parent
+ * @returns {boolean}
+ */
+function hasLargeNumber(parent) {
+  for (const name in parent) {
+    const value = parent[name];
+    if (typeof value === "number") {
+      if (value > INTEGER_MAX || value < -INTEGER_MAX) return true;
+    } else if (typeof value === "object" && hasLargeNumber(value)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/** @type {(name: string, value: unknown, context: { source: string }) => unknown} */
+function exactInteger(_name, value, { source }) {
+  return typeof value === "number" && Math.abs(value) > INTEGER_MAX && /^-?\d+$/.test(source) ? BigInt(source) : value;
+}
+
+/** @type {(name: string, value: any) => unknown} */
+function plain(_name, value) {
+  if (typeof value === "bigint") return rawJSON(String(value));
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+  if (value instanceof Promise) throw new TypeError("expected a JSON value, got a Promise; a plugin cannot wait");
+
+  if (value instanceof Map) {
+    // Keys that have no text of their own, such as objects, or 1 beside "1", leave the Map a list of pairs.
+    const names = [...value.keys()].filter((key) => Object(key) !== key).map(String);
+    return new Set(names).size === value.size ? Object.fromEntries(value) : [...value];
+  }
+  return value instanceof Set || ArrayBuffer.isView(value) ? Array.from(/** @type {any} */ (value)) : value;
+}

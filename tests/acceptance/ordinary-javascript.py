@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Checks that ordinary JavaScript and TypeScript give the same results in a plugin as under Node.
+
+It builds the programs in tests/cases/programs/javascript, five common libraries and each kind of plugin. It needs npm.
+"""
+
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+
+from processing import ROOT, Report
+
+from plugin_projects import build, succeed, wasm  # noqa: E402
+from script_modules import SDK, module, run, run_file  # noqa: E402
+
+PROGRAMS = ROOT / "tests/cases/programs/javascript"
+PACKAGES = ["lodash@4.18.1", "dayjs@1.11.23", "date-fns@4.4.0", "zod@4.6.7", "@msgpack/msgpack@3.1.3"]
+LIBRARIES = {
+    "lodash": (
+        'import _ from "lodash";',
+        '[_.groupBy([1.2, 1.5, 2], Math.floor), _.cloneDeep({ a: new Date(value) }), _.template("<%= a %>")({ a: 1 })]',
+    ),
+    "dayjs": (
+        'import dayjs from "dayjs"; import utc from "dayjs/plugin/utc"; import zones from "dayjs/plugin/timezone";'
+        "dayjs.extend(utc); dayjs.extend(zones);",
+        '[dayjs(value).add(1, "month").tz("Asia/Tokyo").format(), dayjs.tz("2024-07-01 12:00", "Europe/Paris")]',
+    ),
+    "date-fns": ('import { addDays, format, parseISO } from "date-fns";', 'format(addDays(parseISO(value), 3), "PPPPp")'),
+    "zod": (
+        'import { z } from "zod"; const event = z.object({ at: z.iso.datetime(), link: z.url() });',
+        '[event.parse({ at: value, link: "https://example.com" }), event.safeParse({ at: 1 }).error.issues]',
+    ),
+    "msgpack": ('import { decode, encode } from "@msgpack/msgpack";', 'decode(encode([value, "é".repeat(300), 1.5]))'),
+}
+PLUGIN = """
+import { transform as asTransform } from "millstream";
+export default asTransform({
+  name: "ordinary",
+  transform(row, output) {
+    const [name, input] = row.json();
+    output.emit(null, JSON.stringify([programs[name].handle(input)]));
+  },
+});
+"""
+UNDER_NODE = """
+const results = Object.entries(programs).map(([name, { inputs, handle }]) =>
+  [name, inputs.map((input) => [JSON.stringify([name, input]), JSON.stringify([handle(input)])])]);
+require("node:fs").writeFileSync("expected.json", JSON.stringify(Object.fromEntries(results)));
+"""
+FAILING = """import { readFileSync } from "node:fs";
+import net from "net";
+import { type Row, transform } from "millstream";
+interface Order {
+  id: { text: string };
+}
+const calls: Record<string, (row: Row) => unknown> = {
+  file: () => readFileSync("plugin.ts"),
+  socket: () => new net.Socket(),
+  environment: () => process.env.PATH!.length,
+  field: () => ({} as Order).id.text,
+  json: (row) => row.json(),
+  pattern() {
+    const order = JSON.parse("{}");
+    const { text } = order.id;
+  },
+};
+export default transform({ name: "failing", transform: (row) => void calls[row.text()](row) });
+"""
+REASONS = {
+    "file": "fs.readFileSync is not available in a plugin\n    at file (plugin.ts:8)",
+    "socket": "net.Socket is not available in a plugin\n    at socket (plugin.ts:9)",
+    "environment": "of undefined\n    at environment (plugin.ts:10)",
+    "field": "TypeError: cannot read property 'text' of undefined\n    at field (plugin.ts:11)",
+    "json": "at json (plugin.ts:12)",
+    "pattern": "at pattern (plugin.ts:15)",
+}
+TOP_LEVEL = """import { aggregator } from "millstream";
+const early = EARLY;
+class Count { static one = 1; rows = 0; add() { this.rows += Count.one; return this; } }
+export default aggregator({
+  name: "top-level",
+  read() {},
+  begin: () => new Count(),
+  fold: (count) => count.add(),
+  merge: (left) => left,
+  fire: (_, count, output) => count.rows > 1 && output.emit(null, `second row: ${early};`),
+});
+"""
+
+
+def build_text(project, text, name="plugin.ts"):
+    for old in project.glob("plugin.[jt]s"):
+        old.unlink()
+    (project / name).write_text(text)
+    return build("javascript", project)
+
+
+def compare_with_node(report, project):
+    """One plugin holds all programs, because each build takes seconds."""
+    folder = shutil.copytree(PROGRAMS, project / "programs")
+    for name, (imports, result) in LIBRARIES.items():
+        text = f'{imports} export const inputs = ["2024-01-31T22:30:00Z"]; export const handle = (value) => {result};'
+        (folder / f"{name}.js").write_text(text)
+
+    names = sorted(path.name for path in folder.iterdir())
+    table = "const programs = {};\n"
+    for index, name in enumerate(names):
+        table += f'import * as program{index} from "./programs/{name}"; programs["{name}"] = program{index};\n'
+
+    bundler = ["node_modules/.bin/esbuild", "--bundle", "--platform=node"]
+    code = subprocess.check_output(bundler, input=(table + UNDER_NODE).encode(), cwd=project)
+    subprocess.check_output(["node"], input=code, cwd=project, env={**os.environ, "TZ": "UTC", "LC_ALL": "en_US.UTF-8"})
+    expected = json.loads((project / "expected.json").read_text())
+
+    component = build_text(project, table + PLUGIN)
+    for name in names:
+        steps = [{"send": [{"value": sent}], "expect": [{"value": result}]} for sent, result in expected[name]]
+        report.case(name, run(project, component, steps), len(steps))
+
+        if name.endswith(".js") and (PROGRAMS / name).exists():
+            script = f'{(PROGRAMS / name).read_text()}\nconst programs = {{ "{name}": {{ handle }} }};{PLUGIN}'
+            report.case(f"{name} as a script", run(project, module(project, script), steps), len(steps))
+
+
+def errors(report, project):
+    tests = [[{"send": [{"value": name}], "rejected": [reason]}] for name, reason in REASONS.items()]
+    report.case("lines in errors", run(project, build_text(project, FAILING), *tests), len(tests))
+
+    (project / "plugin.ts").unlink()
+    for text in ("\nexport default missing();", "\nexport default = 1;", '\nimport { nope } from "millstream"; nope();'):
+        (project / "plugin.js").write_text(text)
+        ended = wasm("build", project)
+        output = ended.stdout + ended.stderr
+        report.case(f"refuses {text.strip()}", [] if ended.returncode and "plugin.js:2" in output else [output], 1)
+
+
+def top_level(report, project):
+    """No result is expected, so the report of the failed test shows it."""
+    steps = [{"send": [{"key": "a", "value": 1}]}] * 2
+    window = {"type": "tumbling", "size_ms": 10}
+
+    for early, distinct in (("Math.random()", 2), ("+new Date()", 2), ("await 1", 1)):
+        component = build_text(project, TOP_LEVEL.replace("EARLY", early), "plugin.js")
+        output = "".join(line for _ in range(2) for line in run(project, component, steps, window=window, emit="update"))
+        found = set(re.findall(r"second row: (.*?);", output))
+        report.case(f"{early} at the top level", [] if len(found) == distinct else [output], 2)
+
+
+def kinds(report, project):
+    for name in ("route-by-text", "sum-field", "json-pairs", "required-fields", "dedicated-keys", "packed-reading"):
+        component = build_text(project, (SDK / "examples" / f"{name}.js").read_text())
+        problems = type_errors(project) + run_file(project, component, ROOT / "plugins/cases" / f"{name}.yaml")
+        report.case(f"{name} as TypeScript", problems, 1)
+
+    (project / "plugin.ts").write_text(FAILING.replace("row.json()", "row.jsno()"))
+    found = type_errors(project)
+    report.case("tsc knows the SDK's types", [] if len(found) == 1 and "jsno" in found[0] else [str(found)], 1)
+
+
+def type_errors(project):
+    ended = subprocess.run(["node_modules/.bin/tsc"], cwd=project, capture_output=True, text=True)
+    return (ended.stdout + ended.stderr).splitlines()
+
+
+def main():
+    report = Report()
+    with tempfile.TemporaryDirectory(prefix="millstream-ordinary-") as temporary:
+        project = pathlib.Path(temporary) / "project"
+        os.environ["XDG_CACHE_HOME"] = str(project / "cache")
+        succeed("init", project, "--language", "typescript")
+        subprocess.run(["npm", "install", "--silent", "--no-audit", *PACKAGES], cwd=project, check=True)
+
+        for check in (compare_with_node, errors, top_level, kinds):
+            check(report, project)
+    return report.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,240 @@
+#!/usr/bin/env python3
+"""Tests the committed JavaScript interpreter: module syntax, errors, globals, accumulators and the step `script`.
+
+It needs neither npm nor a node. Node gives the expected results of tests/cases/programs/expressions.txt.
+"""
+
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+from processing import ROOT, Report
+
+from script_modules import SDK, module, run, run_file  # noqa: E402
+
+STATELESS = {"state": False, "expire_after_ms": None}
+STATEFUL = {"state": True, "expire_after_ms": None}
+EXPIRING = {"state": True, "expire_after_ms": 10_000}
+EVALUATE = "export default (record) => [eval(record.key)];"
+
+# Each gives 1.
+MODULES = [
+    "(record) => 1",
+    "\ufeff#!/usr/bin/env node\r\nexport default function () {\r\n  return 1;\r\n}\r\n",
+    "const one = f.name.length\nexport default function f() { return one }\n[0].map(String)",
+    "export const a = 1; export function f() { return a }\nexport { a as b, f as default };",
+    'const a = t(b("1"));\nimport {\n toText as t, // }\n toBytes as b,\n} from "millstream"\nexport default () => +a',
+    'import*as m from"millstream";import c,{hash}from"crypto";import"node:url";export default()=>+(c.hash===hash&&!!m.log)',
+    '/* export default 2\né */ const a = `\nexport default 3 é🙂`, b = /import "x"/; export default () => +a.includes("export")',
+    "const a = { import: 1, export: 0 }; export\n/* now */ default () => a.import + a.export // end",
+]
+REFUSED = {
+    "\nconst é = = 1;": "script.js:2:11: SyntaxError",
+    'import { log } from "millstream";\r\n\r\n  foo bar': "script.js:3:7: SyntaxError",
+    "export default {\n": "script.js:1:17: SyntaxError",
+    "\n\nconst a = /(/;\nlet b;": "script.js:3:13: SyntaxError",
+    '\n import fs from "node:fs";': 'script.js:2:2: cannot import "node:fs"',
+    'import { nope } from "millstream";': 'script.js:1:1: "millstream" has no export nope',
+    "export default 1;\nexport default 2;": "script.js:2:1: SyntaxError",
+    "\n  missing();": "script.js:2:3: ReferenceError: missing is not defined",
+    "const a = await 1;": "cannot use await",
+    "export default 1;": "script.js:1:1: the file needs `export default`",
+}
+UNAVAILABLE = {
+    "require('fs')": 'require("fs") is not available',
+    "require('node:net')": 'require("node:net") is not available',
+    "fetch()": "fetch is not available",
+    "setTimeout(() => {})": "setTimeout is not available",
+    "crypto.subtle.digest()": "crypto.subtle.digest is not available",
+    "require('crypto').createHash('md4')": 'createHash("md4") is not available',
+    "new TextDecoder('gbk')": "TextDecoder does not support the encoding gbk",
+    "(1).toLocaleString('th')": "toLocaleString does not support the locale th",
+    "new Date().toLocaleString('en', { era: 'long' })": "toLocaleString does not support the option era",
+    "new Date().toLocaleString('en', { timeZone: 'Mars' })": "the time zone Mars",
+    "'日'.localeCompare('a')": "localeCompare does not support the character",
+    "new Intl.Segmenter()": "Intl.Segmenter is not available",
+    "Promise.resolve()": "got a Promise",
+    "record.key = 'a'": "can change only the value",
+}
+FAILING = """import { transform } from "millstream";
+function check(row) {
+  if (row.text() === "own") throw new Error("too small");
+  if (row.text() === "call") row.nothing();
+  const { a } = row.json();
+  return a.b.c;
+}
+export default transform({ name: "failing", transform(row) { check(row); } });
+"""
+AGGREGATOR = """import { aggregator } from "millstream";
+class Total { sum = 2n ** 64n; add(amount) { this.sum += BigInt(amount); } }
+export default aggregator({
+  name: "typed",
+  read: (row) => row.json(),
+  begin: () => ({ seen: new Set(), counts: new Map(), total: new Total(), at: new Date(0), bytes: Buffer.from("a") }),
+  fold(all, number) {
+    all.seen.add(number);
+    all.counts.set(number, (all.counts.get(number) ?? 0) + 1);
+    all.total.add(number);
+    all.at.setTime(all.at.getTime() + all.bytes.readUInt8());
+    return all;
+  },
+  merge: (left) => left,
+});
+"""
+COUNTER = """export default function* (record, state) {
+  state.seen ??= new Set();
+  yield state.seen.add(record.value).size;
+  if (record.value === "throw") throw new RangeError("no");
+  if (record.value === "weak") state.weak = new WeakSet();
+}
+"""
+
+
+def in_any_batches(folder, component, steps, **deployment):
+    """Runs the steps one by one, and then as one step."""
+    whole = {name: [item for step in steps for item in step.get(name, [])] for name in ("send", "expect", "rejected")}
+    return run(folder, component, steps, [whole], **deployment)
+
+
+def gives(record, *values):
+    return {"send": [record], "expect": [{"value": value} for value in values]}
+
+
+def rejects(record, reason):
+    return {"send": [record], "rejected": [reason]}
+
+
+def examples(folder):
+    for source in sorted(SDK.glob("examples/*.js")):
+        cases = ROOT / "plugins/cases" / f"{source.stem}.yaml"
+        yield run_file(folder, module(folder, source.read_text()), cases)
+
+
+def module_syntax(folder):
+    for code in MODULES:
+        yield run(folder, module(folder, code, STATELESS), [gives({"value": 0}, 1)])
+
+
+def refused_programs(folder):
+    programs = [(code, None, reason) for code, reason in REFUSED.items()]
+    programs += [("async () => 1", STATELESS, "cannot be async"), ("(record, state) => 1", STATELESS, "state: true")]
+
+    for code, step, reason in programs:
+        output = "".join(run(folder, module(folder, code, step), [gives({"value": 0})]))
+        yield [] if reason in output else [f"{code!r} gave {output!r}"]
+
+
+def lines_in_errors(folder):
+    steps = [
+        rejects({"value": "own"}, "too small\n    at check (script.js:3:"),
+        rejects({"value": "call"}, "row.nothing();\n    at check (script.js:4:"),
+        rejects({"value": "{"}, "at check (script.js:5:"),
+        rejects({"value": "null"}, "at check (script.js:5:"),
+        rejects({"value": "{}"}, "at check (script.js:6:"),
+    ]
+    yield run(folder, module(folder, FAILING), steps)
+
+
+def globals_as_in_node(folder):
+    expressions = (ROOT / "tests/cases/programs/expressions.txt").read_text().splitlines()
+    program = f"for (const code of {json.dumps(expressions)}) console.log(JSON.stringify([eval(code)]))"
+    environment = {**os.environ, "TZ": "UTC", "LC_ALL": "en_US.UTF-8"}
+    results = subprocess.check_output(["node", "-e", program], env=environment).splitlines()
+
+    tests = [
+        [{"send": [{"key": code, "value": 0}], "expect": [{"value_hex": result.hex()}]}]
+        for code, result in zip(expressions, results, strict=True)
+    ]
+    tests += [[rejects({"key": code, "value": 0}, reason)] for code, reason in UNAVAILABLE.items()]
+    tests += [[gives({"key": "process.env", "value": 0}, [{}])]]
+    tests += [[{"wait": "1h", **gives({"key": "new Date() - require('millstream').now()", "value": 0}, [0])}]]
+    yield run(folder, module(folder, EVALUATE, STATELESS), *tests)
+
+
+def random_numbers_and_the_log(folder):
+    code = "const early = Math.random(); () => { console.log('drew %s', early, crypto.randomUUID(), { a: 1n }); }"
+    # Only a test that fails shows its log.
+    failing = [gives({"value": 0}, "nothing")]
+    output = "".join(run(folder, module(folder, code, STATELESS), failing, failing))
+
+    drawn = {word for words in re.findall(r"drew (\S+) (\S{36}) \{ a: 1n \}", output) for word in words}
+    yield [] if len(drawn) >= 4 else [output]
+
+
+def accumulators(folder):
+    result = (
+        '{"seen":[1,2],"counts":{"1":2,"2":1},"total":{"sum":18446744073709551620},'
+        '"at":"1970-01-01T00:00:00.291Z","bytes":{"type":"Buffer","data":[97]}}'
+    )
+    steps = [gives({"key": "a", "value": number, "time": 1}) for number in (1, 2, 1)]
+    steps.append(gives({"key": "a", "value": 0, "time": 10}, result))
+
+    window = {"type": "tumbling", "size_ms": 10, "grace_ms": 0}
+    yield in_any_batches(folder, module(folder, AGGREGATOR), steps, window=window, emit="final")
+
+
+def records_of_a_step(folder):
+    large = '{"id":-9007199254740993,"list":[18446744073709551615,1e+21,9007199254740991]}'
+    steps = [
+        gives({"value": large}, large),
+        gives({"value": "é🙂 text"}, '"é🙂 text"'),
+        gives({"value": ""}, '""'),
+        gives({"value": "null"}, None),
+        {"send": [{"key_hex": "ff", "value_hex": "fe00"}], "expect": [{"key_hex": "ff", "value_hex": "fe00"}]},
+        {"send": [{"key": "gone", "value": None}], "expect": [{"key": "gone", "value": None}]},
+        gives({"value": "drop"}),
+        gives({"value": [1, 2]}, [1, 2]),
+    ]
+    code = 'export default ({ value }) => value === "drop" ? undefined : value'
+    yield in_any_batches(folder, module(folder, code, STATELESS), steps)
+
+    record = {"key": "é", "value": 1, "headers": {"a": "b"}, "time": 5}
+    seen = {"key": "é", "value": 1, "headers": {"a": "b"}, "timestamp_ms": 5}
+    steps = [{"send": [record], "expect": [{**record, "value": seen}]}]
+    steps += [gives({"key": key, "value": 1}, {**seen, "key": key, "headers": {}}) for key in ("", None)]
+    yield in_any_batches(folder, module(folder, "(record) => record", STATELESS), steps)
+
+    code = "export default function* ({ value }) { yield; yield* value; }"
+    yield run(folder, module(folder, code, STATELESS), [gives({"value": [1, None, {}]}, 1, None, {})])
+
+
+def state_of_a_step(folder):
+    steps = [
+        gives({"key": "a", "value": 1}, 1),
+        gives({"key": "b", "value": 2}, 1),
+        rejects({"key": "a", "value": "throw"}, "line 14: RangeError: no\n    at script:14"),
+        rejects({"key": "a", "value": "weak"}, "WeakSet cannot be stored"),
+        rejects({"value": 1}, "the record has no key"),
+        gives({"key": "a", "value": 3}, 2),
+        gives({"key": "a", "value": None}, None),
+        gives({"key": "a", "value": 4}, 1),
+    ]
+    for options in (STATEFUL, EXPIRING):
+        yield in_any_batches(folder, module(folder, COUNTER, options), steps, config={"script_lines_above": "10"})
+
+
+def expiry(folder):
+    # The record at 1 s is out of order, so the state of a lasts until 18 s. The record at 17 s extends that to 27 s.
+    records = [("a", 8, 1), ("a", 1, 2), ("b", 16, 1), ("a", 17, 3), ("b", 25, 2), ("b", 27, 3), ("a", 28, 1)]
+    steps = [gives({"key": key, "value": second, "time": f"{second}s"}, count) for key, second, count in records]
+    yield in_any_batches(folder, module(folder, COUNTER, EXPIRING), steps)
+
+
+def main():
+    report = Report()
+    checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
+    checks += [accumulators, records_of_a_step, state_of_a_step, expiry]
+
+    with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:
+        for check in checks:
+            results = list(check(pathlib.Path(temporary)))
+            report.case(check.__name__.replace("_", " "), sum(results, []), len(results))
+    return report.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
