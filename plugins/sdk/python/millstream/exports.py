@@ -5,21 +5,25 @@ componentize-py imports this module at build time and finds each class by the na
 
 import importlib
 import inspect
+import json
 import pkgutil
-import traceback
+import sys
 from collections.abc import Callable
+from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
-from . import host, plugins
+from . import errors, host, plain_json, plugins, printing, storage
 from .output import Output
-from .rows import NULL, Batch, Row, append
+from .program import Program
+from .rows import NULL, Batch, Row, append, to_bytes
+from .snapshot import Snapshot
 
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
 
 def _generated(package: str) -> dict[str, Any]:
-    """The generated modules of a package. They depend on the world."""
+    """The generated modules of a package."""
     names = [module.name for module in pkgutil.iter_modules(importlib.import_module(package).__path__)]
     return {name: importlib.import_module(f"{package}.{name}") for name in names}
 
@@ -28,8 +32,12 @@ _IMPORTS = _generated("wit_world.imports")
 _EXPORTS = _generated("wit_world.exports")
 _CONVERSIONS = _IMPORTS["conversions"]
 _Err = importlib.import_module("componentize_py_types").Err
+_Ok = importlib.import_module("componentize_py_types").Ok
 _Rejection = _IMPORTS["types"].Rejection
-_PLUGIN = plugins.find(importlib.import_module("plugin"))
+_SNAPSHOT = Snapshot()
+
+_program: Program | None = None
+_plugin: Any = _SNAPSHOT.plugin
 _instance: Any = None
 
 
@@ -39,36 +47,55 @@ def _reporting(call: Callable[Arguments, Result]) -> Callable[Arguments, Result]
     def reported(*arguments: Arguments.args, **keywords: Arguments.kwargs) -> Result:
         try:
             return call(*arguments, **keywords)
-        except Exception as error:
-            host.log("error", _describe(error))
+        except BaseException as error:
+            if not isinstance(error, _Err):
+                host.log("error", errors.describe(error))
             raise
+        finally:
+            printing.end_lines()
 
     return reported
 
 
-def _describe(error: Exception) -> str:
-    """Formatting a traceback would read source files, which a plugin does not have."""
-    lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_globals["__name__"] == "plugin"]
-    return f"{type(error).__name__}: {error}" + (f" (plugin.py, line {lines[-1]})" if lines else "")
+class Interpreting:
+    @_reporting
+    def load(self, program: bytes) -> str:
+        global _plugin, _program
+        host.imports["log"] = _IMPORTS["log"]
+        # `_reporting` has logged the exception, without the frames of the SDK.
+        sys.excepthook = lambda *_exception: None
+        _SNAPSHOT.generators.reseed()
 
-
-def _reason(error: Exception) -> str:
-    return str(error) if type(error) is ValueError else _describe(error)
+        if _plugin is None:
+            try:
+                _program = Program.from_text(program.decode())
+                _plugin = _program.start()
+            except BaseException as error:
+                raise _Err(errors.describe(error)) from None
+        return plugins.world(_plugin)
 
 
 class Lifecycle:
+    @_reporting
     def describe(self) -> Any:
         lifecycle = _EXPORTS["lifecycle"]
-        parameters = [lifecycle.Parameter(it.name, it.doc, it.default, it.required, False) for it in _PLUGIN.parameters]
-        doc = inspect.cleandoc(_PLUGIN.__doc__ or "")
-        stores = list(getattr(_PLUGIN, "stores", ()))
-        return lifecycle.Descriptor(_PLUGIN.name, _PLUGIN.version, doc, parameters, [], [], stores)
+        parameters = [
+            lifecycle.Parameter(declared.name, declared.doc, declared.default, declared.required, declared.secret)
+            for declared in _plugin.parameters
+        ]
+        doc = inspect.cleandoc(_plugin.__doc__ or "")
+        stores = list(getattr(_plugin, "stores", ()))
+        return lifecycle.Descriptor(_plugin.name, _plugin.version, doc, parameters, [], [], stores)
 
+    @_reporting
     def init(self, _task: Any) -> None:
         global _instance
         host.imports.update(_IMPORTS)
+        if not issubclass(_plugin, plugins.Transform):
+            del host.imports["state"], host.imports["timers"]
+
         _CONVERSIONS.pack_batches()
-        for parameter in _PLUGIN.parameters:
+        for parameter in _plugin.parameters:
             given = _IMPORTS["context"].config(parameter.name)
             value = parameter.default if given is None else given
             if value is not None:
@@ -76,9 +103,12 @@ class Lifecycle:
             elif parameter.required:
                 raise _Err(f"the setting {parameter.name} is missing")
         try:
-            _instance = _PLUGIN()
-        except Exception as error:
-            raise _Err(_reason(error)) from None
+            _instance = _plugin()
+        except BaseException as error:
+            raise _Err(errors.reason(error)) from None
+
+        if _program is not None:
+            _program.warm_up()
 
 
 class Processing:
@@ -91,7 +121,7 @@ class Processing:
             try:
                 transform(Row(rows, index), output)
             except Exception as error:
-                rejections.append(_Rejection(index, _reason(error)))
+                rejections.append(_Rejection(index, errors.reason(error)))
         output.flush()
         return rejections
 
@@ -103,42 +133,58 @@ class Processing:
         output.flush()
 
 
+class _AccumulatorCodec:
+    """A plugin that overrides only one of `encode` and `decode` relies on plain JSON from the other."""
+
+    def __init__(self) -> None:
+        self.encode = _instance.encode
+        self.decode = _instance.decode
+
+        functions = [getattr(method, "__func__", None) for method in (self.encode, self.decode)]
+        if functions == [plugins.Aggregator.encode, plugins.Aggregator.decode]:
+            self.encode = partial(storage.dumps, _instance)
+            self.decode = partial(storage.loads, _instance)
+
+
 class Aggregation:
     @_reporting
     def accumulate(self, packed: Any, panes: list[Any]) -> Any:
         rows = Batch(packed, _CONVERSIONS)
+        codec = _AccumulatorCodec()
         inputs, rejections, accumulators = {}, [], []
         # Rows outside every pane are not read. A row in several panes is read once.
         for index in sorted({index for pane in panes for index in pane.rows}):
             try:
                 inputs[index] = _instance.read(Row(rows, index))
             except Exception as error:
-                rejections.append(_Rejection(index, _reason(error)))
+                rejections.append(_Rejection(index, errors.reason(error)))
         for pane in panes:
-            accumulator = _instance.begin() if pane.acc is None else _instance.decode(pane.acc)
+            accumulator = _instance.begin() if pane.acc is None else codec.decode(pane.acc)
             # The host keeps nothing of a window whose rows were all rejected, and `begin` need not be encodable.
             has_rows = pane.acc is not None
             for index in pane.rows:
                 if index in inputs:
                     accumulator, has_rows = _returned("fold", _instance.fold(accumulator, inputs[index])), True
                 if pane.each:
-                    accumulators.append(_instance.encode(accumulator) if has_rows else b"")
+                    accumulators.append(codec.encode(accumulator) if has_rows else b"")
             if not pane.each:
-                accumulators.append(_instance.encode(accumulator) if has_rows else b"")
+                accumulators.append(codec.encode(accumulator) if has_rows else b"")
         return _EXPORTS["aggregation"].Accumulated(accumulators, rejections)
 
     @_reporting
     def merge(self, pairs: list[tuple[bytes, bytes]]) -> list[bytes]:
-        merged = (_instance.merge(_instance.decode(left), _instance.decode(right)) for left, right in pairs)
-        return [_instance.encode(_returned("merge", accumulator)) for accumulator in merged]
+        codec = _AccumulatorCodec()
+        merged = (_instance.merge(codec.decode(left), codec.decode(right)) for left, right in pairs)
+        return [codec.encode(_returned("merge", accumulator)) for accumulator in merged]
 
     @_reporting
     def fire(self, firings: list[Any]) -> None:
         output = Output()
+        codec = _AccumulatorCodec()
         for index, it in enumerate(firings):
             output.origin = index
             firing = plugins.Firing(it.key, it.window.start, it.window.end, it.timestamp, _wit_name(it.reason))
-            _instance.fire(firing, _instance.decode(it.acc), output)
+            _instance.fire(firing, codec.decode(it.acc), output)
         output.flush()
 
 
@@ -155,7 +201,7 @@ class Keying:
                     timestamps[index] = int(assigned.timestamp)
                 spans += append(arena, assigned.key)
             except Exception as error:
-                rejections.append(_Rejection(index, _reason(error)))
+                rejections.append(_Rejection(index, errors.reason(error)))
                 spans += append(arena, None)
         return _EXPORTS["keying"].Keys(spans, timestamps, bytes(arena), rejections)
 
@@ -170,7 +216,7 @@ class Joining:
             try:
                 _instance.join(_side(left, matches[2 * index]), _side(right, matches[2 * index + 1]), output)
             except Exception as error:
-                rejections.append(_Rejection(index, _reason(error)))
+                rejections.append(_Rejection(index, errors.reason(error)))
         output.flush()
         return rejections
 
@@ -184,8 +230,55 @@ class Validation:
             try:
                 _instance.validate(topic, Row(rows, index))
             except Exception as error:
-                rejections.append(_Rejection(index, _reason(error)))
+                rejections.append(_Rejection(index, errors.reason(error)))
         return rejections
+
+
+class Partitioning:
+    @_reporting
+    def partition(self, topic: Any, packed: Any) -> list[int]:
+        rows = Batch(packed, _CONVERSIONS)
+        return [_partition(Row(rows, index), topic.partitions) for index in range(len(rows))]
+
+
+class Coding:
+    @_reporting
+    def encode(self, _topic: str, _part: Any, items: list[Any]) -> list[Any]:
+        return [_outcome(_encoded, item) for item in items]
+
+    @_reporting
+    def decode(self, _topic: str, _part: Any, items: list[bytes]) -> list[Any]:
+        return [_outcome(_decoded, item) for item in items]
+
+    def json_schema(self, _topic: str, _part: Any) -> None:
+        return None
+
+
+def _partition(row: Row, count: int) -> int:
+    chosen = _instance.partition(row, count)
+    if chosen is None:
+        return -1
+
+    if not isinstance(chosen, int) or not -1 <= chosen < count:
+        raise ValueError(f"partition must return None or an integer from 0 to {count - 1}, not {chosen!r}")
+    return int(chosen)
+
+
+def _outcome(convert: Callable[[Any], Any], item: Any) -> Any:
+    try:
+        return _Ok(convert(item))
+    except Exception as error:
+        return _Err(errors.reason(error))
+
+
+def _encoded(datum: Any) -> bytes:
+    is_json = isinstance(datum, _EXPORTS["coding"].Datum_Json)
+    encoded = _instance.encode(json.loads(datum.value) if is_json else datum.value)
+    return bytes(encoded) if isinstance(encoded, bytearray | memoryview) else to_bytes(encoded)
+
+
+def _decoded(data: bytes) -> Any:
+    return _EXPORTS["coding"].Datum_Json(plain_json.dumps(_instance.decode(data)).decode())
 
 
 def _side(rows: Batch, index: int) -> Row | None:

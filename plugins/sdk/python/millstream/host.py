@@ -4,9 +4,11 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import Any, Literal
 
+from .errors import printable
 from .rows import to_bytes
 
 Clock = Literal["event-time", "wall-clock"]
+Level = Literal["trace", "debug", "info", "warn", "error"]
 
 # Entries that Store.scan reads with one call to the host.
 PAGE_ENTRIES = 256
@@ -24,10 +26,10 @@ def imported(name: str) -> Any:
     return imports[name]
 
 
-def log(level: Literal["trace", "debug", "info", "warn", "error"], message: str) -> None:
+def log(level: Level, message: str) -> None:
     """Logs a message. The host limits the bytes logged per second."""
     module = imported("log")
-    module.log(_case("log level", module.Level, level), str(message), [])
+    module.log(_case("log level", module.Level, level), printable(str(message)), [])
 
 
 def count(name: str, delta: int = 1) -> None:

@@ -5,16 +5,15 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
 from types import ModuleType
-from typing import ClassVar, Generic, Literal, TypeVar
+from typing import Any, ClassVar, Generic, Literal, TypeVar
 
+from . import plain_json
 from .host import Clock
 from .output import Output
 from .rows import Row
 
 Input = TypeVar("Input")
 Accumulator = TypeVar("Accumulator")
-
-_ENCODER = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
 
 
 @dataclass(frozen=True)
@@ -23,6 +22,7 @@ class Parameter:
     doc: str
     default: str | None = None
     required: bool = False
+    secret: bool = False
 
 
 @dataclass(frozen=True)
@@ -101,8 +101,12 @@ class Aggregator(Plugin, ABC, Generic[Input, Accumulator]):
         output.emit(firing.key, self.encode(accumulator))
 
     def encode(self, accumulator: Accumulator, /) -> bytes:
-        """The default is JSON, which turns tuples into lists and the keys of dictionaries into strings."""
-        return _ENCODER.encode(accumulator).encode()
+        """The default is plain JSON, in which sets are arrays and objects have lost their class.
+
+        Accumulators are stored with `encode` and `decode` only if you override one of them. Otherwise they are stored
+        in a form that keeps their types.
+        """
+        return plain_json.dumps(accumulator)
 
     def decode(self, encoded: bytes, /) -> Accumulator:
         accumulator: Accumulator = json.loads(encoded.decode())
@@ -121,13 +125,30 @@ class Validator(Plugin, ABC):
         """Raise an exception to reject the row."""
 
 
+class Partitioner(Plugin, ABC):
+    @abstractmethod
+    def partition(self, row: Row, partition_count: int, /) -> int | None:
+        """None or -1 leaves the choice to the producer. An exception fails the write."""
+
+
+class Serde(Plugin, ABC):
+    @abstractmethod
+    def encode(self, value: Any, /) -> bytes:
+        """Converts a JSON value to the bytes to store. Raise an exception to refuse the value."""
+
+    @abstractmethod
+    def decode(self, data: bytes, /) -> Any:
+        """Converts stored bytes to a JSON value. Raise an exception to refuse the bytes."""
+
+
 def find(module: ModuleType) -> type[Plugin]:
     """The plugin that a module defines. Raises TypeError unless there is exactly one and it is complete."""
-    kinds = (Transform, Aggregator, Joiner, Validator)
+    kinds = (Transform, Aggregator, Joiner, Validator, Partitioner, Serde)
     classes = {item for item in vars(module).values() if isinstance(item, type) and item.__module__ == module.__name__}
     found = [item for item in classes if issubclass(item, kinds) and not item.__subclasses__()]
     if len(found) != 1:
-        raise TypeError(f"plugin.py must define one Transform, Aggregator, Joiner or Validator, not {len(found)}")
+        names = "Transform, Aggregator, Joiner, Validator, Partitioner or Serde"
+        raise TypeError(f"plugin.py must define one {names}, not {len(found)}")
     plugin = found[0]
     missing = [*sorted(plugin.__abstractmethods__), *([] if hasattr(plugin, "name") else ["name"])]
     if missing:
@@ -141,4 +162,8 @@ def world(plugin: type[Plugin]) -> str:
         return "window-aggregator" if plugin.assign is Aggregator.assign else "keyed-aggregator"
     if issubclass(plugin, Transform):
         return "processor"
+    if issubclass(plugin, Partitioner):
+        return "partitioner"
+    if issubclass(plugin, Serde):
+        return "serde"
     return "joiner" if issubclass(plugin, Joiner) else "validator"

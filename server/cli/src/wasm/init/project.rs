@@ -117,7 +117,7 @@ fn manifests(language: Language) -> Files {
             (".gitignore", "/plugin.wasm\n/build/\n/node_modules/\n"),
         ],
         Language::Python => &[
-            ("requirements.txt", "componentize-py==0.25.1\n"),
+            ("requirements.txt", "componentize-py==0.25.1\ntzdata\n"),
             (".gitignore", "/plugin.wasm\n/build/\n/.venv/\n__pycache__/\n"),
         ],
         Language::Go => &[("go.mod", GO_MANIFEST), (".gitignore", "/plugin.wasm\n/build/\n")],
@@ -137,8 +137,11 @@ fn sdk(language: Language) -> Files {
             "text.js"
         ),
         Language::Python => sdk!("python":
-            "millstream/__init__.py", "millstream/build.py", "millstream/exports.py", "millstream/host.py",
-            "millstream/output.py", "millstream/plugins.py", "millstream/rows.py", "millstream/py.typed"
+            "millstream/__init__.py", "millstream/build.py", "millstream/definitions.py", "millstream/errors.py",
+            "millstream/exports.py", "millstream/files.py", "millstream/host.py", "millstream/imports.py",
+            "millstream/libraries.py", "millstream/output.py", "millstream/plain_json.py", "millstream/plugins.py",
+            "millstream/printing.py", "millstream/program.py", "millstream/project.py", "millstream/rows.py",
+            "millstream/sandbox.py", "millstream/snapshot.py", "millstream/storage.py", "millstream/py.typed"
         ),
         Language::Go => sdk!("go":
             "go.mod", "abi.go", "aggregator.go", "host.go", "joiner.go", "output.go", "plugin.go", "rows.go",

@@ -1,0 +1,183 @@
+"""Examines a project on the build machine: its source, its libraries, and what its top-level code does."""
+
+import ast
+import gc
+import importlib.util
+import os
+import re
+import sys
+import sysconfig
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from . import imports, libraries
+from .program import Program
+
+# Top-level code that takes more CPU time here is too slow to repeat whenever an instance starts.
+START_SECONDS_MAX = 0.04
+# As many as `strptime` keeps.
+TIME_FORMATS_MAX = 5
+
+
+@dataclass(frozen=True)
+class Project:
+    program: Program
+    # The modules to add to the interpreter.
+    libraries: list[str]
+    # Those among them without which plugin.py cannot start.
+    required: list[str]
+    # Why the program has to run during the build.
+    snapshot_reason: str | None
+
+
+def examine(folder: Path) -> Project:
+    """Runs the project's top-level code in this process, and raises what that raises."""
+    source = _Source(folder)
+    program = Program(source.texts, sorted(source.own_modules), source.time_formats())
+
+    # As in an instance, the libraries are there first, and have not seen the project.
+    sys.path[:] = [entry for entry in sys.path if Path(entry).resolve() != folder]
+    for name in libraries.STANDARD:
+        imports.attempt(name)
+    wanted = {name for name in source.library_candidates() if imports.attempt(name) or "." not in name}
+    sys.path.insert(0, str(folder))
+
+    known = set(sys.modules)
+    with _Watch(folder) as watch:
+        program.start(str(folder))
+        required = wanted & source.unconditional_imports()
+        program.warm_up()
+
+    # These were imported by a computed name.
+    wanted |= {name for name in set(sys.modules) - known if not source.is_own(name)}
+    wanted = {name for name in wanted if not libraries.is_always_included(name)}
+    return Project(program, sorted(wanted), sorted(wanted & required), watch.snapshot_reason)
+
+
+class _Source:
+    """The project's files that plugin.py imports, directly or not. A package is taken whole."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._trees: dict[Path, ast.Module] = {}
+        self._candidates: set[str] = set()
+        self.texts: dict[str, str] = {}
+        self.own_modules: set[str] = set()
+
+        pending = {"plugin"}
+        while pending:
+            self._candidates |= pending
+            pending = {found for name in pending for found in self._add(name)} - self._candidates
+
+    def is_own(self, name: str) -> bool:
+        top = imports.top_level(name)
+        return any(path == f"{top}.py" or path.startswith(f"{top}/") for path in self.texts)
+
+    def library_candidates(self) -> list[str]:
+        names = {name for name in self._candidates if not self.is_own(name)}
+
+        # After `import dateutil`, the expression `dateutil.tz` imports a module.
+        for tree in self._trees.values():
+            for node in ast.walk(tree):
+                if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id in names:
+                    names.add(f"{node.value.id}.{node.attr}")
+        return sorted(names)
+
+    def time_formats(self) -> list[str]:
+        """The texts that look like arguments of `strptime`."""
+        trees = [tree for path, tree in self._trees.items() if "strptime" in self.texts[path.as_posix()]]
+        constants = [node.value for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Constant)]
+
+        formats = {text for text in constants if isinstance(text, str) and re.search("%[YymH]", text)}
+        return sorted(formats)[:TIME_FORMATS_MAX]
+
+    def unconditional_imports(self) -> set[str]:
+        """Those of the modules that have run so far."""
+        return {
+            name
+            for path, tree in self._trees.items()
+            if _module_name(path) in sys.modules
+            for statement in tree.body
+            if isinstance(statement, ast.Import | ast.ImportFrom)
+            for name in imports.candidates(statement, ".".join(path.parent.parts))
+        }
+
+    def _add(self, name: str) -> list[str]:
+        """Returns what the added files import."""
+        found: list[str] = []
+        for file in self._files(imports.top_level(name)):
+            path = file.relative_to(self._folder)
+            if _module_name(path) == name:
+                self.own_modules.add(name)
+            if path.as_posix() in self.texts:
+                continue
+
+            text = self.texts[path.as_posix()] = importlib.util.decode_source(file.read_bytes())
+            try:
+                self._trees[path] = ast.parse(text)
+            except SyntaxError:
+                # Importing the file reports it, and a package can have files that nothing imports.
+                continue
+            found += imports.candidates(self._trees[path], ".".join(path.parent.parts))
+        return found
+
+    def _files(self, top: str) -> list[Path]:
+        package = self._folder / top
+        module = self._folder / f"{top}.py"
+        if not top.isidentifier():
+            return []
+
+        # A folder without __init__.py is a package only if no module has its name.
+        if not (package / "__init__.py").is_file():
+            if module.is_file():
+                return [module]
+            if not package.is_dir() or getattr(importlib.util.find_spec(top), "origin", None):
+                return []
+        return [file for file in package.rglob("*.py") if file.stem.isidentifier()]
+
+
+def _module_name(path: Path) -> str:
+    return ".".join(path.with_suffix("").parts).removesuffix(".__init__")
+
+
+class _Watch:
+    """Notices code that an instance could not repeat."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._packages = Path(sysconfig.get_path("purelib"))
+        self._is_active = False
+        self.snapshot_reason: str | None = None
+        sys.addaudithook(self._on_event)
+
+    def __enter__(self) -> "_Watch":
+        # Collecting the libraries' objects must not count as the project's time.
+        gc.freeze()
+        self._is_active = True
+        self._started = time.process_time()
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self._is_active = False
+        seconds = time.process_time() - self._started
+        if seconds > START_SECONDS_MAX and self.snapshot_reason is None:
+            self.snapshot_reason = f"takes {seconds * 1000:.0f} ms"
+
+    def _on_event(self, event: str, arguments: tuple[Any, ...]) -> None:
+        if not self._is_active or event not in ("open", "os.listdir", "os.scandir", "sqlite3.connect"):
+            return
+        if isinstance(arguments[0], int) or arguments[0] == ":memory:":
+            return
+
+        # Every import searches the project's folder.
+        if sys._getframe(1).f_code.co_name == "_fill_cache":
+            return
+
+        path = Path(os.path.abspath(os.fsdecode(arguments[0] or ".")))
+        if path.is_relative_to(self._packages):
+            if path.suffix != ".py" and not {"__pycache__", "tzdata"} & set(path.parts):
+                self.snapshot_reason = f"reads {path.relative_to(self._packages)}"
+        elif path.is_relative_to(self._folder):
+            self.snapshot_reason = f"reads {path.relative_to(self._folder)}"
