@@ -21,13 +21,16 @@ const FOREIGN_FUNCTIONS: &[&str] = &[
     "core::",
     "indirect-",
     "millstream.",
+    "millstream:",
     "millstream_sdk::",
+    "pyo3::",
     "runtime.",
     "rust_",
     "std::",
     "syscall.",
     "wasi",
     "wasm_",
+    "wit_dylib",
 ];
 
 /// The reason begins with the guest's own words, usually its panic message.

@@ -84,7 +84,11 @@ pub(super) fn link(linker: &mut Linker<HostState>, component: &Component) -> Res
 fn define(instance: &mut LinkerInstance<'_, HostState>, interface: &str, name: &str) -> Result<()> {
     let method = name.rsplit('.').next().unwrap_or(name);
     if let Some(answer) = fixed_answer(interface, method) {
-        return instance.func_new(name, move |_, _, _, results| {
+        return instance.func_new(name, move |mut guest, _, arguments, results| {
+            // A function without static types must give a borrowed handle back itself.
+            if let Some(Val::Resource(borrowed)) = arguments.first() {
+                borrowed.resource_drop(&mut guest)?;
+            }
             results.fill(answer.clone());
             Ok(())
         });

@@ -9,7 +9,13 @@ use super::*;
 fn call(interface: &str, declarations: &str, name: &str, parameters: &str, arguments: &str) -> Result<[u8; 8]> {
     let text = format!(
         r#"(component
-          (import "wasi:{interface}@0.2.6" (instance $wasi {declarations}))
+          (import "wasi:{interface}@0.2.6" (instance $wasi (export "object" (type $object (sub resource))) {declarations}))
+          (alias export $wasi "object" (type $object))
+          (import "wasi:cli/stdout@0.2.6" (instance $stdout
+            (alias outer 1 $object (type $known))
+            (export "output-stream" (type $stream (eq $known)))
+            (export "get-stdout" (func (result (own $stream))))))
+          (core func $stdout (canon lower (func $stdout "get-stdout")))
           (core module $heap
             (memory (export "memory") 1)
             (data (i32.const 0) "\ff\ff\ff\ff\ff\ff\ff\ff")
@@ -19,9 +25,11 @@ fn call(interface: &str, declarations: &str, name: &str, parameters: &str, argum
           (core module $guest
             (import "heap" "memory" (memory 1))
             (import "wasi" "call" (func $call (param {parameters})))
+            (import "wasi" "stdout" (func $stdout (result i32)))
             (func (export "run") (result i64) (call $call {arguments} (i32.const 0)) (i64.load (i32.const 0))))
           (core instance $guest
-            (instantiate $guest (with "heap" (instance $heap)) (with "wasi" (instance (export "call" (func $lowered))))))
+            (instantiate $guest (with "heap" (instance $heap))
+              (with "wasi" (instance (export "call" (func $lowered)) (export "stdout" (func $stdout))))))
           (func (export "run") (result u64) (canon lift (core func $guest "run"))))"#
     );
     let engine = Engine::new(Config::new().concurrency_support(false))?;
@@ -39,11 +47,9 @@ fn call(interface: &str, declarations: &str, name: &str, parameters: &str, argum
 fn the_environment_and_the_directories_are_empty() {
     for (interface, name, first) in [
         ("cli/environment", "get-environment", "string"),
-        ("filesystem/preopens", "get-directories", "(own $descriptor)"),
+        ("filesystem/preopens", "get-directories", "(own $object)"),
     ] {
-        let declarations = format!(
-            r#"(export "descriptor" (type $descriptor (sub resource))) (export "{name}" (func (result (list (tuple {first} string)))))"#
-        );
+        let declarations = format!(r#"(export "{name}" (func (result (list (tuple {first} string)))))"#);
         let list = call(interface, &declarations, name, "i32", "").unwrap();
         assert_eq!(list[4..], [0; 4], "{name}");
     }
@@ -52,10 +58,9 @@ fn the_environment_and_the_directories_are_empty() {
 #[test]
 fn a_socket_is_denied_without_a_trap() {
     let declarations = r#"
-        (export "tcp-socket" (type $socket (sub resource)))
         (type $codes (enum "unknown" "not-supported" "access-denied"))
         (export "error-code" (type $code (eq $codes)))
-        (export "create-tcp-socket" (func (param "family" u8) (result (result (own $socket) (error $code)))))"#;
+        (export "create-tcp-socket" (func (param "family" u8) (result (result (own $object) (error $code)))))"#;
     let result = call(
         "sockets/tcp-create-socket",
         declarations,
@@ -65,6 +70,13 @@ fn a_socket_is_denied_without_a_trap() {
     )
     .unwrap();
     assert_eq!([result[0], result[4]], [1, 2]);
+}
+
+#[test]
+fn a_method_gives_its_borrowed_stream_back() {
+    let declarations = r#"(export "check-write" (func (param "self" (borrow $object)) (result (result u64))))"#;
+    let result = call("io/streams", declarations, "check-write", "i32 i32", "(call $stdout)").unwrap();
+    assert_eq!(result[0], 0);
 }
 
 #[test]
