@@ -480,7 +480,8 @@ export interface paths {
         put?: never;
         /**
          * Upload a module
-         * @description The body is a WebAssembly component. The node validates it, compiles it and reads its descriptor before storing it.
+         * @description The body is a WebAssembly component, or JavaScript with the content type `text/javascript`, which is stored with its interpreter.
+         *     The node validates it, compiles it and reads its descriptor before storing it.
          *     If it is rejected, `code` gives the reason. Uploading an existing module changes nothing.
          */
         post: operations["upload_module"];
@@ -900,7 +901,8 @@ export interface paths {
         put?: never;
         /**
          * Roll a processor back
-         * @description The next version has the module and configuration from before their last change. State and position are kept. Only
+         * @description The next version has the settings from before the last change of the module, configuration, outputs or event time.
+         *     State and position are kept. Only
          *     one step back is possible, so a repeated request does not undo the rollback.
          */
         post: operations["roll_back_processor"];
@@ -4094,7 +4096,7 @@ export interface components {
             /** Format: int64 */
             start_ms: number;
         };
-        /** @description The module and configuration of a processor before their last change. */
+        /** @description The module and configuration of the version that a rollback returns to. */
         PreviousProcessor: {
             /** @description The configuration, without secret parameters. */
             config: {
@@ -4163,6 +4165,11 @@ export interface components {
              * @description The memory of each task for its state.
              */
             cache_bytes: number;
+            /**
+             * Format: int64
+             * @description The CPU time of one call into the module, if the deployment sets it.
+             */
+            call_time_ms?: number;
             /** @description The topic that stores the processor's state. */
             changelog_topic: string;
             /**
@@ -4214,6 +4221,11 @@ export interface components {
              * @description How far a record's event time may be ahead of its arrival; null for no limit.
              */
             max_future_ms: number | null;
+            /**
+             * Format: int64
+             * @description The memory of the module in each task, if the deployment sets it.
+             */
+            memory_bytes?: number;
             /** @description The SHA-256 of its module. Empty if it has none. */
             module: string;
             name: string;
@@ -4239,6 +4251,8 @@ export interface components {
             table?: components["schemas"]["ProcessorTable"];
             /** @description The origin of the event time: `record`, `field:NAME`, `append` or `processing`. */
             time: string;
+            /** @description Whether the serdes and partitioners of its topics apply. If it is absent, they do not. */
+            topic_plugins?: boolean | null;
             /**
              * Format: int64
              * @description The deployment version. It starts at 1 and increases with each changed deployment.
@@ -4393,6 +4407,12 @@ export interface components {
             cache_bytes?: number | null;
             /**
              * Format: int64
+             * @description The CPU time of one call into the module, up to `millstream.plugin.call.time.max.ms`. If omitted, a new processor gets 100
+             *     and an existing one keeps its value.
+             */
+            call_time_ms?: number | null;
+            /**
+             * Format: int64
              * @description A task commits earlier if this many bytes of its state have changed. If omitted, a new processor gets 8 MiB and an
              *     existing one keeps its value.
              */
@@ -4448,6 +4468,12 @@ export interface components {
              *     60000 and an existing one keeps its value.
              */
             max_future_ms?: number | null;
+            /**
+             * Format: int64
+             * @description The memory of the module in each task, up to `millstream.plugin.memory.max.bytes`. If omitted, a new processor gets 64 MiB
+             *     and an existing one keeps its value.
+             */
+            memory_bytes?: number | null;
             /** @description The SHA-256 of a module. Required for a transform and with `window`, and optional with `join`. */
             module?: string | null;
             /** @description The output topic. If missing, it is created with as many partitions as the input topic. */
@@ -4466,6 +4492,11 @@ export interface components {
              *     `append` needs `message.timestamp.type=LogAppendTime` on the inputs.
              */
             time?: string | null;
+            /**
+             * @description Whether the serdes and partitioners of its topics apply. By default they do not, and the status warns of any. A later deployment
+             *     that omits the field keeps it.
+             */
+            topic_plugins?: boolean | null;
             window?: components["schemas"]["ProcessorWindow"];
         };
         /**
@@ -6922,11 +6953,12 @@ export interface operations {
             path?: never;
             cookie?: never;
         };
-        /** @description The component, at most 64 MiB */
+        /** @description A component of at most 64 MiB, or a script of at most 1 MiB */
         requestBody: {
             content: {
                 "application/octet-stream": components["schemas"]["RawBytes"];
                 "application/wasm": unknown;
+                "text/javascript": unknown;
             };
         };
         responses: {
@@ -7214,6 +7246,8 @@ export interface operations {
                 replay?: boolean;
                 /** @description `PATH=SHA256`: the uploaded module for a path in the text. Without it, a path keeps the module that it has. */
                 module?: string[];
+                /** @description If the text is part of a larger file: for each script, the line of that file in which its code begins. Dead letters name it. */
+                script_line?: number[];
                 /** @description The user as whom the pipeline runs, such as `User:ada`. Only a super user may name another than the caller. */
                 owner?: string;
             };

@@ -40,6 +40,7 @@ pub(crate) const CI: &[Stage] = &[
     Stage::new("script-lints", 300, &["tests/lint"]).after(&["set-up"]),
     Stage::new("dependencies", 300, &["packaging/check_dependencies.py"]),
     Stage::new("demo-module", 120, &["plugins/demo-module", "--check"]).after(&["plugins"]),
+    Stage::new("sdks", 600, &["tests/sdk/run"]),
     Stage::new("web-ui", 900, &["web-ui/build/run", "--check"]),
     // The cases whose names have one of these words. `cargo xtask soak browser` runs all, in ten minutes.
     black_box(
@@ -69,6 +70,7 @@ pub(crate) const CI: &[Stage] = &[
     // It runs a program with Cargo, which would wait for the lock of the lints.
     black_box("hostile-fields", 600, &["tests/acceptance/hostile-fields.py"]).after(&["set-up", "build", "lints"]),
     black_box("instructions", 900, &["tests/bench/budgets.py"]),
+    black_box("scripts", 600, &["tests/acceptance/scripts.py"]),
     black_box("poison", 600, &["tests/acceptance/poison.py"]),
     black_box("wasm-refusals", 300, &["tests/acceptance/wasm-refusals.py"]),
     black_box("kill-9", 300, &["tests/acceptance/kill9.py", "--rounds", "3"]),

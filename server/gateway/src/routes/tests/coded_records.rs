@@ -299,7 +299,7 @@ async fn a_serde_that_cannot_run_hides_nothing_and_writes_nothing() {
         "{body}"
     );
 
-    let (status, body) = server.read("one/export?text=1").await;
+    let (status, body) = server.read("one/export?text=1&skip_errors=true").await;
     assert!(status == 503 && body.contains("plugin_unavailable"), "{body}");
     assert_eq!(server.node.log_end("one"), 1);
 }
