@@ -123,7 +123,8 @@ def main():
         server.start()
         api = wait_for_http(server)
         more = ("a plugin with an unknown import", importing_more(plugin, "oracle"), ["imports oracle"])
-        for name, data, words in [*REFUSED, more]:
+        http = ("a plugin that imports WASI's HTTP", importing_more(plugin, "wasi:http/types@0.2.0"), ["wasi:http/types", "clocks"])
+        for name, data, words in [*REFUSED, more, http]:
             path = directory / "module.wasm"
             path.write_bytes(data)
             report.case(f"{name}, by HTTP", refused_by_http(api, data, words), "1 module")

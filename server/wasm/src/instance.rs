@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use plugin::host::{InstanceLimits, InstanceSettings, ModuleError};
+use plugin::host::{InstanceSettings, ModuleError};
 use plugin::state::SharedState;
 use plugin::{Batch, CallError, Failure, NULL, Output, Rejection, Trap, TrapKind};
 use wasmtime::component::Instance as WasmtimeInstance;
@@ -18,9 +18,6 @@ use crate::engine::Shared;
 use crate::host::{Call, HostState};
 use crate::limits::{HANDLES_MAX, HOST_CALL_BYTES_MAX};
 use crate::trap;
-
-/// CPU time allowed for startup, unless a deployment sets more.
-pub(crate) const START_TIME: Duration = InstanceLimits::PROCESSOR.start_time;
 
 /// `G` is the instance's exports that calls need.
 pub(crate) struct Instance<G> {

@@ -170,14 +170,14 @@ def a_preview_runs_a_script_and_marks_its_mistake_without_storing_it():
 @case
 def a_step_gets_the_memory_that_it_sets_up_to_the_limit_of_the_node():
     def pipeline(**limits):
-        step = {"code": "export default () => new Uint8Array(80 << 20).length", "call_time": "5s", **limits}
+        step = {"code": "const table = new Uint8Array(80 << 20); export default () => table.length", "call_time": "5s", **limits}
         return {"from": input_topic, "to": "unused", "steps": [{"script": step}]}
 
     def preview(**limits):
         request = {"text": str(pipeline(**limits)), "records": [{"value": "1"}]}
-        return call("POST", "/api/v1/pipeline-preview", request, ok=200).json["steps"][0]
+        return call("POST", "/api/v1/pipeline-preview", request, ok=200).json
 
     input_topic = topic()
-    assert "raise `memory` of the step" in preview()["rejected"][0]["reason"]
-    assert values(preview(memory="128MiB")) == [str(80 << 20)]
+    assert "raise `memory` of the step" in preview()["errors"][0]["message"]
+    assert values(preview(memory="128MiB")["steps"][0]) == [str(80 << 20)]
     assert "millstream.plugin.memory.max.bytes" in call("PUT", f"/api/v1/pipelines/{new_name()}", pipeline(memory="1GiB"), ok=422).text

@@ -58,9 +58,9 @@ export function timeText({ time }: Processor): string {
   return time === "processing" ? "the node's clock" : "the record's timestamp";
 }
 
-/** Leaves out the backtrace of a trap. The dead letter has the whole reason. */
+/** Leaves out the frames of a trap that name no line, and the backtrace of earlier releases. The dead letter has the whole reason. */
 export function briefReason(reason: string | null | undefined): string {
-  return reason?.replace(/(?<=\S)\s+error while executing at wasm backtrace:.*/s, "") ?? "";
+  return reason?.replace(/(?<=\S)\s+error while executing at wasm backtrace:.*/s, "").replace(/\n {4}at (?!.*:\d).*/g, "") ?? "";
 }
 
 /** Replaces the event and stream times that the server writes as milliseconds. */

@@ -40,7 +40,10 @@ pub(crate) const CI: &[Stage] = &[
     Stage::new("script-lints", 300, &["tests/lint"]).after(&["set-up"]),
     Stage::new("dependencies", 300, &["packaging/check_dependencies.py"]),
     Stage::new("demo-module", 120, &["plugins/demo-module", "--check"]).after(&["plugins"]),
-    Stage::new("sdks", 600, &["tests/sdk/run"]),
+    Stage::new("interpreter", 120, &["plugins/javascript-interpreter", "--check"]),
+    Stage::new("go-sdk", 600, &["go", "-C", "plugins/sdk/go", "test", "./internal/..."]),
+    Stage::new("javascript-sdk", 300, &["tests/sdk/javascript.mjs"]),
+    Stage::new("python-sdk", 300, &["tests/sdk/python.py"]),
     Stage::new("web-ui", 900, &["web-ui/build/run", "--check"]),
     // The cases whose names have one of these words. `cargo xtask soak browser` runs all, in ten minutes.
     black_box(

@@ -51,6 +51,7 @@ const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// One pipeline as a request gives it.
+#[derive(Clone)]
 pub struct PipelineText {
     pub name: PipelineName,
     pub bytes: Bytes,
@@ -75,6 +76,10 @@ impl Plugins {
         text: PipelineText,
         may_replay: bool,
     ) -> Result<Plan, Error> {
+        // A first script compiles its interpreter, and other changes must not wait for that. Only the result in the turn counts.
+        let early = Candidate::compile(self, &caller, text.clone()).await;
+        let _loaded_scripts = early.ok().map(|candidate| candidate.scripts);
+
         let (plugins, name) = (self.clone(), text.name.clone());
         let applying = self.detach(async move {
             let mut writer = Writer::begin(&plugins).await?;

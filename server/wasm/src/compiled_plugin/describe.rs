@@ -1,7 +1,7 @@
 //! Reads a module's descriptor before deployment. The instance has no configuration, state or schemas.
 
 use plugin::descriptor::{Descriptor, Parameter};
-use plugin::host::{InstanceLimits, ModuleError, World};
+use plugin::host::{InstanceLimits, ModuleError, ModuleLimits, World};
 use wasmtime::Store;
 use wasmtime::component::{Instance, InstancePre};
 
@@ -9,7 +9,7 @@ use super::{Indices, Program, unfit};
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
 use crate::host::HostState;
-use crate::instance::{self, START_TIME};
+use crate::instance;
 
 /// Longest name or version, in bytes.
 const NAME_BYTES_MAX: usize = 255;
@@ -17,6 +17,12 @@ const NAME_BYTES_MAX: usize = 255;
 const DOC_BYTES_MAX: usize = 64 << 10;
 /// Maximum entries per list.
 const ENTRIES_MAX: usize = 256;
+
+/// For a command that loads a module itself. A node has these by default.
+const LIMITS_WITHOUT_OPERATOR: ModuleLimits = ModuleLimits {
+    call_time_ms: Some(5_000),
+    memory_bytes: Some(512 << 20),
+};
 
 /// An instance that only answers what the module is. All its calls share one deadline.
 pub(super) struct Inspection {
@@ -26,7 +32,13 @@ pub(super) struct Inspection {
 
 impl Inspection {
     pub(super) fn start(shared: &Shared, ready: &InstancePre<HostState>) -> Result<Self, ModuleError> {
-        let state = HostState::undeployed(InstanceLimits::PROCESSOR.memory_bytes, START_TIME);
+        // The limits of a later deployment are not known yet, so the module gets the most that one may set.
+        let limits = InstanceLimits::of_processor(if shared.allowed.is_unset() {
+            LIMITS_WITHOUT_OPERATOR
+        } else {
+            shared.allowed
+        });
+        let state = HostState::undeployed(limits.memory_bytes, limits.start_time);
         let mut store = instance::store(shared, state);
 
         match instance::begin_call(&mut store).and_then(|()| ready.instantiate(&mut store)) {

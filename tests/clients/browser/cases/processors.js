@@ -379,7 +379,7 @@ journey("a_module_trap_appears_in_the_logs", async ({ open }) => {
   await page.waitForURL("**/logs?level=error");
   await check(page, "logs", page.locator('tr[data-level="error"]').getByText("so that it is logged"));
   await page.getByRole("alert").getByText("so that it is logged").waitFor();
-  assert.doesNotMatch(await page.getByRole("alert").textContent(), /backtrace/);
+  assert.doesNotMatch(await page.getByRole("alert").textContent(), /\n {4}at /);
   await remove(name);
 });
 
