@@ -160,7 +160,7 @@ def a_pipeline_of_an_earlier_release_ignores_plugins_until_it_is_applied_again()
             as_node.produce("__millstream_deployments", json.dumps(stage | {"version": 0}).encode(), key)
             assert as_node.flush(TIMEOUT) == 0
             until(lambda: call("GET", f"/api/v1/processors/{name}.source").json, "the stage is old", lambda found: found["version"] == 0)
-            equal(call("PUT", path + "?dry_run=true", pipeline, ok=200).json["action"], "none")
+            equal(call("PUT", path, pipeline, ok=200).json["action"], "none")
             settled(name)
 
             bind(output)
