@@ -212,6 +212,19 @@ def a_rollback_restores_outputs_and_event_time():
 
 
 @case
+def a_rollback_keeps_settings_that_were_changed_after_the_upgrade():
+    with own_node():
+        sums = Sums()
+        settings = {"guarantee": "exactly_once", "topic_plugins": False}
+        sums.deploy("b")
+        sums.deploy("b", **settings)
+
+        restored = sums.call("POST", "/rollback", {}, ok=200).json
+        assert restored["config"] == config("a")
+        assert {name: restored.get(name) for name in settings} == settings
+
+
+@case
 def a_rollback_needs_the_previous_module():
     with own_node():
         sums = Sums()

@@ -91,23 +91,21 @@ impl Plugins {
             return Err(Error::new(Refusal::ModuleDeleted, detail));
         }
 
-        let settings = previous
-            .settings
-            .map_or_else(|| Deployment::clone(&current), |settings| *settings);
-        let mut wanted = Deployment {
-            module: previous.module,
-            config: previous.config,
-            from: current.from,
-            owner: current.owner.clone(),
-            ..settings
-        };
-        // The state may depend on a grace period that was raised since.
-        wanted.operation.window.clone_from(&current.operation.window);
         let mut next = Deployment {
             version: current.version.saturating_add(1),
+            module: previous.module,
+            config: previous.config,
             previous: None,
-            ..after(wanted, &current)
+            ..Deployment::clone(&current)
         };
+        // Only what `after` counts as an upgrade returns. Any other setting may have been chosen since.
+        if let Some(settings) = previous.settings {
+            next.output = settings.output;
+            next.extra_outputs = settings.extra_outputs;
+            next.late_topic = settings.late_topic;
+            next.operation.time = settings.operation.time;
+            next.operation.idle_after_ms = settings.operation.idle_after_ms;
+        }
 
         owner::adopt(&self.client, context, name, &mut next).await?;
         self.check_outside_pipelines(name, Some(&next))?;

@@ -11,8 +11,8 @@ use crate::routes::processors::{Processor, expect_nothing};
 
 /// Roll a processor back
 ///
-/// The next version has the settings from before the last change of the module, configuration, outputs or event time.
-/// State and position are kept. Only
+/// The next version has the module, configuration, outputs and event time from before their last change.
+/// State, position and other settings are kept. Only
 /// one step back is possible, so a repeated request does not undo the rollback.
 #[schema_attributes::operation(
     tag = "processors",
