@@ -17,7 +17,7 @@ use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::DeploymentError;
 use plugin::serde::{Datum, Part};
-use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Validator, partitioner};
+use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Trap, Validator, partitioner};
 use tokio::sync::Semaphore;
 
 use crate::error::blocking;
@@ -253,7 +253,7 @@ impl Coders {
         &self,
         pools: &Pools<T>,
         bound: &Bound,
-        work: impl FnOnce(&mut T) -> R + Send + 'static,
+        work: impl FnOnce(&mut T) -> Result<R, Trap> + Send + 'static,
     ) -> Result<R, PluginUnavailable> {
         if !self.plugins.await_module(&bound.binding.digest).await {
             return Err(PluginUnavailable {
@@ -273,7 +273,8 @@ impl Coders {
             pool.with(&plugins, work)
         });
         let reason = match done.await {
-            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Ok(Ok(answer))) => return Ok(answer),
+            Ok(Ok(Err(trap))) => format!("it failed to start again: {trap}"),
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use model::record_batch::{Batch, BatchError, DecompressionLimit, RecordReader, RecordView};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
-use plugin::{BatchBuilder, InstanceLimits, Validator};
+use plugin::{BatchBuilder, InstanceLimits, Trap, TrapKind, Validator};
 use storage::AppendError;
 
 use super::unavailable;
@@ -37,10 +37,11 @@ struct Search<'a> {
     /// The index in the batch and the reason, in ascending order.
     refused: Vec<(i32, String)>,
     is_out_of_time: bool,
+    failed_start: Option<Trap>,
 }
 
 /// # Errors
-/// INVALID_RECORD if the validator refuses a record or traps on it. A retriable error if it takes too long.
+/// INVALID_RECORD if the validator refuses a record or traps on it. A retriable error if it takes too long or does not start.
 pub(super) fn judge(
     validator: &mut dyn Validator,
     topic: &TopicName,
@@ -63,6 +64,7 @@ impl<'a> Search<'a> {
             trapped: 0,
             refused: Vec::new(),
             is_out_of_time: false,
+            failed_start: None,
         }
     }
 
@@ -112,6 +114,10 @@ impl<'a> Search<'a> {
                         self.refuse(index, &format!("refused by the validator: {}", rejection.reason));
                     }
                 }
+                Err(trap) if trap.kind == TrapKind::Start => {
+                    self.failed_start = Some(trap);
+                    return;
+                }
                 Err(_) if part.len() > 1 => {
                     self.call_records = part.len().div_ceil(2);
                     continue;
@@ -139,7 +145,10 @@ impl<'a> Search<'a> {
     }
 
     fn is_over(&self) -> bool {
-        self.is_out_of_time || self.trapped >= TRAPPED_MAX || self.refused.len() >= REFUSED_MAX
+        self.is_out_of_time
+            || self.failed_start.is_some()
+            || self.trapped >= TRAPPED_MAX
+            || self.refused.len() >= REFUSED_MAX
     }
 
     fn verdict(self) -> Result<(), Refusal> {
@@ -152,7 +161,10 @@ impl<'a> Search<'a> {
                     "the validator took more than {seconds} seconds; send smaller batches"
                 )));
             }
-            None => return Ok(()),
+            None => match self.failed_start {
+                Some(trap) => return Err(unavailable(format!("the validator failed to start again: {trap}"))),
+                None => return Ok(()),
+            },
         };
         Err(Refusal {
             record_errors: self.refused,
@@ -173,7 +185,7 @@ mod tests {
     use bytes::Bytes;
     use model::Timestamp;
     use model::record_batch::{BatchOptions, Compression};
-    use plugin::{Rejection, Trap, TrapKind};
+    use plugin::Rejection;
 
     use super::*;
 
@@ -190,6 +202,9 @@ mod tests {
         fn validate(&mut self, _: &str, rows: &plugin::Batch) -> Result<Vec<Rejection>, Trap> {
             self.calls += 1;
             let has = |value: &str| rows.rows().any(|row| row.value() == Some(value.as_bytes()));
+            if has("no start") {
+                return Err(Trap::new(TrapKind::Start, "no schema"));
+            }
             if has("trap") {
                 return Err(Trap::new(TrapKind::Fault, "broken"));
             }
@@ -289,6 +304,13 @@ mod tests {
     fn a_batch_that_was_not_judged_in_time_gets_a_retriable_error() {
         let batch = batch(&["good"], Compression::None);
         let refusal = verdict(&mut Scripted::default(), &batch, Duration::ZERO).unwrap_err();
+        assert!(refusal.code.is_retriable() && refusal.record_errors.is_empty());
+    }
+
+    #[test]
+    fn a_failed_start_gets_a_retriable_error() {
+        let batch = batch(&["good", "no start"], Compression::None);
+        let refusal = verdict(&mut Scripted::default(), &batch, Duration::from_secs(3600)).unwrap_err();
         assert!(refusal.code.is_retriable() && refusal.record_errors.is_empty());
     }
 }

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use plugin::Trap;
 use plugin::serde::check_items;
+use plugin::{Trap, TrapKind};
 
 /// Maximum items per call. A call has a 10 ms deadline.
 const CALL_ITEMS_MAX: usize = 1024;
@@ -27,10 +27,13 @@ pub enum ItemError {
 }
 
 /// Calls the plugin for all items and returns the results in order. `sizes` holds the size of each item.
+///
+/// # Errors
+/// If an instance does not start, for which no item is to blame.
 pub(super) fn in_parts<T>(
     sizes: &[usize],
     mut call: impl FnMut(Range<usize>) -> Result<Vec<Result<T, String>>, Trap>,
-) -> Vec<Result<T, ItemError>> {
+) -> Result<Vec<Result<T, ItemError>>, Trap> {
     let mut answers = Vec::with_capacity(sizes.len());
     // A stack: the next part is at the end.
     let mut waiting = cut(sizes);
@@ -51,6 +54,7 @@ pub(super) fn in_parts<T>(
         });
         match answered {
             Ok(answered) => answers.extend(answered.into_iter().map(|answer| answer.map_err(ItemError::Refused))),
+            Err(trap) if trap.kind == TrapKind::Start => return Err(trap),
             Err(trap) => {
                 traps_time += started.elapsed();
                 if part.len() > 1 {
@@ -69,7 +73,7 @@ pub(super) fn in_parts<T>(
         }
         has_second_chance = true;
     }
-    answers
+    Ok(answers)
 }
 
 fn cut(sizes: &[usize]) -> Vec<Range<usize>> {
@@ -91,8 +95,6 @@ fn cut(sizes: &[usize]) -> Vec<Range<usize>> {
 
 #[cfg(test)]
 mod tests {
-    use plugin::TrapKind;
-
     use super::*;
 
     fn trap(kind: TrapKind) -> Trap {
@@ -130,7 +132,8 @@ mod tests {
             } else {
                 Ok(serve(part))
             }
-        });
+        })
+        .unwrap();
         for (item, answer) in answers.iter().enumerate() {
             match item {
                 700 => assert_eq!(*answer, Err(ItemError::Trapped("broken".into()))),
@@ -146,7 +149,8 @@ mod tests {
         let answers = in_parts::<usize>(&vec![1; 20_000], |_| {
             calls += 1;
             Err(trap(TrapKind::Fault))
-        });
+        })
+        .unwrap();
         assert!(calls < 3 * TRAPPED_MAX, "{calls}");
         assert_eq!(answers[TRAPPED_MAX - 1], Err(ItemError::Trapped("broken".into())));
         assert_eq!(answers[19_999], Err(ItemError::NotTried));
@@ -162,13 +166,15 @@ mod tests {
             } else {
                 Ok(serve(part))
             }
-        });
+        })
+        .unwrap();
         assert_eq!((answers, calls), (vec![Ok(0)], 2));
         let mut calls = 0;
         let answers = in_parts::<usize>(&[1], |_| {
             calls += 1;
             Err(trap(TrapKind::Interrupted))
-        });
+        })
+        .unwrap();
         assert_eq!((answers, calls), (vec![Err(ItemError::Trapped("broken".into()))], 2));
     }
 
@@ -180,7 +186,14 @@ mod tests {
                 answers.pop();
             }
             Ok(answers)
-        });
+        })
+        .unwrap();
         assert_eq!(answers, [Ok(0), Ok(1)]);
+    }
+
+    #[test]
+    fn a_failed_start_blames_no_item() {
+        let answers = in_parts::<usize>(&[1, 1], |_| Err(trap(TrapKind::Start)));
+        assert_eq!(answers.unwrap_err().kind, TrapKind::Start);
     }
 }
