@@ -4,7 +4,7 @@
 //! The caller keeps all durable state.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use plugin::host::{InstanceLimits, InstanceSettings, ModuleError};
 use plugin::state::SharedState;
@@ -16,6 +16,7 @@ use crate::bindings::millstream::plugin::types;
 use crate::compiled_plugin::CompiledPlugin;
 use crate::engine::Shared;
 use crate::host::{Call, HostState};
+use crate::late_start::LateStart;
 use crate::limits::{HANDLES_MAX, HOST_CALL_BYTES_MAX};
 use crate::trap;
 
@@ -31,17 +32,6 @@ pub(crate) struct Instance<G> {
     late_start: LateStart,
 }
 
-/// Whether the guest does part of its start on first use, such as compiling regular expressions. Each of its instances then gets
-/// the time of a start once more, as a reserve for its calls.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum LateStart {
-    Unknown,
-    /// A single item has timed out. Callers repeat it once.
-    Suspected,
-    /// A call has succeeded because of the reserve.
-    Seen,
-}
-
 /// Finds the exports in an instance that was just made.
 type Load<G> = dyn Fn(&mut Store<HostState>, &WasmtimeInstance) -> wasmtime::Result<G> + Send;
 
@@ -49,7 +39,7 @@ struct Running<G> {
     store: Store<HostState>,
     guest: G,
     /// See [`LateStart`].
-    reserve: Duration,
+    reserve_used: Duration,
 }
 
 /// Per-call settings.
@@ -124,7 +114,7 @@ impl<G> Instance<G> {
             settings,
             load: Box::new(load),
             running: None,
-            late_start: LateStart::Unknown,
+            late_start: LateStart::default(),
         };
         let running = instance.make().map_err(|trap| ModuleError::Start(trap.reason))?;
         instance.running = Some(running);
@@ -151,7 +141,11 @@ impl<G> Instance<G> {
             first_offset: purpose.first_offset,
             ..Call::new(self.settings.limits.time_for(purpose.items.largest_bytes))
         };
-        store.data_mut().call.deadline.extend(running.reserve);
+
+        let items = purpose.items.count;
+        let granted = self.late_start.reserve(&self.settings.limits, items, Instant::now());
+        let reserve = granted.saturating_sub(running.reserve_used);
+        store.data_mut().call.deadline.extend(reserve);
 
         let _in_flight = self.plugin.shared.running();
         let returned = match begin_call(store).and_then(|()| call(store, &running.guest)) {
@@ -159,25 +153,16 @@ impl<G> Instance<G> {
             Err(error) => {
                 let trap = trap::from_error(&error, store.data_mut());
                 if trap.kind == TrapKind::Interrupted {
-                    // An endless loop gets the reserve only once.
-                    let is_suspect = running.reserve.is_zero() && purpose.items.count <= 1;
-                    self.late_start = match self.late_start {
-                        LateStart::Seen => LateStart::Seen,
-                        _ if is_suspect => LateStart::Suspected,
-                        _ => LateStart::Unknown,
-                    };
+                    self.late_start.note_timeout(reserve, items, Instant::now());
                 }
                 return Err(self.with_advice(trap));
             }
         };
 
-        if !running.reserve.is_zero() {
-            let time_left = store.data().call.deadline.time_left();
-            if time_left < running.reserve {
-                running.reserve = time_left;
-                self.late_start = LateStart::Seen;
-            }
+        if !reserve.is_zero() {
+            running.reserve_used += reserve.saturating_sub(store.data().call.deadline.time_left());
         }
+        self.late_start.note_answer(running.reserve_used);
 
         store.data_mut().limiter.end_call();
         store.data_mut().end_lines();
@@ -219,17 +204,16 @@ impl<G> Instance<G> {
 
     fn make(&self) -> Result<Running<G>, Trap> {
         let start_time = self.settings.limits.start_time;
-        let reserve = match self.late_start {
-            LateStart::Unknown => Duration::ZERO,
-            LateStart::Suspected | LateStart::Seen => start_time,
-        };
-
         let mut store = store(&self.plugin.shared, HostState::new(self.settings.clone(), start_time));
         let _in_flight = self.plugin.shared.running();
         let started = self.initialise(&mut store);
         store.data_mut().end_lines();
         match started {
-            Ok(Ok(guest)) => Ok(Running { store, guest, reserve }),
+            Ok(Ok(guest)) => Ok(Running {
+                store,
+                guest,
+                reserve_used: Duration::ZERO,
+            }),
             Ok(Err(reason)) => Err(Trap::new(TrapKind::Fault, format!("init: {reason}"))),
             Err(error) => Err(self.with_advice(trap::from_error(&error, store.data_mut()))),
         }

@@ -14,6 +14,7 @@ mod host;
 mod instance;
 mod joiner;
 mod keying;
+mod late_start;
 mod limits;
 mod pane_columns;
 mod partitioner;

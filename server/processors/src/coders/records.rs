@@ -14,6 +14,8 @@ use super::{Bound, Coders, ItemError, NewRow, PluginUnavailable, Role};
 
 /// The items that a plugin gets before the size of its answers is checked, or its skipped items are sent again.
 const ROUND_ITEMS_MAX: usize = 256;
+/// Decoding starts no further round after this many items have trapped.
+const TRAPPED_MAX: usize = 64;
 
 /// The serdes of a topic at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -152,7 +154,7 @@ impl Coders {
         Ok(())
     }
 
-    /// Drops the drafts that follow [`DECODED_BYTES_MAX`].
+    /// Ends early after [`DECODED_BYTES_MAX`], or if the serde traps too often, so that a task can be paused. The first draft stays.
     async fn decode_drafts(&self, serdes: &Serdes, drafts: &mut Vec<Draft>) -> Result<(), PluginUnavailable> {
         for bound in serdes.all() {
             let mut round = Round::default();
@@ -165,8 +167,9 @@ impl Coders {
                     draft.set_decoded(bound, datum);
                 });
 
-                if size_bytes > DECODED_BYTES_MAX {
-                    drafts.truncate(round.next);
+                if let Some(end) = round.early_end(size_bytes) {
+                    drafts.truncate(end);
+                    break;
                 }
             }
         }
@@ -242,6 +245,7 @@ struct Round {
     asked: Vec<usize>,
     /// The drafts that it has skipped after too many traps.
     skipped: Vec<usize>,
+    trapped: usize,
 }
 
 impl Round {
@@ -267,6 +271,12 @@ impl Round {
         (!items.is_empty()).then_some(items)
     }
 
+    /// The first draft that decoding leaves to the next read.
+    fn early_end(&self, decoded_bytes: usize) -> Option<usize> {
+        let is_full = decoded_bytes > DECODED_BYTES_MAX || self.trapped >= TRAPPED_MAX;
+        self.skipped.first().copied().or(is_full.then_some(self.next))
+    }
+
     fn settle<T>(
         &mut self,
         bound: &Bound,
@@ -277,11 +287,49 @@ impl Round {
         // The answer to the first item always counts, so that the rounds end.
         let first = self.asked.first().copied();
         for (index, answer) in std::mem::take(&mut self.asked).into_iter().zip(answers) {
+            self.trapped += usize::from(matches!(answer, Err(ItemError::Trapped(_))));
             match answer {
                 Ok(answer) => accept(&mut drafts[index], answer),
                 Err(ItemError::NotTried) if Some(index) != first => self.skipped.push(index),
                 Err(error) => drafts[index].refuse(bound, Cause::Plugin(error)),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use plugin::Digest;
+
+    use super::*;
+    use crate::coders::pool::Binding;
+
+    fn key_serde() -> Bound {
+        Bound {
+            topic: TopicName::new("t").unwrap(),
+            role: Role::KeySerde,
+            binding: Binding {
+                digest: Digest::of(b"serde"),
+                config: Arc::default(),
+            },
+        }
+    }
+
+    #[test]
+    fn decoding_ends_at_the_first_skipped_item_or_after_many_traps() {
+        for (error, end) in [
+            (ItemError::NotTried, Some(1)),
+            (ItemError::Trapped(String::new()), Some(ROUND_ITEMS_MAX)),
+            (ItemError::Refused(String::new()), None),
+        ] {
+            let mut drafts: Vec<Draft> = (0..1000).map(|_| Draft::of_parts(None, None)).collect();
+            let mut round = Round::default();
+            let items = round.take(&mut drafts, |_| Some(0)).unwrap();
+
+            round.settle(&key_serde(), &mut drafts, vec![Err(error); items.len()], |_, ()| {});
+            assert_eq!(round.early_end(0), end);
         }
     }
 }
