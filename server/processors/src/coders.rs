@@ -176,7 +176,9 @@ impl Coders {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
         let encode = move |serde: &mut (dyn Serde + 'static)| {
             let sizes: Vec<usize> = items.iter().map(datum_bytes).collect();
-            in_parts(&sizes, |range| serde.encode(topic.as_str(), part, &items[range]))
+            in_parts(&sizes, Bytes::len, |range| {
+                serde.encode(topic.as_str(), part, &items[range])
+            })
         };
         self.call(&self.serdes, bound, encode).await
     }
@@ -190,7 +192,9 @@ impl Coders {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
         let decode = move |serde: &mut (dyn Serde + 'static)| {
             let sizes: Vec<usize> = items.iter().map(Bytes::len).collect();
-            in_parts(&sizes, |range| serde.decode(topic.as_str(), part, &items[range]))
+            in_parts(&sizes, datum_bytes, |range| {
+                serde.decode(topic.as_str(), part, &items[range])
+            })
         };
         self.call(&self.serdes, bound, decode).await
     }
@@ -210,7 +214,7 @@ impl Coders {
         };
         let choose = move |partitioner: &mut (dyn Partitioner + 'static)| {
             let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
-            in_parts(&sizes, |range| {
+            in_parts(&sizes, size_of_val, |range| {
                 let chosen = partitioner.partition(&told, &batch(&rows, range))?;
                 Ok(chosen
                     .into_iter()
@@ -230,7 +234,7 @@ impl Coders {
         let topic = bound.topic.clone();
         let judge = move |validator: &mut (dyn Validator + 'static)| {
             let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
-            in_parts(&sizes, |range| {
+            in_parts(&sizes, size_of_val, |range| {
                 let mut verdicts = vec![Ok(()); range.len()];
                 for rejection in validator.validate(topic.as_str(), &batch(&rows, range))? {
                     if let Some(verdict) = verdicts.get_mut(rejection.row as usize) {

@@ -14,6 +14,8 @@ const CALL_BYTES_MAX: usize = 256 * 1024;
 const TRAPPED_MAX: usize = 1_000;
 /// They are also skipped once calls that trap have taken this long. Such a call includes the restart after the last one.
 const TRAPS_TIME_MAX: Duration = Duration::from_secs(20);
+/// And once the answers are this much larger than all items. The instance's memory bounds the answers of one call.
+const GROWTH_BYTES_MAX: usize = 64 << 20;
 
 /// The reason an item failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -22,7 +24,7 @@ pub enum ItemError {
     Refused(String),
     #[error("the plugin trapped: {0}")]
     Trapped(String),
-    #[error("skipped because the plugin trapped too often in this batch")]
+    #[error("skipped because the plugin trapped too often or returned too much in this batch")]
     NotTried,
 }
 
@@ -32,18 +34,20 @@ pub enum ItemError {
 /// If an instance does not start, for which no item is to blame.
 pub(super) fn in_parts<T>(
     sizes: &[usize],
+    answer_bytes: fn(&T) -> usize,
     mut call: impl FnMut(Range<usize>) -> Result<Vec<Result<T, String>>, Trap>,
 ) -> Result<Vec<Result<T, ItemError>>, Trap> {
     let mut answers = Vec::with_capacity(sizes.len());
     // A stack: the next part is at the end.
     let mut waiting = cut(sizes);
     waiting.reverse();
+    let mut room_bytes = sizes.iter().sum::<usize>() + GROWTH_BYTES_MAX;
     let mut trapped = 0;
     let mut traps_time = Duration::ZERO;
     // A busy machine can cause a timeout, so an isolated item is retried once.
     let mut has_second_chance = true;
     while let Some(part) = waiting.pop() {
-        if trapped == TRAPPED_MAX || traps_time > TRAPS_TIME_MAX {
+        if trapped == TRAPPED_MAX || traps_time > TRAPS_TIME_MAX || room_bytes == 0 {
             answers.extend(part.map(|_| Err(ItemError::NotTried)));
             continue;
         }
@@ -53,7 +57,12 @@ pub(super) fn in_parts<T>(
             Ok(answered)
         });
         match answered {
-            Ok(answered) => answers.extend(answered.into_iter().map(|answer| answer.map_err(ItemError::Refused))),
+            Ok(answered) => {
+                for answer in answered {
+                    room_bytes = room_bytes.saturating_sub(answer.as_ref().map_or_else(String::len, answer_bytes));
+                    answers.push(answer.map_err(ItemError::Refused));
+                }
+            }
             Err(trap) if trap.kind == TrapKind::Start => return Err(trap),
             Err(trap) => {
                 traps_time += started.elapsed();
@@ -125,14 +134,18 @@ mod tests {
     fn the_item_that_breaks_the_plugin_is_found_and_the_others_are_served() {
         let sizes = vec![1; 1500];
         let mut calls = 0;
-        let answers = in_parts(&sizes, |part| {
-            calls += 1;
-            if part.contains(&700) {
-                Err(trap(TrapKind::Fault))
-            } else {
-                Ok(serve(part))
-            }
-        })
+        let answers = in_parts(
+            &sizes,
+            |_| 0,
+            |part| {
+                calls += 1;
+                if part.contains(&700) {
+                    Err(trap(TrapKind::Fault))
+                } else {
+                    Ok(serve(part))
+                }
+            },
+        )
         .unwrap();
         for (item, answer) in answers.iter().enumerate() {
             match item {
@@ -146,10 +159,14 @@ mod tests {
     #[test]
     fn a_plugin_that_always_breaks_is_not_called_for_ever() {
         let mut calls = 0;
-        let answers = in_parts::<usize>(&vec![1; 20_000], |_| {
-            calls += 1;
-            Err(trap(TrapKind::Fault))
-        })
+        let answers = in_parts::<usize>(
+            &vec![1; 20_000],
+            |_| 0,
+            |_| {
+                calls += 1;
+                Err(trap(TrapKind::Fault))
+            },
+        )
         .unwrap();
         assert!(calls < 3 * TRAPPED_MAX, "{calls}");
         assert_eq!(answers[TRAPPED_MAX - 1], Err(ItemError::Trapped("broken".into())));
@@ -159,41 +176,59 @@ mod tests {
     #[test]
     fn an_interrupted_item_is_tried_once_more_alone() {
         let mut calls = 0;
-        let answers = in_parts(&[1], |part| {
-            calls += 1;
-            if calls == 1 {
-                Err(trap(TrapKind::Interrupted))
-            } else {
-                Ok(serve(part))
-            }
-        })
+        let answers = in_parts(
+            &[1],
+            |_| 0,
+            |part| {
+                calls += 1;
+                if calls == 1 {
+                    Err(trap(TrapKind::Interrupted))
+                } else {
+                    Ok(serve(part))
+                }
+            },
+        )
         .unwrap();
         assert_eq!((answers, calls), (vec![Ok(0)], 2));
         let mut calls = 0;
-        let answers = in_parts::<usize>(&[1], |_| {
-            calls += 1;
-            Err(trap(TrapKind::Interrupted))
-        })
+        let answers = in_parts::<usize>(
+            &[1],
+            |_| 0,
+            |_| {
+                calls += 1;
+                Err(trap(TrapKind::Interrupted))
+            },
+        )
         .unwrap();
         assert_eq!((answers, calls), (vec![Err(ItemError::Trapped("broken".into()))], 2));
     }
 
     #[test]
     fn a_reply_with_too_few_items_is_an_error() {
-        let answers = in_parts(&[1, 1], |part| {
-            let mut answers = serve(part);
-            if answers.len() > 1 {
-                answers.pop();
-            }
-            Ok(answers)
-        })
+        let answers = in_parts(
+            &[1, 1],
+            |_| 0,
+            |part| {
+                let mut answers = serve(part);
+                if answers.len() > 1 {
+                    answers.pop();
+                }
+                Ok(answers)
+            },
+        )
         .unwrap();
         assert_eq!(answers, [Ok(0), Ok(1)]);
     }
 
     #[test]
     fn a_failed_start_blames_no_item() {
-        let answers = in_parts::<usize>(&[1, 1], |_| Err(trap(TrapKind::Start)));
+        let answers = in_parts::<usize>(&[1, 1], |_| 0, |_| Err(trap(TrapKind::Start)));
         assert_eq!(answers.unwrap_err().kind, TrapKind::Start);
+    }
+
+    #[test]
+    fn items_are_skipped_once_the_answers_are_too_large() {
+        let answers = in_parts::<usize>(&[CALL_BYTES_MAX; 3], |_| GROWTH_BYTES_MAX, |part| Ok(serve(part)));
+        assert_eq!(answers.unwrap(), [Ok(0), Ok(1), Err(ItemError::NotTried)]);
     }
 }

@@ -16,6 +16,8 @@ use super::{Bound, Coders, ItemError, NewRow, PluginUnavailable, Role};
 const ROUND_ITEMS_MAX: usize = 256;
 /// Decoding starts no further round after this many items have trapped.
 const TRAPPED_MAX: usize = 64;
+/// How much a serde may add to the results of one step. They are all in memory until they are sent.
+const ENCODED_GROWTH_BYTES_MAX: usize = 256 << 20;
 
 /// The serdes of a topic at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -130,10 +132,36 @@ impl Coders {
 
     pub(crate) async fn encode_drafts(&self, serdes: &Serdes, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
         for bound in serdes.all() {
-            let mut round = Round::default();
-            while let Some(items) = round.take(drafts, |draft| draft.datum(bound)) {
-                let answers = self.encode(bound, items).await?;
-                round.settle(bound, drafts, answers, |draft, bytes| *draft.part(bound) = Some(bytes));
+            self.encode_part(bound, drafts, Draft::datum).await?;
+        }
+        Ok(())
+    }
+
+    async fn encode_part(
+        &self,
+        bound: &Bound,
+        drafts: &mut [Draft],
+        datum_of: fn(&mut Draft, &Bound) -> Option<Datum>,
+    ) -> Result<(), PluginUnavailable> {
+        let mut round = Round::default();
+        let mut growth_bytes: usize = 0;
+
+        while let Some(items) = round.take(drafts, |draft| datum_of(draft, bound)) {
+            let answers = self.encode(bound, items).await?;
+            round.settle(bound, drafts, answers, |draft, bytes| {
+                let part = draft.part(bound);
+                growth_bytes += bytes.len().saturating_sub(part.as_ref().map_or(0, Bytes::len));
+                *part = Some(bytes);
+            });
+
+            // No single result is to blame, and a redrive would not bring it back.
+            if growth_bytes > ENCODED_GROWTH_BYTES_MAX {
+                let mebibytes = ENCODED_GROWTH_BYTES_MAX >> 20;
+                return Err(PluginUnavailable {
+                    topic: bound.topic.clone(),
+                    role: bound.role,
+                    reason: format!("it adds over {mebibytes} MiB to a batch; bind one that writes less"),
+                });
             }
         }
         Ok(())
