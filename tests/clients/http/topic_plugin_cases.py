@@ -124,6 +124,24 @@ def a_join_matches_plain_keys_with_decoded_ones_in_other_partitions():
 
 
 @case
+def a_key_serde_is_neither_added_nor_removed_under_state():
+    source, plain = topic(**KEEPS), topic(**KEEPS)
+    count = {"aggregate": {"name": "count", "window": {"type": "tumbling", "size": "1m"}, "fields": {"n": "count()"}}}
+
+    with running(definition(source, topic(**KEEPS), count)) as name:
+        write(bind(source), ROWS[:1])
+        assert f"delete pipeline {name}" in call("DELETE", f"/api/v1/topics/{source}/plugins", ok=422).text
+    call("DELETE", f"/api/v1/topics/{source}/plugins", ok=204)
+
+    write(plain, ROWS[:1])
+    with Processor(plain, table={}, topic_plugins=True):
+        refused = call("PUT", f"/api/v1/topics/{plain}/plugins", {"key_serde": upload("json-binary-serde")}, ok=422)
+        assert "delete processor" in refused.text
+    with Processor(plain, table={}):
+        bind(plain)
+
+
+@case
 def a_late_topic_gets_the_encoding_of_its_own_serdes():
     rows = [ROWS[0] | {"timestamp": 600_000}, ROWS[1] | {"timestamp": 1000}]
     late = coded(partitions=7)

@@ -152,6 +152,7 @@ pub(crate) async fn bind(
     responses(
         (status = 204, description = "The plugins were unbound"),
         (status = 404, description = "The topic has no plugins", body = Document),
+        (status = 422, description = "The state of a reader depends on the key serde", body = Document),
     )
 )]
 pub(crate) async fn unbind(

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use client::log_bounds::{bounds, partitions_of};
 use model::TopicName;
+use plugin::operation::Kind;
+use plugin::stage::Action;
 use plugin::validator::can_have_validator;
-use plugin::{Digest, TopicPlugins};
+use plugin::{Deployment, Digest, TopicPlugins};
 
 use super::deploying::check_parameters;
-use super::{Stored, Writer};
+use super::{Stored, Writer, topics};
 use crate::coders::Role;
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
@@ -36,6 +39,7 @@ impl Plugins {
             for (role, digest) in Role::all_of(wanted) {
                 check(self, topic, role, digest, &wanted.config).await?;
             }
+            check_keys_stay(self, topic, wanted.key_serde).await?;
             writer.write_topic_plugins(topic, Some(wanted)).await?;
         }
         Ok(stored)
@@ -47,8 +51,61 @@ impl Plugins {
             let detail = format!("no plugins are bound to topic {topic}");
             return Err(Error::new(Refusal::NoTopicPlugins, detail));
         }
+        check_keys_stay(self, topic, None).await?;
         writer.write_topic_plugins(topic, None).await?;
         Ok(())
+    }
+}
+
+/// Adding or removing a key serde gives the topic's readers other keys than their state has. Another serde may give the same ones.
+async fn check_keys_stay(plugins: &Plugins, topic: &TopicName, wanted: Option<Digest>) -> Result<(), Error> {
+    let current = plugins.topic_plugins(topic).and_then(|bound| bound.key_serde);
+    if current.is_some() == wanted.is_some() {
+        return Ok(());
+    }
+
+    let mut processors = plugins.processors().into_iter();
+    let Some(reader) = processors.find(|reader| keeps_keys_of(plugins, &reader.deployment, topic)) else {
+        return Ok(());
+    };
+
+    let described = topics::find_topic(plugins, topic).await?;
+    let partitions = described.as_ref().map(partitions_of).unwrap_or_default();
+    let offsets = bounds(&plugins.client, &plugins.context, &partitions).await?;
+    // The state outlives deleted records.
+    if offsets.values().all(|range| range.end == 0) {
+        return Ok(());
+    }
+
+    let holder = match reader.deployment.pipeline() {
+        Some(pipeline) => format!("pipeline {pipeline}"),
+        None => format!("processor {}", reader.name),
+    };
+    let reason = format!(
+        "{holder} keeps state by the keys of topic {topic}, and adding or removing a key serde changes them; delete {holder} \
+         with its state first and create it again afterwards, or use a new topic"
+    );
+    Err(Error::field("key_serde", reason))
+}
+
+fn keeps_keys_of(plugins: &Plugins, deployment: &Deployment, topic: &TopicName) -> bool {
+    if !deployment.applies_plugins_of(topic) || deployment.inputs().all(|input| input != topic) {
+        return false;
+    }
+
+    if let Some(stage) = &deployment.stage {
+        let mut steps = stage.before.iter();
+        let computes_keys = steps.any(|step| matches!(step.action, Action::Key(_) | Action::PrepareJoin(Some(_))));
+        return !computes_keys && (stage.state.is_some() || stage.writes_as.is_some());
+    }
+
+    match deployment.operation.kind() {
+        Kind::Rekey => false,
+        Kind::Transform => {
+            let module = deployment.module.and_then(|digest| plugins.module(&digest));
+            module.is_some_and(|module| !deployment.stores(Some(&module.descriptor)).is_empty())
+        }
+        _ => true,
     }
 }
 
