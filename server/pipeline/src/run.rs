@@ -35,6 +35,9 @@ pub(crate) const SCOPE: Scope = Scope {
     has_position: true,
 };
 
+/// Whether the keys of a stage come from a key serde. A serde can be bound while the stage runs.
+pub type KeySerdeCheck = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// What steps need from the node that runs them.
 pub trait Resources {
     fn transform(
@@ -49,6 +52,11 @@ pub trait Resources {
 
     /// The wall clock for modules without state. Without one, they see the latest event time of their call.
     fn clock(&self) -> Option<fn() -> Timestamp> {
+        None
+    }
+
+    /// Without one, a join compares keys as they are.
+    fn key_serde_check(&self) -> Option<KeySerdeCheck> {
         None
     }
 

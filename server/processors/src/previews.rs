@@ -99,7 +99,7 @@ impl Plugins {
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
         };
-        let input = match records.is_empty() {
+        let mut input = match records.is_empty() {
             true => latest(reader.read(pipeline.from(), INPUT).await?.samples),
             false => Sample::numbered(records),
         };
@@ -112,6 +112,9 @@ impl Plugins {
             });
         }
         let others = reader.read_others(&compiled).await?;
+        if compiled.stages.iter().any(|(_, stage)| stage.operation.join.is_some()) {
+            reader.unquote(pipeline.from(), &mut input);
+        }
 
         let (plugins, request) = (self.clone(), Arc::new(()));
         let waiting = Arc::downgrade(&request);
@@ -268,10 +271,22 @@ impl Reader<'_> {
             }
             if compiled.stages.iter().all(|(_, stage)| stage.input != topic) {
                 self.add_unquoted(&topic, &mut excerpt.samples);
+            } else {
+                self.unquote(&topic, &mut excerpt.samples);
             }
             others.insert(topic, excerpt.samples);
         }
         Ok(others)
+    }
+
+    /// A join compares decoded keys without their quotes.
+    fn unquote(&self, topic: &TopicName, samples: &mut [Sample]) {
+        let serdes = self.coders.serdes(topic);
+        for sample in samples {
+            if let Some(key) = sample.record.key.as_deref().and_then(|key| serdes.unquoted(key)) {
+                sample.record.key = Some(key);
+            }
+        }
     }
 
     /// A lookup finds a decoded key such as `"42"` with or without its quotes.

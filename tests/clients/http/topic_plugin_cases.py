@@ -115,12 +115,21 @@ def lookups_and_previews_see_what_serdes_decode():
 
 @case
 def a_join_matches_plain_keys_with_decoded_ones_in_other_partitions():
-    source, output = topic(**KEEPS), coded()
-    right = coded([{"key": key, "value": key, "timestamp": 1000} for key in KEYS[:5]], 3)
-    write(source, [{"key": key, "value": {}, "timestamp": 2000} for key in KEYS[:5]])
+    keys = sorted(KEYS[:6])
+    for source, right, steps in (
+        (topic(**KEEPS), coded(partitions=3), []),
+        (coded(), topic(**KEEPS), []),
+        (coded(), coded(), [{"key": "value.user"}]),
+        (coded(), coded(), [{"dedupe": {"by": "value.user", "within": "1h"}}]),
+    ):
+        output = coded()
+        write(right, [{"key": key, "value": key, "timestamp": 1000} for key in keys])
+        write(source, [{"key": key, "value": {"user": key}, "timestamp": 2000} for key in keys])
+        join_type = "stream-table" if any("key" in step for step in steps) else "table-table"
+        join = {"join": {"name": "pair", "topic": right, "type": join_type, "kind": "inner", "as": "other"}}
 
-    with running(definition(source, output, {"join": {"name": "pair", "topic": right, "type": "table-table", "kind": "inner", "as": "other"}})):
-        until(lambda: sorted(value["other"] for value in values(read(output))), "all pairs are written", KEYS[:5].__eq__)
+        with running(definition(source, output, *steps, join)):
+            until(lambda output=output: sorted(value["other"] for value in values(read(output))), "all pairs are written", keys.__eq__)
 
 
 @case

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
 use plugin::schemas::Decoder;
+use plugin::serde::unquoted_key;
 use plugin::stage::{self, Action, LookupTable};
 use sha2::{Digest as _, Sha256};
 
 use super::module::ModuleStep;
 use super::template::{Template, compile};
-use super::{Label, Resources};
+use super::{KeySerdeCheck, Label, Resources};
 
 /// The most records that one record becomes in a task.
 pub(super) const EXPLODED_RECORDS_MAX: usize = 10_000;
@@ -40,7 +41,7 @@ enum Work {
     Lookup(Arc<dyn LookupTable>, Option<Arc<dyn Decoder>>, Template, String),
     PrepareAggregate,
     PrepareDedupe(Template),
-    PrepareJoin(Option<Template>),
+    PrepareJoin(Option<Template>, Option<KeySerdeCheck>),
 }
 
 /// What becomes of a record.
@@ -109,7 +110,10 @@ impl Compiled {
             }
             Action::PrepareAggregate => Work::PrepareAggregate,
             Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
-            Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
+            Action::PrepareJoin(key) => Work::PrepareJoin(
+                key.as_ref().map(Template::new).transpose()?,
+                resources.key_serde_check(),
+            ),
         };
         Ok(Compiled::Native(Step { label, work }))
     }
@@ -174,14 +178,22 @@ impl Step {
                 Effect::Value(Some(with_field(record.value, field, found.as_deref(), budget)?))
             }
             Work::PrepareAggregate if is_tombstone => Effect::Drop,
-            Work::PrepareAggregate | Work::PrepareJoin(None) if has_key => Effect::Pass,
-            Work::PrepareAggregate | Work::PrepareJoin(None) => {
+            Work::PrepareAggregate if has_key => Effect::Pass,
+            Work::PrepareJoin(None, check) if has_key => {
+                match record.key.bytes().and_then(|key| unquoted(key, check.as_ref())) {
+                    Some(text) => Effect::Key(Some(Cow::Owned(text))),
+                    None => Effect::Pass,
+                }
+            }
+            Work::PrepareAggregate | Work::PrepareJoin(None, _) => {
                 return Err(Refusal::Unfit("the record has no key; give it one with a `key` step"));
             }
             // A tombstone's own key may be that of another row of the join, so it does not stand in.
-            Work::PrepareJoin(Some(key)) => {
+            Work::PrepareJoin(Some(key), check) => {
                 let key = key.evaluate(record, budget)?.into_key(budget)?;
-                Effect::Key(Some(key.ok_or(Refusal::Unfit("the `key` of the join is null"))?))
+                let key = key.ok_or(Refusal::Unfit("the `key` of the join is null"))?;
+                let text = unquoted(&key, check.as_ref());
+                Effect::Key(Some(text.map_or(key, Cow::Owned)))
             }
             Work::PrepareDedupe(template) => match id(template, record, budget) {
                 Ok(Some(id)) => Effect::Id(Some(Cow::Owned(id))),
@@ -192,6 +204,14 @@ impl Step {
             },
         })
     }
+}
+
+/// The text of a decoded key that has kept its quotes. The other side of a join may have it as a plain or a computed key.
+fn unquoted(key: &[u8], check: Option<&KeySerdeCheck>) -> Option<Vec<u8>> {
+    if !key.starts_with(b"\"") || !check.is_some_and(|has_key_serde| has_key_serde()) {
+        return None;
+    }
+    unquoted_key(key).map(Vec::from)
 }
 
 /// An object with another record's value, or null, as one of its fields.

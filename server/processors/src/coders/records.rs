@@ -132,21 +132,36 @@ impl Coders {
 
     pub(crate) async fn encode_drafts(&self, serdes: &Serdes, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
         for bound in serdes.all() {
-            self.encode_part(bound, drafts, Draft::datum).await?;
+            self.encode_part(bound, drafts).await?;
+            if bound.role == Role::KeySerde {
+                self.encode_refused_keys(bound, drafts).await?;
+            }
         }
         Ok(())
     }
 
-    async fn encode_part(
-        &self,
-        bound: &Bound,
-        drafts: &mut [Draft],
-        datum_of: fn(&mut Draft, &Bound) -> Option<Datum>,
-    ) -> Result<(), PluginUnavailable> {
+    /// A computed or joined key such as `80331` may have been a string. If the serde refuses that too, its first reason stays.
+    async fn encode_refused_keys(&self, bound: &Bound, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
+        let mut retries: Vec<Draft> = drafts
+            .iter()
+            .map(|draft| Draft::of_parts(draft.refused_key_as_string(), None))
+            .collect();
+        self.encode_part(bound, &mut retries).await?;
+
+        for (draft, retry) in drafts.iter_mut().zip(retries) {
+            if retry.record.key.is_some() && retry.misfit.is_none() {
+                draft.record.key = retry.record.key;
+                draft.misfit = None;
+            }
+        }
+        Ok(())
+    }
+
+    async fn encode_part(&self, bound: &Bound, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
         let mut round = Round::default();
         let mut growth_bytes: usize = 0;
 
-        while let Some(items) = round.take(drafts, |draft| datum_of(draft, bound)) {
+        while let Some(items) = round.take(drafts, |draft| draft.datum(bound)) {
             let answers = self.encode(bound, items).await?;
             round.settle(bound, drafts, answers, |draft, bytes| {
                 let part = draft.part(bound);
@@ -235,6 +250,19 @@ impl Draft {
         };
 
         datum.inspect_err(|error| self.refuse(bound, Cause::Input(*error))).ok()
+    }
+
+    fn refused_key_as_string(&self) -> Option<Bytes> {
+        if !matches!(self.misfit.as_ref()?.cause, Cause::Plugin(ItemError::Refused(_))) {
+            return None;
+        }
+
+        let key = self.record.key.as_deref()?;
+        if json_of_key(key).ok()?.starts_with('"') {
+            return None;
+        }
+        let text = Datum::Text(std::str::from_utf8(key).ok()?.to_owned());
+        text.into_json().ok().map(Bytes::from)
     }
 
     fn set_decoded(&mut self, bound: &Bound, datum: Datum) {
@@ -339,7 +367,7 @@ mod tests {
             topic: TopicName::new("t").unwrap(),
             role: Role::KeySerde,
             binding: Binding {
-                digest: Digest::of(b"serde"),
+                digest: Digest::new([0; 32]),
                 config: Arc::default(),
             },
         }
@@ -358,6 +386,17 @@ mod tests {
 
             round.settle(&key_serde(), &mut drafts, vec![Err(error); items.len()], |_, ()| {});
             assert_eq!(round.early_end(0), end);
+        }
+    }
+
+    #[test]
+    fn a_refused_key_is_offered_as_a_string_unless_it_was_one() {
+        for (key, retry) in [("80331", Some("\"80331\"")), ("ada", None), ("\"42\"", None)] {
+            let mut draft = Draft::of_parts(Some(Bytes::from(key)), None);
+            assert_eq!(draft.refused_key_as_string(), None);
+
+            draft.refuse(&key_serde(), Cause::Plugin(ItemError::Refused(String::new())));
+            assert_eq!(draft.refused_key_as_string(), retry.map(Bytes::from));
         }
     }
 }

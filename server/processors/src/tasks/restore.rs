@@ -209,8 +209,9 @@ impl Job {
             let (deployment, tables) = (self.deployment.clone(), self.stage.tables.clone());
             let topics = deployment.inputs().chain(deployment.lookup_topics());
             let schemas = topics.map(|it| (it.clone(), self.schemas_of(it))).collect();
-            let made =
-                self.on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, schemas, settings));
+            let check = self.key_serde_check();
+            let made = self
+                .on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, schemas, check, settings));
             match made.await? {
                 Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.

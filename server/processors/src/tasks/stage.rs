@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use model::causes::describe;
 use model::{Monotonic, Offset, Timestamp, TopicName};
-use pipeline::run::Resources;
+use pipeline::run::{KeySerdeCheck, Resources};
 use plugin::logs::Level;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
 use plugin::running::{DeploymentError, TaskStatus};
@@ -83,6 +83,7 @@ pub(super) fn start_plugins(
     modules: &Modules,
     tables: &[Arc<Table>],
     schemas: BTreeMap<TopicName, TopicSchemas>,
+    key_serde_check: Option<KeySerdeCheck>,
     settings: InstanceSettings,
 ) -> Result<(Plugin, StageSteps), DeploymentError> {
     let module = deployment.module.map(|digest| modules.load(&digest)).transpose()?;
@@ -94,6 +95,7 @@ pub(super) fn start_plugins(
         modules: BTreeMap::new(),
         tables,
         schemas,
+        key_serde_check,
         settings: &settings,
     };
     for digest in stage.modules() {
@@ -112,6 +114,7 @@ struct TaskResources<'a> {
     modules: BTreeMap<Digest, Arc<dyn Module>>,
     tables: &'a [Arc<Table>],
     schemas: BTreeMap<TopicName, TopicSchemas>,
+    key_serde_check: Option<KeySerdeCheck>,
     settings: &'a InstanceSettings,
 }
 
@@ -143,6 +146,10 @@ impl Resources for TaskResources<'_> {
 
     fn clock(&self) -> Option<fn() -> Timestamp> {
         Some(client::clock::now)
+    }
+
+    fn key_serde_check(&self) -> Option<KeySerdeCheck> {
+        self.key_serde_check.clone()
     }
 
     fn decoder(&self, topic: &TopicName) -> Option<Arc<dyn Decoder>> {

@@ -9,15 +9,20 @@ use client::{FetchLimits, ProduceRecord, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, TopicName};
+use pipeline::run::KeySerdeCheck;
 use plugin::ProcessorName;
 use plugin::schemas::{Decoder, SCHEMA_HEADER};
 use streams::{DeadLetter, DeadLetterSource};
 
 use super::rows::Step;
 use super::run::{Halt, Job};
+use super::stage::writers;
 use crate::changes::Shadow;
 use crate::coders::records::{Draft, Serdes};
 use crate::coders::{Bound, PluginUnavailable, Role};
+
+/// More than a pipeline has. It ends the search if stored stages form a cycle.
+const UPSTREAM_STAGES_MAX: usize = 1024;
 
 impl From<PluginUnavailable> for Halt {
     fn from(error: PluginUnavailable) -> Self {
@@ -32,6 +37,25 @@ impl Job {
         } else {
             Serdes::default()
         }
+    }
+
+    /// Keys pass through repartition topics as they were decoded, so the input of the first stage counts.
+    pub(super) fn key_serde_check(&self) -> Option<KeySerdeCheck> {
+        if self.deployment.topic_plugins != Some(true) {
+            return None;
+        }
+
+        let deployments = self.parts.deployments.clone();
+        let coders = self.parts.coders.clone();
+        let own = self.deployment.clone();
+        Some(Arc::new(move || {
+            let stages = std::iter::successors(Some(own.clone()), |stage| {
+                let writer = writers(stage).first()?;
+                Some(deployments.processor(&writer.processor)?.deployed.deployment)
+            });
+            let first = stages.take(UPSTREAM_STAGES_MAX).last();
+            first.is_some_and(|stage| coders.bound(&stage.input, Role::KeySerde).is_some())
+        }))
     }
 
     pub(super) fn writes_through_plugins(&self, topic: &TopicName) -> bool {
