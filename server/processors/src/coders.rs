@@ -17,7 +17,7 @@ use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::DeploymentError;
 use plugin::serde::{Datum, Part};
-use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Validator, partitioner};
+use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Trap, Validator, partitioner};
 use tokio::sync::Semaphore;
 
 use crate::error::blocking;
@@ -176,7 +176,9 @@ impl Coders {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
         let encode = move |serde: &mut (dyn Serde + 'static)| {
             let sizes: Vec<usize> = items.iter().map(datum_bytes).collect();
-            in_parts(&sizes, |range| serde.encode(topic.as_str(), part, &items[range]))
+            in_parts(&sizes, Bytes::len, |range| {
+                serde.encode(topic.as_str(), part, &items[range])
+            })
         };
         self.call(&self.serdes, bound, encode).await
     }
@@ -190,7 +192,9 @@ impl Coders {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
         let decode = move |serde: &mut (dyn Serde + 'static)| {
             let sizes: Vec<usize> = items.iter().map(Bytes::len).collect();
-            in_parts(&sizes, |range| serde.decode(topic.as_str(), part, &items[range]))
+            in_parts(&sizes, datum_bytes, |range| {
+                serde.decode(topic.as_str(), part, &items[range])
+            })
         };
         self.call(&self.serdes, bound, decode).await
     }
@@ -210,7 +214,7 @@ impl Coders {
         };
         let choose = move |partitioner: &mut (dyn Partitioner + 'static)| {
             let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
-            in_parts(&sizes, |range| {
+            in_parts(&sizes, size_of_val, |range| {
                 let chosen = partitioner.partition(&told, &batch(&rows, range))?;
                 Ok(chosen
                     .into_iter()
@@ -230,7 +234,7 @@ impl Coders {
         let topic = bound.topic.clone();
         let judge = move |validator: &mut (dyn Validator + 'static)| {
             let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
-            in_parts(&sizes, |range| {
+            in_parts(&sizes, size_of_val, |range| {
                 let mut verdicts = vec![Ok(()); range.len()];
                 for rejection in validator.validate(topic.as_str(), &batch(&rows, range))? {
                     if let Some(verdict) = verdicts.get_mut(rejection.row as usize) {
@@ -253,7 +257,7 @@ impl Coders {
         &self,
         pools: &Pools<T>,
         bound: &Bound,
-        work: impl FnOnce(&mut T) -> R + Send + 'static,
+        work: impl FnOnce(&mut T) -> Result<R, Trap> + Send + 'static,
     ) -> Result<R, PluginUnavailable> {
         if !self.plugins.await_module(&bound.binding.digest).await {
             return Err(PluginUnavailable {
@@ -273,7 +277,8 @@ impl Coders {
             pool.with(&plugins, work)
         });
         let reason = match done.await {
-            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Ok(Ok(answer))) => return Ok(answer),
+            Ok(Ok(Err(trap))) => format!("it failed to start again: {trap}"),
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };

@@ -115,12 +115,39 @@ def lookups_and_previews_see_what_serdes_decode():
 
 @case
 def a_join_matches_plain_keys_with_decoded_ones_in_other_partitions():
-    source, output = topic(**KEEPS), coded()
-    right = coded([{"key": key, "value": key, "timestamp": 1000} for key in KEYS[:5]], 3)
-    write(source, [{"key": key, "value": {}, "timestamp": 2000} for key in KEYS[:5]])
+    keys = sorted(KEYS[:6])
+    for source, right, steps in (
+        (topic(**KEEPS), coded(partitions=3), []),
+        (coded(), topic(**KEEPS), []),
+        (coded(), coded(), [{"key": "value.user"}]),
+        (coded(), coded(), [{"dedupe": {"by": "value.user", "within": "1h"}}]),
+    ):
+        output = coded()
+        write(right, [{"key": key, "value": key, "timestamp": 1000} for key in keys])
+        write(source, [{"key": key, "value": {"user": key}, "timestamp": 2000} for key in keys])
+        join_type = "stream-table" if any("key" in step for step in steps) else "table-table"
+        join = {"join": {"name": "pair", "topic": right, "type": join_type, "kind": "inner", "as": "other"}}
 
-    with running(definition(source, output, {"join": {"name": "pair", "topic": right, "type": "table-table", "kind": "inner", "as": "other"}})):
-        until(lambda: sorted(value["other"] for value in values(read(output))), "all pairs are written", KEYS[:5].__eq__)
+        with running(definition(source, output, *steps, join)):
+            until(lambda output=output: sorted(value["other"] for value in values(read(output))), "all pairs are written", keys.__eq__)
+
+
+@case
+def a_key_serde_is_neither_added_nor_removed_under_state():
+    source, plain = topic(**KEEPS), topic(**KEEPS)
+    count = {"aggregate": {"name": "count", "window": {"type": "tumbling", "size": "1m"}, "fields": {"n": "count()"}}}
+
+    with running(definition(source, topic(**KEEPS), count)) as name:
+        write(bind(source), ROWS[:1])
+        assert f"delete pipeline {name}" in call("DELETE", f"/api/v1/topics/{source}/plugins", ok=422).text
+    call("DELETE", f"/api/v1/topics/{source}/plugins", ok=204)
+
+    write(plain, ROWS[:1])
+    with Processor(plain, table={}, topic_plugins=True):
+        refused = call("PUT", f"/api/v1/topics/{plain}/plugins", {"key_serde": upload("json-binary-serde")}, ok=422)
+        assert "delete processor" in refused.text
+    with Processor(plain, table={}):
+        bind(plain)
 
 
 @case
@@ -160,7 +187,7 @@ def a_pipeline_of_an_earlier_release_ignores_plugins_until_it_is_applied_again()
             as_node.produce("__millstream_deployments", json.dumps(stage | {"version": 0}).encode(), key)
             assert as_node.flush(TIMEOUT) == 0
             until(lambda: call("GET", f"/api/v1/processors/{name}.source").json, "the stage is old", lambda found: found["version"] == 0)
-            equal(call("PUT", path + "?dry_run=true", pipeline, ok=200).json["action"], "none")
+            equal(call("PUT", path, pipeline, ok=200).json["action"], "none")
             settled(name)
 
             bind(output)

@@ -14,6 +14,10 @@ use super::{Bound, Coders, ItemError, NewRow, PluginUnavailable, Role};
 
 /// The items that a plugin gets before the size of its answers is checked, or its skipped items are sent again.
 const ROUND_ITEMS_MAX: usize = 256;
+/// Decoding starts no further round after this many items have trapped.
+const TRAPPED_MAX: usize = 64;
+/// How much a serde may add to the results of one step. They are all in memory until they are sent.
+const ENCODED_GROWTH_BYTES_MAX: usize = 256 << 20;
 
 /// The serdes of a topic at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -128,10 +132,51 @@ impl Coders {
 
     pub(crate) async fn encode_drafts(&self, serdes: &Serdes, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
         for bound in serdes.all() {
-            let mut round = Round::default();
-            while let Some(items) = round.take(drafts, |draft| draft.datum(bound)) {
-                let answers = self.encode(bound, items).await?;
-                round.settle(bound, drafts, answers, |draft, bytes| *draft.part(bound) = Some(bytes));
+            self.encode_part(bound, drafts).await?;
+            if bound.role == Role::KeySerde {
+                self.encode_refused_keys(bound, drafts).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A computed or joined key such as `80331` may have been a string. If the serde refuses that too, its first reason stays.
+    async fn encode_refused_keys(&self, bound: &Bound, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
+        let mut retries: Vec<Draft> = drafts
+            .iter()
+            .map(|draft| Draft::of_parts(draft.refused_key_as_string(), None))
+            .collect();
+        self.encode_part(bound, &mut retries).await?;
+
+        for (draft, retry) in drafts.iter_mut().zip(retries) {
+            if retry.record.key.is_some() && retry.misfit.is_none() {
+                draft.record.key = retry.record.key;
+                draft.misfit = None;
+            }
+        }
+        Ok(())
+    }
+
+    async fn encode_part(&self, bound: &Bound, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
+        let mut round = Round::default();
+        let mut growth_bytes: usize = 0;
+
+        while let Some(items) = round.take(drafts, |draft| draft.datum(bound)) {
+            let answers = self.encode(bound, items).await?;
+            round.settle(bound, drafts, answers, |draft, bytes| {
+                let part = draft.part(bound);
+                growth_bytes += bytes.len().saturating_sub(part.as_ref().map_or(0, Bytes::len));
+                *part = Some(bytes);
+            });
+
+            // No single result is to blame, and a redrive would not bring it back.
+            if growth_bytes > ENCODED_GROWTH_BYTES_MAX {
+                let mebibytes = ENCODED_GROWTH_BYTES_MAX >> 20;
+                return Err(PluginUnavailable {
+                    topic: bound.topic.clone(),
+                    role: bound.role,
+                    reason: format!("it adds over {mebibytes} MiB to a batch; bind one that writes less"),
+                });
             }
         }
         Ok(())
@@ -152,7 +197,7 @@ impl Coders {
         Ok(())
     }
 
-    /// Drops the drafts that follow [`DECODED_BYTES_MAX`].
+    /// Ends early after [`DECODED_BYTES_MAX`], or if the serde traps too often, so that a task can be paused. The first draft stays.
     async fn decode_drafts(&self, serdes: &Serdes, drafts: &mut Vec<Draft>) -> Result<(), PluginUnavailable> {
         for bound in serdes.all() {
             let mut round = Round::default();
@@ -165,8 +210,9 @@ impl Coders {
                     draft.set_decoded(bound, datum);
                 });
 
-                if size_bytes > DECODED_BYTES_MAX {
-                    drafts.truncate(round.next);
+                if let Some(end) = round.early_end(size_bytes) {
+                    drafts.truncate(end);
+                    break;
                 }
             }
         }
@@ -206,6 +252,19 @@ impl Draft {
         datum.inspect_err(|error| self.refuse(bound, Cause::Input(*error))).ok()
     }
 
+    fn refused_key_as_string(&self) -> Option<Bytes> {
+        if !matches!(self.misfit.as_ref()?.cause, Cause::Plugin(ItemError::Refused(_))) {
+            return None;
+        }
+
+        let key = self.record.key.as_deref()?;
+        if json_of_key(key).ok()?.starts_with('"') {
+            return None;
+        }
+        let text = Datum::Text(std::str::from_utf8(key).ok()?.to_owned());
+        text.into_json().ok().map(Bytes::from)
+    }
+
     fn set_decoded(&mut self, bound: &Bound, datum: Datum) {
         match datum.into_json() {
             Ok(json) if bound.role == Role::KeySerde => self.record.key = Some(key_of_json(json).into()),
@@ -242,6 +301,7 @@ struct Round {
     asked: Vec<usize>,
     /// The drafts that it has skipped after too many traps.
     skipped: Vec<usize>,
+    trapped: usize,
 }
 
 impl Round {
@@ -267,6 +327,12 @@ impl Round {
         (!items.is_empty()).then_some(items)
     }
 
+    /// The first draft that decoding leaves to the next read.
+    fn early_end(&self, decoded_bytes: usize) -> Option<usize> {
+        let is_full = decoded_bytes > DECODED_BYTES_MAX || self.trapped >= TRAPPED_MAX;
+        self.skipped.first().copied().or(is_full.then_some(self.next))
+    }
+
     fn settle<T>(
         &mut self,
         bound: &Bound,
@@ -277,11 +343,60 @@ impl Round {
         // The answer to the first item always counts, so that the rounds end.
         let first = self.asked.first().copied();
         for (index, answer) in std::mem::take(&mut self.asked).into_iter().zip(answers) {
+            self.trapped += usize::from(matches!(answer, Err(ItemError::Trapped(_))));
             match answer {
                 Ok(answer) => accept(&mut drafts[index], answer),
                 Err(ItemError::NotTried) if Some(index) != first => self.skipped.push(index),
                 Err(error) => drafts[index].refuse(bound, Cause::Plugin(error)),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use plugin::Digest;
+
+    use super::*;
+    use crate::coders::pool::Binding;
+
+    fn key_serde() -> Bound {
+        Bound {
+            topic: TopicName::new("t").unwrap(),
+            role: Role::KeySerde,
+            binding: Binding {
+                digest: Digest::new([0; 32]),
+                config: Arc::default(),
+            },
+        }
+    }
+
+    #[test]
+    fn decoding_ends_at_the_first_skipped_item_or_after_many_traps() {
+        for (error, end) in [
+            (ItemError::NotTried, Some(1)),
+            (ItemError::Trapped(String::new()), Some(ROUND_ITEMS_MAX)),
+            (ItemError::Refused(String::new()), None),
+        ] {
+            let mut drafts: Vec<Draft> = (0..1000).map(|_| Draft::of_parts(None, None)).collect();
+            let mut round = Round::default();
+            let items = round.take(&mut drafts, |_| Some(0)).unwrap();
+
+            round.settle(&key_serde(), &mut drafts, vec![Err(error); items.len()], |_, ()| {});
+            assert_eq!(round.early_end(0), end);
+        }
+    }
+
+    #[test]
+    fn a_refused_key_is_offered_as_a_string_unless_it_was_one() {
+        for (key, retry) in [("80331", Some("\"80331\"")), ("ada", None), ("\"42\"", None)] {
+            let mut draft = Draft::of_parts(Some(Bytes::from(key)), None);
+            assert_eq!(draft.refused_key_as_string(), None);
+
+            draft.refuse(&key_serde(), Cause::Plugin(ItemError::Refused(String::new())));
+            assert_eq!(draft.refused_key_as_string(), retry.map(Bytes::from));
         }
     }
 }
