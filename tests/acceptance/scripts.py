@@ -179,8 +179,10 @@ def accumulators(folder):
 
 def records_of_a_step(folder):
     large = '{"id":-9007199254740993,"list":[18446744073709551615,1e+21,9007199254740991]}'
+    precise = '{"total":12345678901234567.89,"rate":1.000000000000000000001,"count":1}'
     steps = [
         gives({"value": large}, large),
+        gives({"value": precise}, precise),
         gives({"value": "é🙂 text"}, '"é🙂 text"'),
         gives({"value": ""}, '""'),
         gives({"value": "null"}, None),
@@ -220,6 +222,8 @@ def state_of_a_step(folder):
 def expiry(folder):
     # The record at 1 s is out of order, so the state of a lasts until 18 s. The record at 17 s extends that to 27 s.
     records = [("a", 8, 1), ("a", 1, 2), ("b", 16, 1), ("a", 17, 3), ("b", 25, 2), ("b", 27, 3), ("a", 28, 1)]
+    # A key that lags is not idle. Its state lasts until 38 s.
+    records += [("c", 1, 1), ("c", 2, 2), ("c", 3, 3), ("c", 38, 1)]
     steps = [gives({"key": key, "value": second, "time": f"{second}s"}, count) for key, second, count in records]
     yield in_any_batches(folder, module(folder, COUNTER, EXPIRING), steps)
 

@@ -4,6 +4,10 @@
 
 const { parse, stringify, rawJSON } = /** @type {any} */ (JSON);
 const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
+/** A double holds any number of up to 15 digits. */
+const LONG_NUMBER = /\d[\d.]{16}/;
+
+/** @typedef {Map<string, string>} Digits The text of numbers, by their field's name and their rounded value. */
 
 /**
  * An integer beyond 2^53 becomes a BigInt.
@@ -16,20 +20,48 @@ export function parseJson(text) {
 }
 
 /**
+ * Finds the decimals that a double cannot hold, so that a field which still has that value is written with all its digits.
+ * @param {string | Uint8Array} json
+ * @returns {Digits | undefined}
+ */
+export function roundedNumbers(json) {
+  if (typeof json !== "string" || !json.includes(".") || !LONG_NUMBER.test(json)) return undefined;
+
+  /** @type {Digits} */
+  const digits = new Map();
+  let hasRounded = false;
+  parse(json, (/** @type {string} */ name, /** @type {unknown} */ value, /** @type {any} */ { source }) => {
+    if (typeof value !== "number" || !Number.isFinite(value)) return value;
+
+    const text = LONG_NUMBER.test(source) ? source : String(value);
+    const field = `${name} ${value}`;
+    // Two fields of one name that round to the same value cannot be told apart.
+    digits.set(field, (digits.get(field) ?? text) === text ? text : String(value));
+    hasRounded ||= text !== String(value);
+    return value;
+  });
+  return hasRounded ? digits : undefined;
+}
+
+/**
  * Unlike JSON.stringify, this writes a BigInt as its digits, a Set or a typed array as an array, and a Map as an object.
  * @param {unknown} value
+ * @param {Digits} [digits]
  * @returns {string}
  */
-export function toJson(value) {
+export function toJson(value, digits) {
   try {
     // A Set and a Map give the first of these texts, and a typed array the second.
     const text = stringify(value);
-    if (!text.includes("{}") && !text.includes('{"0":')) return text;
+    if (!digits && !text.includes("{}") && !text.includes('{"0":')) return text;
   } catch {
     // The second attempt throws again, unless the cause was a BigInt.
   }
 
-  const text = stringify(value, plain);
+  const text = stringify(value, (/** @type {string} */ name, /** @type {unknown} */ item) => {
+    const exact = typeof item === "number" && digits?.get(`${name} ${item}`);
+    return exact ? rawJSON(exact) : plain(item);
+  });
   if (text === undefined) throw new TypeError(`expected a JSON value, got ${typeof value}`);
   return text;
 }
@@ -55,8 +87,8 @@ function exactInteger(_name, value, { source }) {
   return typeof value === "number" && Math.abs(value) > INTEGER_MAX && /^-?\d+$/.test(source) ? BigInt(source) : value;
 }
 
-/** @type {(name: string, value: any) => unknown} */
-function plain(_name, value) {
+/** @type {(value: any) => unknown} */
+function plain(value) {
   if (typeof value === "bigint") return rawJSON(String(value));
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
   if (value instanceof Promise) throw new TypeError("expected a JSON value, got a Promise; a plugin cannot wait");

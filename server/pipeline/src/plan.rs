@@ -214,7 +214,7 @@ impl Findings {
         // The values of a configuration may be secret.
         let parts = [
             (
-                if is_script { "code" } else { "module" },
+                if is_script { "script" } else { "module" },
                 old.deployment.module != new.deployment.module,
             ),
             ("config", old.deployment.config != new.deployment.config && !is_script),

@@ -181,3 +181,27 @@ def a_step_gets_the_memory_that_it_sets_up_to_the_limit_of_the_node():
     assert "raise `memory` of the step" in preview()["errors"][0]["message"]
     assert values(preview(memory="128MiB")["steps"][0]) == [str(80 << 20)]
     assert "millstream.plugin.memory.max.bytes" in call("PUT", f"/api/v1/pipelines/{new_name()}", pipeline(memory="1GiB"), ok=422).text
+
+
+@case
+def expiry_counts_from_stream_time_and_closing_windows_does_not_move_it():
+    input_topic = source()
+    minute = 60_000
+    start = 1_700_000_040_000
+    steps = [
+        {"filter": "value > 0"},
+        {"script": {"state": True, "expire_after": "1h", "code": "(record, state) => state.n = (state.n ?? 0) + 1"}},
+        {"aggregate": {"window": {"type": "tumbling", "size": "1m", "grace": "1h"}, "emit": "final", "fields": {"n": "max(value)"}}},
+    ]
+    # The filtered record moves stream time to minute 50, so the state of b lasts until minute 110.
+    send(input_topic, ("a", 1, start), ("a", 0, start + 50 * minute), ("b", 1, start + minute))
+
+    with pipeline_file(input_topic) as (name, _):
+        call("PUT", f"/api/v1/pipelines/{name}", {"from": input_topic, "steps": steps, "to": f"{name}-out"}, ok=201)
+        call("POST", f"/api/v1/pipelines/{name}/close-windows", {}, ok=200)
+        send(input_topic, ("a", 1, start + 70 * minute), ("b", 1, start + 70 * minute))
+        call("POST", f"/api/v1/pipelines/{name}/close-windows", {}, ok=200)
+
+        results = sorted((row["key"], row["value"]["n"]) for row in read(f"{name}-out")["records"])
+        assert results == [("a", 1), ("a", 1), ("b", 1), ("b", 2)], results
+        assert not settled(name)["steps"][1].get("waiting")

@@ -1,17 +1,18 @@
 // The pipeline step `script`: a transform that calls a function with each record, and writes what it returns.
 //
 // A record writes nothing until its function has returned and its results and state are encoded, so an exception
-// changes nothing. The store has the state of each key, or with expiry `[the key's latest event time, state]`.
+// changes nothing. The store has the state of each key, or with expiry `[stream time at the key's last record, state]`.
 
 import { framesOf, report } from "../errors.js";
 import { Store, cancelTimer, config, imported, setTimer } from "../host.js";
-import { parseJson, toJson } from "../json.js";
+import { parseJson, roundedNumbers, toJson } from "../json.js";
 import { Arena, Batch, NULL, slice } from "../rows.js";
 import { lossyText } from "../runtime/buffer.js";
 import { fromStored, toStored } from "../stored.js";
 import { textOrBytes, toBytes, toText } from "../text.js";
 
 /** @import { Loaded, Packed, Rejection } from "../exports.js" */
+/** @import { Digits } from "../json.js" */
 /** @import { Bytes } from "../text.js" */
 /** @typedef {{ key: Bytes | null, value: unknown, headers: object, timestamp_ms: number }} StepRecord */
 /** @typedef {(record: StepRecord, state?: object) => any} Handler */
@@ -62,9 +63,14 @@ function process(batch, handler, states) {
   const origins = [];
   const results = [];
   const rejections = [];
+  // A key that lags behind the others is not idle, so its expiry counts from stream time.
+  let streamTime = states ? Number(imported("context").streamTime()) : 0;
 
   // A call costs the interpreter as much as a simple script's work, so the usual record takes few of them.
   for (let row = 0; row < length; row++) {
+    const time = Number(timestamps[row]);
+    if (time > streamTime) streamTime = time;
+
     try {
       const key = keys[row] || (spans[4 * row + 1] === NULL ? null : content(arena, spans, 4 * row));
       const text = texts[row] || content(arena, spans, 4 * row + 2);
@@ -84,17 +90,16 @@ function process(batch, handler, states) {
       }
 
       const headers = hasHeaders ? headersOf(batch, row) : NO_HEADERS;
-      const time = Number(timestamps[row]);
       const record = { key, value, headers, timestamp_ms: time };
-      const entry = states?.read(slice(arena, spans, 4 * row));
+      const entry = states?.read(slice(arena, spans, 4 * row), streamTime);
 
       const returned = handler(record, entry?.state);
-      const values = returned === undefined ? undefined : encodeAll(returned);
+      const values = returned === undefined ? undefined : encodeAll(returned, value === text ? undefined : roundedNumbers(text));
       if (record.key !== key || record.headers !== headers || record.timestamp_ms !== time) {
         throw new TypeError("a script can change only the value of a record; a `key` step sets the key");
       }
 
-      if (entry) states?.write(entry, time);
+      if (entry) states?.write(entry, streamTime);
       if (!values) continue;
       for (let index = 0; index < values.length; index++) {
         origins.push(row);
@@ -130,15 +135,15 @@ function headersOf({ arena, headerIndex, headerSpans }, row) {
   return Object.freeze(Object.fromEntries(entries));
 }
 
-/** @param {any} returned */
-function encodeAll(returned) {
-  if (typeof returned?.next !== "function" || !(returned instanceof Iterator)) return [encode(returned)];
+/** @type {(returned: any, digits: Digits | undefined) => (Bytes | null)[]} */
+function encodeAll(returned, digits) {
+  if (typeof returned?.next !== "function" || !(returned instanceof Iterator)) return [encode(returned, digits)];
 
   const values = [];
   let count = 0;
   for (const value of returned) {
     if (++count > RESULTS_MAX) throw new RangeError(`the script makes more than ${RESULTS_MAX} records of one`);
-    if (value !== undefined) values.push(encode(value));
+    if (value !== undefined) values.push(encode(value, digits));
   }
   return values;
 }
@@ -146,10 +151,11 @@ function encodeAll(returned) {
 /**
  * As in the step `map`, null is a tombstone, bytes are written as they are, and anything else as JSON.
  * @param {unknown} value
+ * @param {Digits | undefined} digits
  */
-function encode(value) {
+function encode(value, digits) {
   if (value === null) return null;
-  return value instanceof Uint8Array ? new Uint8Array(value) : toJson(value);
+  return value instanceof Uint8Array ? new Uint8Array(value) : toJson(value, digits);
 }
 
 /**
@@ -197,15 +203,18 @@ class States {
     this.#expireAfterMs = expireAfterMs;
   }
 
-  /** @type {(key: Uint8Array | null) => Entry} */
-  read(key) {
+  /** @type {(key: Uint8Array | null, time: number) => Entry} */
+  read(key, time) {
     if (key === null) throw "the record has no key; give it one with a `key` step";
 
     const bytes = this.#store.get(key);
     const text = bytes && toText(bytes);
     const stored = text === null ? {} : fromStored(text);
-    if (Array.isArray(stored)) return { key, text, state: stored[1], latest: stored[0] };
-    return { key, text, state: stored, latest: -Infinity };
+    if (!Array.isArray(stored)) return { key, text, state: stored, latest: -Infinity };
+
+    // An edit of the pipeline may have lowered the limit since the timer was set.
+    const isExpired = stored[0] + (this.#expireAfterMs ?? Infinity) <= time;
+    return { key, text, state: isExpired ? {} : stored[1], latest: stored[0] };
   }
 
   /** @type {(entry: Entry, time: number) => void} */
@@ -234,7 +243,7 @@ class States {
   expire(key, at) {
     if (this.#expireAfterMs === null) return;
 
-    const due = this.read(key).latest + this.#expireAfterMs;
+    const due = this.read(key, at).latest + this.#expireAfterMs;
     if (due > at) setTimer("event-time", due, key);
     else if (due !== -Infinity) this.#store.remove(key);
   }

@@ -92,6 +92,12 @@ impl Reader<'_> {
     ) -> Option<Module> {
         let code = self.text(entry)?;
         let mut at = entry.value.at;
+        if code.ends_with(".js") && !code.contains([' ', '=']) {
+            return self.fail(
+                at,
+                "a script is the code itself; name a file as the `module` of a `wasm` step",
+            );
+        }
 
         match entry.value.scalar()?.style {
             // The parser's position is that of the first line with content.
@@ -103,7 +109,7 @@ impl Reader<'_> {
             }
             style if style == Style::Folded || self.is_changed_by_yaml(at, style, code) => {
                 let advice = format!(
-                    "YAML would join the lines of this code; write `{}: |` and the code below it",
+                    "YAML would join the lines of this code, or cut it at ` #`; write `{}: |` and the code below it",
                     entry.name
                 );
                 return self.fail(entry.at, advice);
@@ -127,7 +133,14 @@ impl Reader<'_> {
 
     /// In joined lines, a `//` comment would swallow the code that follows it.
     fn is_changed_by_yaml(&self, at: Position, style: Style, code: &str) -> bool {
-        style == Style::Plain && self.split_line(at).is_some_and(|(_, rest)| !rest.starts_with(code))
+        let is_in_braces = |rest: &str| {
+            rest.strip_prefix(code)
+                .is_some_and(|after| after.trim_start().starts_with([',', '}']))
+        };
+        style == Style::Plain
+            && self
+                .split_line(at)
+                .is_some_and(|(_, rest)| split_comment(rest).0 != code && !is_in_braces(rest))
     }
 }
 
@@ -198,10 +211,16 @@ mod tests {
     }
 
     #[test]
-    fn code_that_yaml_would_change_is_refused() {
+    fn a_step_that_would_not_do_what_it_says_is_refused() {
         for (step, words) in [
             ("- script: >\n    a // b\n    + c", "write `script: |`"),
             ("- script:\n    code: a // b\n      + c", "write `code: |`"),
+            ("- script: r => 'a #b'", "write `script: |`"),
+            ("- script: rules.js", "`module`"),
+            (
+                "- join: { topic: t, type: table-table, as: r }\n- script: a",
+                "keep its earlier value",
+            ),
             ("- script: { code: a, expire_after: 1h }", "needs `state: true`"),
         ] {
             let errors = parse(step).unwrap_err();

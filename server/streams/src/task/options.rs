@@ -148,6 +148,8 @@ pub struct StageOptions {
     pub stage: Stage,
     /// How many outputs its steps without state have.
     pub outputs: u32,
+    /// Whether its step with state is a script, whose timers only delete state.
+    pub is_script: bool,
 }
 
 impl TaskOptions {
@@ -192,6 +194,7 @@ impl TaskOptions {
             options.stage = Some(StageOptions {
                 stage: stage.clone(),
                 outputs: std::mem::replace(&mut options.outputs, 1),
+                is_script: plugin::script::is_script(&deployment.config),
             });
         }
         Ok(options)
@@ -229,6 +232,10 @@ impl TaskOptions {
     #[must_use]
     pub fn state_action(&self) -> Option<&StateAction> {
         Some(&self.stage.as_ref()?.stage.state.as_ref()?.action)
+    }
+
+    pub(crate) fn runs_script(&self) -> bool {
+        self.stage.as_ref().is_some_and(|stage| stage.is_script)
     }
 
     fn check_stage(&self, stage: &Stage) -> Result<(), FieldError> {

@@ -122,6 +122,11 @@ impl Transforming {
         if let Some(count) = rows_until(self.core.entries.next_event_timer()?) {
             return Ok(Err(count));
         }
+        if self.core.options.runs_script()
+            && let Some(count) = rows_that_show_stream_time(&timed, before, &counted)
+        {
+            return Ok(Err(count));
+        }
         if let Some(late) = self.refuse_late(&timed, &counted) {
             return Ok(late);
         }
@@ -275,6 +280,19 @@ impl Transforming {
     }
 }
 
+/// A script counts a key's idle time from stream time, which it takes to be the latest timestamp so far. Returns the number of rows
+/// for which that holds, unless it does for all. A filtered record, for example, moves stream time without a row.
+fn rows_that_show_stream_time(rows: &Batch, before: Option<Timestamp>, counted: &[Option<Timestamp>]) -> Option<usize> {
+    let mut shown = before;
+    let mut stream_time = before;
+    rows.rows().zip(counted).position(|(row, time)| {
+        let own = Some(row.timestamp());
+        shown = shown.max(own);
+        stream_time = stream_time.max(*time);
+        row.index() > 0 && shown != stream_time.max(own)
+    })
+}
+
 impl Operator for Transforming {
     fn core(&self) -> &Core {
         &self.core
@@ -348,7 +366,7 @@ impl Operator for Transforming {
 
     fn needed_time(&self) -> Result<Option<Timestamp>, StoreError> {
         // The timers of `dedupe` only forget ids.
-        if self.core.options.state_action() != Some(&StateAction::Module) {
+        if self.core.options.state_action() != Some(&StateAction::Module) || self.core.options.runs_script() {
             return Ok(None);
         }
 

@@ -230,7 +230,10 @@ fn conclude(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt
 pub(super) fn note_time(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Halt> {
     upstream::conclude(operator, step)?;
     // The global window ends beyond all times.
-    let closes_at = operator.next_close()?.filter(|time| time.millis() <= TIME_MS_MAX);
+    let holds_results = !operator.core().options.runs_script();
+    let closes_at = operator
+        .next_close()?
+        .filter(|time| holds_results && time.millis() <= TIME_MS_MAX);
     let core = operator.core_mut();
     core.staging_mut().closes_at = closes_at;
     core.pass_time_on();
