@@ -901,8 +901,8 @@ export interface paths {
         put?: never;
         /**
          * Roll a processor back
-         * @description The next version has the settings from before the last change of the module, configuration, outputs or event time.
-         *     State and position are kept. Only
+         * @description The next version has the module, configuration, outputs and event time from before their last change.
+         *     State, position and other settings are kept. Only
          *     one step back is possible, so a repeated request does not undo the rollback.
          */
         post: operations["roll_back_processor"];
@@ -9702,6 +9702,15 @@ export interface operations {
             };
             /** @description The topic has no plugins */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The state of a reader depends on the key serde */
+            422: {
                 headers: {
                     [name: string]: unknown;
                 };

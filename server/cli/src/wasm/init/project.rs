@@ -49,7 +49,7 @@ crate-type = ["cdylib"]
 [dependencies]
 millstream-sdk = { path = "sdk" }
 serde = "1"
-serde_json = "1"
+serde_json = { version = "1", features = ["float_roundtrip", "preserve_order"] }
 
 [profile.release]
 lto = true
