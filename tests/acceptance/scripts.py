@@ -228,10 +228,19 @@ def expiry(folder):
     yield in_any_batches(folder, module(folder, COUNTER, EXPIRING), steps)
 
 
+def work_on_first_use(folder):
+    """Building the table takes several times what a serde's call may use."""
+    code = """import { serde, toBytes } from "millstream";
+        let squares;
+        const encode = (number) => toBytes(String((squares ??= Array.from({ length: 100_000 }, (_, n) => n * n))[number]));
+        export default serde({ name: "squares", encode, decode: () => 0 });"""
+    yield run(folder, module(folder, code), [gives({"value": 3}, 9), gives({"value": 4}, 16)])
+
+
 def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
-    checks += [accumulators, records_of_a_step, state_of_a_step, expiry]
+    checks += [accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
 
     with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:
         for check in checks:

@@ -134,7 +134,7 @@ impl Run for Runner {
             Subject::Serde(serde) => results = topic_plugins::convert(serde.as_mut(), INPUTS[0], step),
             Subject::Validator(validator) => {
                 for batch in &batches {
-                    let rejections = validator.validate(INPUTS[0], batch)?;
+                    let rejections = topic_plugins::with_second_try(|| validator.validate(INPUTS[0], batch))?;
                     results
                         .rejected
                         .extend(rejections.into_iter().map(|rejection| rejection.reason));

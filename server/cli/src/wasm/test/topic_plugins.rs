@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use plugin::partitioner::Topic;
 use plugin::serde::{Datum, Part, json_of_key, key_of_json};
-use plugin::{Batch, Partitioner, Serde};
+use plugin::{Batch, Partitioner, Serde, Trap};
 
 use super::difference::Results;
 use super::file::Step;
@@ -12,7 +12,7 @@ use super::records::{Choice, Data, Record};
 pub(super) fn partition(partitioner: &mut dyn Partitioner, topic: &Topic, sent: &[Record], batch: &Batch) -> Results {
     let mut results = Results::default();
     for (index, record) in sent.iter().enumerate() {
-        match partitioner.partition(topic, &batch.slice(index..index + 1)) {
+        match with_second_try(|| partitioner.partition(topic, &batch.slice(index..index + 1))) {
             Ok(chosen) => {
                 let chosen = chosen.first().copied().flatten();
                 results.written.push(Record {
@@ -45,6 +45,14 @@ pub(super) fn convert(serde: &mut dyn Serde, topic: &str, step: &Step) -> Result
     results
 }
 
+/// A node also repeats a call that runs out of time, and then allows for work on first use.
+pub(super) fn with_second_try<T>(mut call: impl FnMut() -> Result<T, Trap>) -> Result<T, Trap> {
+    match call() {
+        Err(trap) if trap.kind.is_transient() => call(),
+        answer => answer,
+    }
+}
+
 /// Nulls bypass a serde, as on a node.
 fn converted(record: &Record, mut convert: impl FnMut(Part, &[u8]) -> anyhow::Result<Data>) -> anyhow::Result<Record> {
     let mut record = record.clone();
@@ -58,12 +66,13 @@ fn converted(record: &Record, mut convert: impl FnMut(Part, &[u8]) -> anyhow::Re
 
 /// A test gives a string as bare text, which is the form that keys have in a pipeline.
 fn encode(serde: &mut dyn Serde, topic: &str, part: Part, given: &[u8]) -> anyhow::Result<Data> {
-    let answers = serde.encode(topic, part, &[Datum::Json(json_of_key(given)?)])?;
+    let items = [Datum::Json(json_of_key(given)?)];
+    let answers = with_second_try(|| serde.encode(topic, part, &items))?;
     Ok(Data::Bytes(only(answers)?.to_vec()))
 }
 
 fn decode(serde: &mut dyn Serde, topic: &str, part: Part, stored: &[u8]) -> anyhow::Result<Data> {
-    let answers = serde.decode(topic, part, &[Bytes::copy_from_slice(stored)])?;
+    let answers = with_second_try(|| serde.decode(topic, part, &[Bytes::copy_from_slice(stored)]))?;
     let json = only(answers)?
         .into_json()
         .map_err(|error| anyhow::anyhow!("the serde's output is {error}"))?;
