@@ -84,7 +84,7 @@ fn each_end_of_a_call_has_its_kind() {
 fn the_reason_of_a_trap_names_functions_of_the_guest() {
     let reason = trap(count(&mut *aggregator("evil", &[]), "trap because")).reason;
     assert!(
-        reason.contains("asked to: because") && reason.contains("accumulate"),
+        reason.contains("asked to: because") && reason.contains("at evil::act"),
         "{reason}"
     );
     assert!(reason.len() <= plugin::error::REASON_BYTES_MAX);
