@@ -10,7 +10,7 @@ Updates must cover every window. Final results must cover exactly the closed win
     model         Checks the model against windows recorded from Kafka Streams. Needs no node.
     command       `millstream demo` on its generated data, killed once and restarted: no row is missing or repeated, and
                   the last value of each window matches the model. So do those of its pipeline, and its consumer group
-                  commits.
+                  commits. The dock readings pass through their serde and partitioner.
     plain         No failures. Each result appears once and in order, read with a Java consumer, HTTP and the web UI.
                   A second deployment from the earliest offset gives the same results.
     out-of-order  Flights are hours late and prices are grouped by symbol, with and without grace. The node drops the
@@ -21,6 +21,7 @@ Updates must cover every window. Final results must cover exactly the closed win
 """
 
 import argparse
+import base64
 import datetime
 import decimal
 import json
@@ -282,6 +283,7 @@ def command(run):
     run.kill_and_start()
     wait_for_more_rows(run)
     wait_for_more_rides(run)
+    check_dock_readings(run)
     run.server.stop()
     # Without the feeds, the topics stand still for the comparison.
     run.server.command = serve
@@ -313,6 +315,19 @@ def wait_for_more_rides(run):
     wait_until(has_committed, "the consumer group has committed rides")
     count = sum(run.api.ends("rides"))
     wait_until(lambda: sum(run.api.ends("rides")) > count, "the feed has written a ride")
+
+
+def check_dock_readings(run):
+    path = "/api/v1/topics/dock-readings"
+    wait_until(lambda: run.api.get_or_none(path) and sum(run.api.ends("dock-readings")) >= 4, "the feed has written readings")
+
+    decoded = run.api.get(f"{path}/records?from=earliest")["records"]
+    stored = run.api.get(f"{path}/records?from=earliest&value_format=base64")["records"]
+    differences = [f"{record} is not decoded" for record in decoded if (record["value"] or {}).get("station") != record["key"]]
+    differences += [f"{record} is misplaced" for record in decoded if (record["partition"] == 0) != (record["key"] == "S01")]
+    # In MessagePack, this byte begins a map of three fields.
+    differences += [f"{record} is not encoded" for record in stored if base64.b64decode(record["value"])[0] != 0x83]
+    run.report.case("command: plugins of dock-readings", differences, f"{len(decoded)} readings")
 
 
 def consumed(run, topic, fraction=decimal.Decimal):

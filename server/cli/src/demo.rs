@@ -1,9 +1,11 @@
-//! `demo`: gives a node live feeds of generated data. One has a pipeline and a consumer group, and two have a windowed processor.
+//! `demo`: gives a node live feeds of generated data. One has a pipeline and a consumer group, two have a windowed processor, and
+//! one has a serde and a partitioner.
 //!
 //! The demo uses only the public HTTP API. It creates what is missing and leaves existing topics, pipelines and processors
 //! unchanged. If it fails, the node keeps running.
 
 mod data;
+mod docks;
 mod feed;
 mod rides;
 
@@ -59,7 +61,10 @@ async fn start(url: Option<String>) -> anyhow::Result<()> {
         "demo: all data is generated. Open {}/ui/ to watch it. Press Ctrl-C to stop.",
         url.trim_end_matches('/')
     ));
-    rides::run(api).await;
+    rides::start(&api).await;
+
+    // This comes last, so that no chart waits while its modules are compiled.
+    docks::run(api).await;
     Ok(())
 }
 

@@ -2,16 +2,15 @@
 //!
 //! `plugins/demo-module` generates the components. They are committed, so a build needs no WebAssembly toolchain.
 
+pub(crate) const DEDICATED_KEYS: &[u8] = include_bytes!("../../../demo/dedicated-keys.wasm");
 pub(crate) const DELAY_STATISTICS: &[u8] = include_bytes!("../../../demo/delay-statistics.wasm");
+pub(crate) const JSON_BINARY_SERDE: &[u8] = include_bytes!("../../../demo/json-binary-serde.wasm");
 pub(crate) const ROUTE_BY_TEXT: &[u8] = include_bytes!("../../../demo/route-by-text.wasm");
 
 const EXAMPLES: [(&str, &[u8]); 6] = [
-    ("dedicated-keys", include_bytes!("../../../demo/dedicated-keys.wasm")),
+    ("dedicated-keys", DEDICATED_KEYS),
     ("delay-statistics", DELAY_STATISTICS),
-    (
-        "json-binary-serde",
-        include_bytes!("../../../demo/json-binary-serde.wasm"),
-    ),
+    ("json-binary-serde", JSON_BINARY_SERDE),
     ("required-fields", include_bytes!("../../../demo/required-fields.wasm")),
     ("route-by-text", ROUTE_BY_TEXT),
     (

@@ -33,7 +33,7 @@ const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 const RIDES_PER_POLL_MAX: usize = 120;
 
 /// The id, the name and the district.
-const STATIONS: [[&str; 3]; 10] = [
+pub(super) const STATIONS: [[&str; 3]; 10] = [
     ["S01", "Central Station", "Old Town"],
     ["S02", "Market Square", "Old Town"],
     ["S03", "Town Hall", "Old Town"],
@@ -69,14 +69,19 @@ steps:
 to: electric-rides-by-district
 ";
 
-/// Runs until the node stops. A cluster that refuses the pipeline, as one without transactions does, still gets the other feeds.
-pub(super) async fn run(api: HttpClient) {
-    if let Err(error) = with_retries(|| set_up(&api)).await {
+/// A cluster that refuses the pipeline, as one without transactions does, still gets the other feeds.
+pub(super) async fn start(api: &HttpClient) {
+    if let Err(error) = with_retries(|| set_up(api)).await {
         tell(&format!("demo: {error:#}; the demo runs without its pipeline"));
         return;
     }
     tell("demo: topic rides -> pipeline electric-rides -> topic electric-rides-by-district");
     tokio::spawn(consume(api.clone()));
+    tokio::spawn(produce(api.clone()));
+}
+
+/// Runs until the node stops.
+async fn produce(api: HttpClient) {
     let (mut next, mut failures) = (rides_so_far(), 0);
     loop {
         sleep(REQUEST_PAUSE).await;
@@ -123,7 +128,7 @@ async fn set_up(api: &HttpClient) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn is_empty(api: &HttpClient, topic: &str) -> anyhow::Result<bool> {
+pub(super) async fn is_empty(api: &HttpClient, topic: &str) -> anyhow::Result<bool> {
     let described = api.get(&format!("/api/v1/topics/{topic}")).await?;
     let ends = end_offsets(&described).context("a partition has no leader")?;
     Ok(ends.iter().all(|end| *end == 0))
