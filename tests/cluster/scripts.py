@@ -1,6 +1,7 @@
 """Scripts keep their state across crashes, need the right to upload, and run on a worker."""
 
 import collections
+import json
 import random
 
 from manual import Page, Shell
@@ -43,6 +44,10 @@ export default aggregator({
   merge: (left, right) => [...right].reduce(add, left),
   fire: ({ key }, counts, output) => output.emit(key, String([...counts.values()].reduce((sum, count) => sum + count * count, 0n))),
 });
+"""
+BY_SECRET = """
+import { config, validator } from "millstream";
+export default validator({ name: "telling", parameters: { pin: { doc: "", secret: true } }, validate: () => console.log(config.pin) });
 """
 START_MS = 1_700_002_800_000
 
@@ -104,6 +109,7 @@ def a_new_script_needs_the_right_to_upload_even_for_a_preview(cluster, _admin):
     on_topics = "--operation All --topic shop*"
     operator = secured.nodes[0].https(secured.add_user("operator", on_topics))
     author = secured.nodes[0].https(secured.add_user("author", on_topics, "--operation Write --topic __millstream_plugins"))
+    reader = secured.nodes[0].https(secured.add_user("reader", "--operation Read --topic shop-in"))
     secured.settle()
     author.api("POST", "topics", {"name": "shop-in", "partitions": 1})
 
@@ -121,3 +127,26 @@ def a_new_script_needs_the_right_to_upload_even_for_a_preview(cluster, _admin):
 
     author.api("PUT", "pipelines/shop", pipeline)
     equal("update", operator.api("PUT", "pipelines/shop", pipeline | {"to": "shop-other"})["action"], "the action with the same script")
+    check_rights_to_test_plugins(author, operator, reader)
+
+
+def check_rights_to_test_plugins(author, operator, reader):
+    (step,) = author.api("GET", "modules")["modules"]
+    equal(404, author.status("GET", f"modules/{step['sha256']}/source"), "the status of a step's source")
+
+    _, uploaded = author.request("POST", "modules", BY_SECRET.encode(), headers={"content-type": "text/javascript"})
+    digest = json.loads(uploaded)["sha256"]
+    equal([200, 403], [user.status("GET", f"modules/{digest}/source") for user in (author, operator)], "the statuses of the source")
+
+    path = "topics/shop-in/plugins/test"
+    equal([200, 403], [user.status("POST", path, {"validator": {"code": BY_SECRET}}) for user in (author, operator)], "the statuses of code")
+
+    author.api("PUT", "topics/shop-in/plugins", {"validator": digest, "config": {"pin": "hush"}})
+    request = {"validator": {"module": digest}, "records": [{"value": "1"}]}
+    equal(403, reader.status("POST", "topics/shop-out/plugins/test", request), "the status without Read")
+    equal("hush", operator.api("POST", path, request)["logs"][-1]["message"], "the secret for a user who may bind")
+    equal("own", reader.api("POST", path, request | {"config": {"pin": "own"}})["logs"][-1]["message"], "the reader's own secret")
+
+    refused = reader.api("POST", path, request)
+    equal([], refused["logs"], "the lines for a reader")
+    contains(refused["errors"][0]["message"], "`pin` again")

@@ -210,6 +210,8 @@ def check_refusals(worker):
     status, text = worker.request("PUT", "topics/orders/plugins", {"validator": module})
     equal(422, status, text)
     contains(text, "Apache Kafka runs none")
+    tested = worker.api("POST", "topics/orders/plugins/test", {"validator": {"module": module}})
+    contains(tested["errors"][0]["message"], "Apache Kafka runs none")
     status, text = worker.request("POST", "cluster/elections", {})
     equal(501, status, text)
     contains(text, "not_a_broker")

@@ -33,7 +33,11 @@ const ROUTE_PREFIXES: [&str; 12] = [
     "/schemas",
 ];
 /// These have one of the prefixes, but show the settings of plugins.
-const EXCEPTED_ROUTES: [&str; 2] = ["/api/v1/stats/processors", "/api/v1/topics/{topic}/plugins"];
+const EXCEPTED_ROUTES: [&str; 3] = [
+    "/api/v1/stats/processors",
+    "/api/v1/topics/{topic}/plugins",
+    "/api/v1/topics/{topic}/plugins/test",
+];
 
 pub(crate) fn suits(route: &str) -> bool {
     ROUTE_PREFIXES.iter().any(|prefix| route.starts_with(prefix)) && !EXCEPTED_ROUTES.contains(&route)
@@ -101,6 +105,7 @@ mod tests {
             "pipelines/{name}",
             "processors/{name}",
             "topics/{topic}/plugins",
+            "topics/{topic}/plugins/test",
         ] {
             assert!(!suits(&format!("/api/v1/{route}")), "{route}");
         }

@@ -40,6 +40,7 @@ mod stats;
 mod stream;
 mod time_field;
 mod timeline;
+mod topic_plugin_trial;
 mod topic_plugins;
 mod topic_usage;
 mod topics;
@@ -200,6 +201,7 @@ fn management_routes() -> Vec<Route> {
         get "/api/v1/modules" => modules::list, Open;
         post "/api/v1/modules" => modules::upload, Modules(Write);
         get "/api/v1/modules/{sha256}" => modules::describe, Open;
+        get "/api/v1/modules/{sha256}/source" => modules::source, Modules(Write);
         delete "/api/v1/modules/{sha256}" => modules::delete, Modules(Delete);
         get "/api/v1/processors/{name}" => processors::describe, Processor(Describe);
         put "/api/v1/processors/{name}" => processors::deploy, Processor(Alter);
@@ -230,6 +232,7 @@ fn management_routes() -> Vec<Route> {
         get "/api/v1/topics/{topic}/plugins" => topic_plugins::describe, Topic(DescribeConfigs);
         put "/api/v1/topics/{topic}/plugins" => topic_plugins::bind, TopicPlugins;
         delete "/api/v1/topics/{topic}/plugins" => topic_plugins::unbind, TopicPlugins;
+        post "/api/v1/topics/{topic}/plugins/test" => topic_plugin_trial::test, Topic(Read);
         get "/api/v1/login" => login::methods, Open;
         post "/api/v1/login" => login::log_in, Own;
         get "/api/v1/login/sso" => login::begin_sign_on, Open;

@@ -43,6 +43,10 @@ impl Host for LazyHost {
         wasm::script_module(script)
     }
 
+    fn program<'a>(&self, module: &'a [u8]) -> Option<&'a [u8]> {
+        wasm::program_of(module)
+    }
+
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         self.engine()?.load(module)
     }

@@ -360,6 +360,11 @@ pub trait Host: Send + Sync {
 
     /// The module that runs the script.
     fn script_module(&self, script: &Script) -> Vec<u8>;
+
+    /// The program of a module that is an interpreter.
+    fn program<'a>(&self, _module: &'a [u8]) -> Option<&'a [u8]> {
+        None
+    }
 }
 
 /// A module that can be run.

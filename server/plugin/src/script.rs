@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 
 use crate::ModuleError;
 
+/// What errors call a file that has arrived over HTTP, without a name.
+pub const UPLOADED_FILE: &str = "script.js";
 /// Each new instance parses the code again.
 pub const SCRIPT_BYTES_MAX: usize = 1 << 20;
 /// The parameter of a `script` step that counts the lines of the file above its code. It is no part of the program, so that a step
@@ -102,11 +104,47 @@ impl<'a> Mistake<'a> {
             message: reason,
         })
     }
+
+    /// Finds the first place in [`UPLOADED_FILE`]. It is before the message if the file does not load, and otherwise in a stack frame.
+    #[must_use]
+    pub fn in_upload(reason: &'a str) -> Option<Self> {
+        let (before, place) = reason.split_once(UPLOADED_FILE)?;
+        let mut fields = place
+            .strip_prefix(':')?
+            .splitn(3, |character: char| !character.is_ascii_digit());
+
+        Some(Mistake {
+            line: fields.next()?.parse().ok()?,
+            column: fields.next()?.parse().ok()?,
+            message: if before.is_empty() {
+                fields.next()?.trim_start()
+            } else {
+                reason
+            },
+        })
+    }
+}
+
+/// The code in a program of [`Script::of_file`]. That of a step is part of a pipeline's text, which needs its own right.
+#[must_use]
+pub fn code_of_file(program: &[u8]) -> Option<&str> {
+    let (header, code) = std::str::from_utf8(program).ok()?.split_once('\n')?;
+    let header: Value = serde_json::from_str(header).ok()?;
+
+    (header.get("file")?.as_str()? != STEP_FILE).then_some(code)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_file_gives_its_code_back() {
+        let file = Script::of_file("a.js", b"1;\n2;\n").unwrap();
+        assert_eq!(code_of_file(file.program()), Some("1;\n2;\n"));
+        assert_eq!(code_of_file(Script::of_step("1;", false, None).program()), None);
+        assert_eq!(code_of_file(b"PK\x03\x04\n"), None);
+    }
 
     #[test]
     fn the_name_of_a_file_stays_in_the_first_line() {

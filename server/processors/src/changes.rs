@@ -33,7 +33,9 @@ use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 use log::{Entry, InternalTopic};
 
+pub(crate) use bindings::{check_takes_validator, keep_secrets};
 pub use deploying::Omitted;
+pub(crate) use deploying::check_parameters;
 pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, TopicChange};
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;

@@ -3,6 +3,7 @@
 //! Each call handles a batch of records on a blocking thread. Instances are pooled per topic and role, and dropped when
 //! the binding changes. A call that traps is bisected until the bad item is isolated, so the other items succeed.
 
+pub(crate) mod calls;
 mod parts;
 mod pool;
 pub(crate) mod records;
@@ -17,13 +18,12 @@ use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::DeploymentError;
 use plugin::serde::{Datum, Part};
-use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Trap, Validator, partitioner};
+use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Trap, Validator};
 use tokio::sync::Semaphore;
 
 use crate::error::blocking;
 use crate::plugins::Plugins;
 pub use parts::ItemError;
-use parts::in_parts;
 use pool::{Binding, Pool};
 
 /// Maximum concurrent plugin calls across all topics.
@@ -174,12 +174,7 @@ impl Coders {
         items: Vec<Datum>,
     ) -> Result<Vec<Result<Bytes, ItemError>>, PluginUnavailable> {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
-        let encode = move |serde: &mut (dyn Serde + 'static)| {
-            let sizes: Vec<usize> = items.iter().map(datum_bytes).collect();
-            in_parts(&sizes, Bytes::len, |range| {
-                serde.encode(topic.as_str(), part, &items[range])
-            })
-        };
+        let encode = move |serde: &mut (dyn Serde + 'static)| calls::encode(serde, &topic, part, &items);
         self.call(&self.serdes, bound, encode).await
     }
 
@@ -190,12 +185,7 @@ impl Coders {
         items: Vec<Bytes>,
     ) -> Result<Vec<Result<Datum, ItemError>>, PluginUnavailable> {
         let (topic, part) = (bound.topic.clone(), bound.role.part());
-        let decode = move |serde: &mut (dyn Serde + 'static)| {
-            let sizes: Vec<usize> = items.iter().map(Bytes::len).collect();
-            in_parts(&sizes, datum_bytes, |range| {
-                serde.decode(topic.as_str(), part, &items[range])
-            })
-        };
+        let decode = move |serde: &mut (dyn Serde + 'static)| calls::decode(serde, &topic, part, &items);
         self.call(&self.serdes, bound, decode).await
     }
 
@@ -206,22 +196,8 @@ impl Coders {
         topic: &Topic,
         rows: Vec<NewRow>,
     ) -> Result<Vec<Result<Option<PartitionIndex>, ItemError>>, PluginUnavailable> {
-        let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none());
-        let told = partitioner::Topic {
-            name: topic.name.clone(),
-            partitions: u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX),
-            offline: offline.map(|partition| partition.index).collect(),
-        };
-        let choose = move |partitioner: &mut (dyn Partitioner + 'static)| {
-            let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
-            in_parts(&sizes, size_of_val, |range| {
-                let chosen = partitioner.partition(&told, &batch(&rows, range))?;
-                Ok(chosen
-                    .into_iter()
-                    .map(|choice| within(choice, told.partitions))
-                    .collect())
-            })
-        };
+        let told = calls::topic_for_partitioner(topic);
+        let choose = move |partitioner: &mut (dyn Partitioner + 'static)| calls::partition(partitioner, &told, &rows);
         self.call(&self.partitioners, bound, choose).await
     }
 
@@ -232,18 +208,7 @@ impl Coders {
         rows: Vec<NewRow>,
     ) -> Result<Vec<Result<(), ItemError>>, PluginUnavailable> {
         let topic = bound.topic.clone();
-        let judge = move |validator: &mut (dyn Validator + 'static)| {
-            let sizes: Vec<usize> = rows.iter().map(NewRow::size_bytes).collect();
-            in_parts(&sizes, size_of_val, |range| {
-                let mut verdicts = vec![Ok(()); range.len()];
-                for rejection in validator.validate(topic.as_str(), &batch(&rows, range))? {
-                    if let Some(verdict) = verdicts.get_mut(rejection.row as usize) {
-                        *verdict = Err(rejection.reason);
-                    }
-                }
-                Ok(verdicts)
-            })
-        };
+        let judge = move |validator: &mut (dyn Validator + 'static)| calls::validate(validator, &topic, &rows);
         self.call(&self.validators, bound, judge).await
     }
 

@@ -11,6 +11,7 @@
 //! futures.
 
 mod back_off;
+pub mod binding_trials;
 mod changelog_replicas;
 mod changes;
 mod check;

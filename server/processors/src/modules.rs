@@ -119,13 +119,18 @@ impl Modules {
     }
 
     fn read(&self, digest: &Digest) -> Result<Arc<dyn Module>, ModuleError> {
+        self.host.load(&self.bytes(digest)?)
+    }
+
+    /// Blocks on the disk.
+    pub(crate) fn bytes(&self, digest: &Digest) -> Result<Vec<u8>, ModuleError> {
         let path = self.path(digest);
         let bytes = fs::read(&path).map_err(|error| ModuleError::Start(format!("{}: {error}", path.display())))?;
         if Digest::new(Sha256::digest(&bytes).into()) != *digest {
             let reason = format!("{} is corrupt: restart the node to rebuild it", path.display());
             return Err(ModuleError::Start(reason));
         }
-        self.host.load(&bytes)
+        Ok(bytes)
     }
 
     fn path(&self, digest: &Digest) -> PathBuf {

@@ -11,17 +11,18 @@ use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, Processor
 use plugin::placement::Placement;
 use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
+use plugin::script::code_of_file;
 use plugin::stage::{Action, Stage};
 use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::validator::WriteRules;
 use plugin::{Digest, Host, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
 use registry::{Inquirer, NodeCatalog};
 use streams::Plugin;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
 use crate::check::{self, instance_settings};
 use crate::deployments::Deployments;
-use crate::error::Error;
+use crate::error::{Error, blocking};
 use crate::modules::Modules;
 use crate::recent_lookup::RecentLookup;
 use crate::reports::Reports;
@@ -95,6 +96,25 @@ impl Plugins {
 
     pub fn module(&self, digest: &Digest) -> Option<ModuleInfo> {
         self.modules.info(digest)
+    }
+
+    /// The text of a module that was uploaded as a JavaScript file. `turn` is held while the module is in memory.
+    pub async fn module_source(
+        self: &Arc<Self>,
+        digest: Digest,
+        turn: OwnedMutexGuard<()>,
+    ) -> Result<Option<String>, Error> {
+        if !self.modules.has(&digest) {
+            return Err(Error::unknown_module(&digest));
+        }
+
+        let plugins = self.clone();
+        let read = move || -> Result<Option<String>, DeploymentError> {
+            let _turn = turn;
+            let module = plugins.modules.bytes(&digest)?;
+            Ok(plugins.host.program(&module).and_then(code_of_file).map(str::to_owned))
+        };
+        Ok(blocking(read).await??)
     }
 
     /// Validates a deployment against the current ones. Blocks on the disk and may compile the module.

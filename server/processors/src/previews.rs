@@ -28,7 +28,7 @@ use crate::plugins::Plugins;
 use crate::schema_use::{TopicSchemas, value_and_header};
 use crate::scripts::Scripts;
 
-const READ_TIME_MAX: Duration = Duration::from_secs(10);
+pub(crate) const READ_TIME_MAX: Duration = Duration::from_secs(10);
 const RUN_TIME_MAX: Duration = Duration::from_secs(10);
 /// The name of a pipeline that has none yet.
 const NAME_DEFAULT: &str = "preview";
@@ -399,7 +399,7 @@ impl Reader<'_> {
     }
 }
 
-fn sample(partition: PartitionIndex, record: Record) -> Sample {
+pub(crate) fn sample(partition: PartitionIndex, record: Record) -> Sample {
     let headers = record.headers.into_iter().map(|header| Header {
         name: lossy(&header.key).into_owned().into(),
         value: header.value,
@@ -417,7 +417,7 @@ fn sample(partition: PartitionIndex, record: Record) -> Sample {
 }
 
 /// Merges the partitions by their timestamps, each in its own order, and keeps the end.
-fn latest(samples: Vec<Sample>) -> Vec<Sample> {
+pub(crate) fn latest(samples: Vec<Sample>) -> Vec<Sample> {
     let mut merged: Vec<(Timestamp, Sample)> = Vec::new();
     for sample in samples {
         let (own, previous) = (sample.record.timestamp, merged.last());

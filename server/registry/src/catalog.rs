@@ -30,6 +30,8 @@ pub enum Inquirer {
     Trying(CallContext),
     /// A plugin of the topic. It has no owner, so it can use only the subjects of that topic.
     Topic,
+    /// A trial of such a plugin. A registration is decided, but not stored.
+    TryingOnTopic,
 }
 
 /// Schemas for a test without a node.
@@ -62,7 +64,7 @@ impl NodeCatalog {
                     .authorizer()
                     .allows(user, operation, Resource::Topic(topic_of(subject)))
             }
-            Inquirer::Topic => topic_of(subject) == self.topic.as_str(),
+            Inquirer::Topic | Inquirer::TryingOnTopic => topic_of(subject) == self.topic.as_str(),
         }
     }
 
@@ -100,7 +102,7 @@ impl NodeCatalog {
             Inquiry::Register { subject, format, text } => {
                 check(Operation::Write, &subject)?;
                 let candidate = candidate(&format, text)?;
-                if !matches!(self.user, Inquirer::Trying(_)) {
+                if !matches!(self.user, Inquirer::Trying(_) | Inquirer::TryingOnTopic) {
                     return self.registry.register(subject, candidate).await.map(|it| shown(&it));
                 }
                 let decide =

@@ -88,6 +88,10 @@ impl Host for Engine {
         crate::script_module(script)
     }
 
+    fn program<'a>(&self, module: &'a [u8]) -> Option<&'a [u8]> {
+        crate::program_of(module)
+    }
+
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         let digest = CompiledPlugin::digest(module)?;
         if let Some(plugin) = self.shared.known(digest) {

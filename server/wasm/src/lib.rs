@@ -27,4 +27,5 @@ mod validator;
 mod window_aggregator;
 
 pub use engine::{Engine, EngineError};
+pub use program::program_of;
 pub use script::script_module;

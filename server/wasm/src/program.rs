@@ -42,6 +42,12 @@ impl<'a> Parts<'a> {
     }
 }
 
+/// The program of a module that is an interpreter.
+#[must_use]
+pub fn program_of(module: &[u8]) -> Option<&[u8]> {
+    Parts::of(module).program
+}
+
 /// Makes one module of an interpreter and its program.
 pub(crate) fn with_program(interpreter: &[u8], program: &[u8]) -> Vec<u8> {
     let mut contents = Vec::new();

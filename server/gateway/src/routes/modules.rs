@@ -5,12 +5,13 @@ use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
 use plugin::running::ModuleUser;
-use plugin::script::Script;
+use plugin::script::{Script, UPLOADED_FILE};
 use plugin::{ModuleInfo, Parameter};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::parameters::NamedModule;
+use super::pipelines::preview::await_turn;
 use super::processors::status_of;
 use crate::bodies::{ModuleBody, RawBytes};
 use crate::gateway::Gateway;
@@ -60,6 +61,12 @@ pub(crate) struct ModuleParameter {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Modules {
     modules: Vec<Module>,
+}
+
+/// The text of a JavaScript file.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ModuleSource {
+    code: String,
 }
 
 impl Module {
@@ -122,7 +129,7 @@ pub(crate) async fn upload(State(gateway): State<Gateway>, body: ModuleBody) -> 
     let module = if body.is_script {
         gateway
             .plugins
-            .script_module(Script::of_file("script.js", &body.bytes)?)
+            .script_module(Script::of_file(UPLOADED_FILE, &body.bytes)?)
             .await?
     } else {
         body.bytes.clone()
@@ -165,6 +172,32 @@ pub(crate) async fn describe(
         .module(&digest)
         .ok_or_else(|| processors::Error::unknown_module(&digest))?;
     Ok(Json(Module::show(&gateway, &info)))
+}
+
+/// Get a script's source
+///
+/// Returns the text of a module that was uploaded as a JavaScript file. It needs the right to upload modules.
+#[schema_attributes::operation(
+    tag = "modules",
+    operation_id = "read_module_source",
+    responses(
+        (status = 200, description = "The source", body = ModuleSource),
+        (status = 404, description = "The module does not exist, or is not a JavaScript file", body = Document),
+    )
+)]
+pub(crate) async fn source(
+    State(gateway): State<Gateway>,
+    NamedModule(digest): NamedModule,
+) -> Result<Json<ModuleSource>, Problem> {
+    let turn = await_turn(&gateway).await?;
+
+    match gateway.plugins.module_source(digest, turn).await? {
+        Some(code) => Ok(Json(ModuleSource { code })),
+        None => {
+            let detail = format!("module {digest} was not uploaded as a JavaScript file");
+            Err(Problem::not_found("no_source", detail))
+        }
+    }
 }
 
 /// Delete a module

@@ -276,7 +276,7 @@ fn check_not_shadow(Deployed { name, deployment, .. }: &Deployed) -> Result<(), 
 }
 
 /// Checks that all required parameters are set.
-pub(super) fn check_parameters(config: &BTreeMap<String, String>, descriptor: &Descriptor) -> Result<(), Error> {
+pub(crate) fn check_parameters(config: &BTreeMap<String, String>, descriptor: &Descriptor) -> Result<(), Error> {
     let lacking = descriptor
         .parameters
         .iter()

@@ -15,6 +15,7 @@ use plugin::pipeline::PipelineName;
 use processors::PipelineDraft;
 use security::Operation;
 use serde::{Deserialize, Serialize};
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
@@ -26,7 +27,7 @@ use crate::routes::access::Rule;
 use crate::routes::parameters::Caller;
 
 /// Room for a text as a JSON string, and for records.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
+pub(crate) const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// How long a request waits for the previews and tests before it.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -129,8 +130,7 @@ pub(crate) async fn preview(
     body: JsonBody<REQUEST_BYTES_MAX>,
 ) -> Result<Json<PipelinePreview>, Problem> {
     let draft = body.parse::<PreviewRequest>()?.read(&gateway, &context)?;
-    let turn = timeout(TURN_WAIT_MAX, gateway.trials.clone().lock_owned()).await;
-    let turn = turn.map_err(|_| Problem::unavailable("overloaded", "too many previews are waiting; retry later"))?;
+    let turn = await_turn(&gateway).await?;
     let preview = gateway.plugins.preview_pipeline(&context, draft, turn).await?;
     Ok(Json(PipelinePreview {
         errors: preview.errors.into_iter().map(PipelineError::from).collect(),
@@ -138,6 +138,29 @@ pub(crate) async fn preview(
         input: preview.input.iter().map(PreviewRecord::show).collect(),
         steps: preview.steps.into_iter().map(PreviewStep::show).collect(),
     }))
+}
+
+pub(crate) async fn await_turn(gateway: &Gateway) -> Result<OwnedMutexGuard<()>, Problem> {
+    let turn = timeout(TURN_WAIT_MAX, gateway.trials.clone().lock_owned()).await;
+    turn.map_err(|_| Problem::unavailable("overloaded", "too many previews are waiting; retry later"))
+}
+
+impl PreviewInput {
+    pub(crate) fn read_all(given: Vec<Self>) -> Result<Vec<TopicRecord>, Problem> {
+        let now = client::clock::now();
+        let mut records = Vec::new();
+
+        for record in given {
+            let timestamp = record.timestamp_ms.map_or(Some(now), Timestamp::from_wire);
+            records.push(TopicRecord {
+                key: record.key.map(Bytes::from),
+                value: record.value.map(Bytes::from),
+                timestamp: parsed("records", timestamp.ok_or("`timestamp_ms` must not be negative"))?,
+                headers: Vec::new(),
+            });
+        }
+        Ok(records)
+    }
 }
 
 impl PreviewRequest {
@@ -156,16 +179,7 @@ impl PreviewRequest {
         for (path, digest) in known.into_iter().chain(self.modules) {
             modules.insert(path, parsed("modules", digest.parse::<Digest>())?);
         }
-        let (now, mut records) = (client::clock::now(), Vec::new());
-        for record in self.records {
-            let timestamp = record.timestamp_ms.map_or(Some(now), Timestamp::from_wire);
-            records.push(TopicRecord {
-                key: record.key.map(Bytes::from),
-                value: record.value.map(Bytes::from),
-                timestamp: parsed("records", timestamp.ok_or("`timestamp_ms` must not be negative"))?,
-                headers: Vec::new(),
-            });
-        }
+        let records = PreviewInput::read_all(self.records)?;
         Ok(PipelineDraft {
             name: self.name,
             text: self.text,
