@@ -144,9 +144,5 @@ def check_rights_to_test_plugins(author, operator, reader):
     author.api("PUT", "topics/shop-in/plugins", {"validator": digest, "config": {"pin": "hush"}})
     request = {"validator": {"module": digest}, "records": [{"value": "1"}]}
     equal(403, reader.status("POST", "topics/shop-out/plugins/test", request), "the status without Read")
-    equal("hush", operator.api("POST", path, request)["logs"][-1]["message"], "the secret for a user who may bind")
+    equal("undefined", reader.api("POST", path, request)["logs"][-1]["message"], "the stored secret")
     equal("own", reader.api("POST", path, request | {"config": {"pin": "own"}})["logs"][-1]["message"], "the reader's own secret")
-
-    refused = reader.api("POST", path, request)
-    equal([], refused["logs"], "the lines for a reader")
-    contains(refused["errors"][0]["message"], "`pin` again")

@@ -15,13 +15,13 @@ use pipeline::trial::preview::Sample;
 use plugin::logs::{LogEntry, Logs};
 use plugin::running::DeploymentError;
 use plugin::script::{Script, UPLOADED_FILE};
-use plugin::{Digest, InstanceSettings, Module, ModuleInfo};
+use plugin::{Digest, InstanceSettings, Module};
 use registry::{Inquirer, NodeCatalog};
 use security::{Operation, Resource};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
-use crate::changes::{check_parameters, check_takes_validator, keep_secrets};
+use crate::changes::{check_parameters, check_takes_validator};
 use crate::coders::{Role, calls};
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
@@ -40,8 +40,6 @@ const LOG_LINES_MAX: usize = 200;
 pub struct BindingDraft {
     pub plugins: BTreeMap<Role, DraftPlugin>,
     pub config: BTreeMap<String, String>,
-    /// Whether the caller may bind plugins to the topic, and so use the secrets of its binding.
-    pub may_bind: bool,
     /// Each is treated as a write. Without any, the latest stored records are read.
     pub records: Vec<TopicRecord>,
 }
@@ -161,7 +159,7 @@ impl Plugins {
 
 impl BindingDraft {
     /// Blocks, and may compile.
-    fn start(mut self, plugins: &Plugins, topic: &TopicName, logs: &Arc<Logs>) -> Result<Instances, StartErrors> {
+    fn start(self, plugins: &Plugins, topic: &TopicName, logs: &Arc<Logs>) -> Result<Instances, StartErrors> {
         let mut errors = StartErrors::new();
         let mut modules: BTreeMap<Role, Arc<dyn Module>> = BTreeMap::new();
         for (role, plugin) in &self.plugins {
@@ -175,12 +173,6 @@ impl BindingDraft {
             }
         }
 
-        let infos: Vec<ModuleInfo> = modules.values().map(|module| module.info().clone()).collect();
-        for (role, module) in &modules {
-            if let Err(error) = keep_secrets(plugins, topic, module.info(), &infos, self.may_bind, &mut self.config) {
-                errors.insert(*role, error);
-            }
-        }
         if !errors.is_empty() {
             return Err(errors);
         }

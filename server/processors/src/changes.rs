@@ -33,7 +33,7 @@ use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 use log::{Entry, InternalTopic};
 
-pub(crate) use bindings::{check_takes_validator, keep_secrets};
+pub(crate) use bindings::check_takes_validator;
 pub use deploying::Omitted;
 pub(crate) use deploying::check_parameters;
 pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, TopicChange};

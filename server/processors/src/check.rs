@@ -1,6 +1,6 @@
 //! Validates a processor deployment against its module, its previous version and the other deployments.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::checksum::crc32c;
@@ -183,19 +183,14 @@ fn field(field: &'static str, reason: impl Into<String>) -> DeploymentError {
     DeploymentError::Field { field, reason }
 }
 
-pub(crate) fn check_config_size(config: &BTreeMap<String, String>) -> Result<(), DeploymentError> {
+fn check_config(deployment: &Deployment, parameters: &[Parameter]) -> Result<(), DeploymentError> {
+    let config = &deployment.config;
     let bytes: usize = config.iter().map(|(name, value)| name.len() + value.len()).sum();
     if config.len() > CONFIG_ENTRIES_MAX || bytes > CONFIG_BYTES_MAX {
         let got = format!("{} entries of {bytes} bytes", config.len());
         let reason = format!("{got}; the limit is {CONFIG_ENTRIES_MAX} entries and {CONFIG_BYTES_MAX} bytes in total");
         return Err(field("config", reason));
     }
-    Ok(())
-}
-
-fn check_config(deployment: &Deployment, parameters: &[Parameter]) -> Result<(), DeploymentError> {
-    let config = &deployment.config;
-    check_config_size(config)?;
     for name in config.keys() {
         if !parameters.iter().any(|parameter| parameter.name == *name) {
             return Err(field("config", unknown(name, parameters)));

@@ -151,29 +151,17 @@ def plugins_that_do_not_load_or_start_are_named_with_their_line():
 
 
 @case
-def an_omitted_secret_stays_with_the_modules_that_have_it():
+def a_test_never_gets_the_stored_secrets():
     name = topic(3)
-    path = f"/api/v1/topics/{name}/plugins"
     modules = {"partitioner": upload_script(BY_SECRET)}
-    shown = call("PUT", path, modules | {"config": {"pin": "2"}}, ok=201).json
+    call("PUT", f"/api/v1/topics/{name}/plugins", modules | {"config": {"pin": "2"}}, ok=201)
 
-    def tested(**request):
-        return tried(name, records=[{"value": "1"}], **request)
+    def chosen(**request):
+        return tried(name, records=[{"value": "1"}], **choices(modules), **request)["records"][0]["chosen_partition"]
 
-    equal(call("PUT", path, shown | {"config": {"note": "new"}}, ok=200).json["config"], {"note": "new"})
-    equal(call("GET", path, ok=200).json["config"], {"note": "new"})
     equal(write(name, [{"value": 1}])[0]["partition"], 2)
-    equal(tested(partitioner={"code": BY_SECRET})["records"][0]["chosen_partition"], 2)
-    assert "not the number 7" in tested(**choices(modules), config={"pin": "7"})["records"][0]["partitioner_error"]
-
-    curious = {"code": BY_SECRET.replace("secret: true", "secret: false")}
-    equal(tested(partitioner=curious)["records"][0]["chosen_partition"], 0)
-
-    extended = modules | {"value_serde": upload("json-binary-serde")}
-    assert "`pin` again" in tested(**choices(extended))["errors"][0]["message"]
-    assert "`pin` again" in call("PUT", path, extended).problem(422, "invalid_field")["detail"]
-    call("PUT", path, extended | {"config": {"pin": "1"}}, ok=200)
-    equal(write(name, [{"value": 1}])[0]["partition"], 1)
+    equal(chosen(), 0)
+    equal(chosen(config={"pin": "1"}), 1)
 
 
 @case

@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::access::Rule;
 use super::parameters::{Caller, NamedTopic};
 use super::pipelines::preview::{PreviewInput, REQUEST_BYTES_MAX, await_turn};
 use super::processor_trial::TestLogLine;
@@ -33,7 +32,7 @@ pub(crate) struct TopicPluginTestRequest {
     value_serde: Option<PluginChoice>,
     partitioner: Option<PluginChoice>,
     validator: Option<PluginChoice>,
-    /// Configuration shared by the plugins. For a caller who may bind them, an omitted secret keeps its value as in a binding.
+    /// Configuration shared by the plugins. The stored one is not used.
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     config: Option<Box<RawValue>>,
     /// Each is treated as a write. A key or value with a serde is JSON text. Without any, the latest 20 stored records are read.
@@ -130,8 +129,7 @@ pub(crate) async fn test(
     NamedTopic(topic): NamedTopic,
     body: JsonBody<REQUEST_BYTES_MAX>,
 ) -> Result<Json<TopicPluginTest>, Problem> {
-    let may_bind = gateway.allows(&context, Rule::TopicPlugins, topic.as_str());
-    let draft = body.parse::<TopicPluginTestRequest>()?.read(may_bind)?;
+    let draft = body.parse::<TopicPluginTestRequest>()?.read()?;
 
     let turn = await_turn(&gateway).await?;
     let trial = gateway.plugins.try_binding(&context, &topic, draft, turn).await?;
@@ -148,7 +146,7 @@ pub(crate) async fn test(
 }
 
 impl TopicPluginTestRequest {
-    fn read(self, may_bind: bool) -> Result<BindingDraft, Problem> {
+    fn read(self) -> Result<BindingDraft, Problem> {
         let mut plugins = BTreeMap::new();
         for (role, choice) in [
             (Role::KeySerde, self.key_serde),
@@ -164,7 +162,6 @@ impl TopicPluginTestRequest {
         Ok(BindingDraft {
             plugins,
             config: config(self.config.as_deref())?,
-            may_bind,
             records: PreviewInput::read_all(self.records)?,
         })
     }

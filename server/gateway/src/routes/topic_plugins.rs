@@ -121,8 +121,7 @@ pub(crate) async fn describe(
 /// Bind plugins to a topic
 ///
 /// Replaces any previous binding. The validator judges the new records of all producers. The other plugins apply to
-/// records written and read over HTTP, including reads of existing records. A secret parameter that `config` omits keeps its
-/// value. If the request has a module that is new to the topic, it must set the secret again.
+/// records written and read over HTTP, including reads of existing records.
 #[schema_attributes::operation(
     tag = "modules",
     operation_id = "bind_topic_plugins",

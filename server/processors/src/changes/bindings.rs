@@ -8,11 +8,10 @@ use model::TopicName;
 use plugin::operation::Kind;
 use plugin::stage::Action;
 use plugin::validator::can_have_validator;
-use plugin::{Deployment, Digest, ModuleInfo, TopicPlugins};
+use plugin::{Deployment, Digest, TopicPlugins};
 
 use super::deploying::check_parameters;
 use super::{Stored, Writer, topics};
-use crate::check::check_config_size;
 use crate::coders::Role;
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
@@ -24,7 +23,6 @@ impl Plugins {
             check_takes_validator(self, topic)?;
         }
 
-        let wanted = &with_secrets(self, topic, wanted.clone())?;
         let current = self.topic_plugins(topic);
         let stored = match &current {
             Some(_) => Stored::Existing,
@@ -102,64 +100,6 @@ fn keeps_keys_of(plugins: &Plugins, deployment: &Deployment, topic: &TopicName) 
         }
         _ => true,
     }
-}
-
-fn with_secrets(plugins: &Plugins, topic: &TopicName, mut wanted: TopicPlugins) -> Result<TopicPlugins, Error> {
-    // A binding with an unknown module is refused later.
-    let modules = modules_of(plugins, &wanted);
-    for module in &modules {
-        keep_secrets(plugins, topic, module, &modules, true, &mut wanted.config)?;
-    }
-    Ok(wanted)
-}
-
-/// Adds the stored secrets of `module` that `config` omits, because no response has shown them to the caller.
-///
-/// # Errors
-/// If the caller may not bind, or one of `all_modules` is new to the topic. They share the configuration, so it could show the secret.
-pub(crate) fn keep_secrets(
-    plugins: &Plugins,
-    topic: &TopicName,
-    module: &ModuleInfo,
-    all_modules: &[ModuleInfo],
-    may_bind: bool,
-    config: &mut BTreeMap<String, String>,
-) -> Result<(), Error> {
-    let Some(current) = plugins.topic_plugins(topic) else {
-        return Ok(());
-    };
-    let bound = modules_of(plugins, &current);
-    let may_keep = may_bind
-        && all_modules
-            .iter()
-            .all(|wanted| bound.iter().any(|known| known.digest == wanted.digest));
-
-    for (name, value) in &current.config {
-        let is_hidden = bound.iter().any(|known| is_secret(known, name));
-        if !is_hidden || !is_secret(module, name) || config.contains_key(name) {
-            continue;
-        }
-
-        if !may_keep {
-            let reason = format!(
-                "set the secret `{name}` again; its stored value is only for the modules that the topic has now, and for users \
-                 who may bind them"
-            );
-            return Err(Error::field("config", reason));
-        }
-        config.insert(name.clone(), value.clone());
-    }
-    Ok(check_config_size(config)?)
-}
-
-fn modules_of(plugins: &Plugins, binding: &TopicPlugins) -> Vec<ModuleInfo> {
-    let roles = Role::all_of(binding).into_iter();
-    roles.filter_map(|(_, digest)| plugins.module(&digest)).collect()
-}
-
-fn is_secret(module: &ModuleInfo, name: &str) -> bool {
-    let mut parameters = module.descriptor.parameters.iter();
-    parameters.any(|parameter| parameter.secret && parameter.name == name)
 }
 
 pub(crate) fn check_takes_validator(plugins: &Plugins, topic: &TopicName) -> Result<(), Error> {
