@@ -119,12 +119,13 @@ impl Compiler<'_> {
             }
             Body::Wasm(module) if !self.modules.has_state(step) => {
                 // A module may change keys, but a script cannot.
-                self.needs_repartition |= module.script.is_none();
+                self.needs_repartition |= !step.is_script();
                 let action = Action::Wasm {
                     name: step.state_name().to_owned(),
                     module: self.digest(module),
                     config: module.settings(),
                     limits: module.limits,
+                    is_script: step.is_script(),
                 };
                 self.open.push(index, action);
                 return;
@@ -152,10 +153,11 @@ impl Compiler<'_> {
                 }
             }
         };
-        self.add_state(index, step.state_name(), state);
+        self.add_state(index, step, state);
     }
 
-    fn add_state(&mut self, index: u16, name: &str, state: State<'_>) {
+    fn add_state(&mut self, index: u16, step: &Step, state: State<'_>) {
+        let name = step.state_name();
         let pipeline = self.pipeline;
         if self.open.stage.state.is_none() {
             self.open.deployment.max_future_ms = max_future_ms(pipeline, state.operation.grace_ms());
@@ -179,6 +181,7 @@ impl Compiler<'_> {
             index,
             name: name.to_owned(),
             action: state.action,
+            is_script: step.is_script(),
         });
     }
 

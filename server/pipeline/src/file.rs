@@ -163,7 +163,7 @@ impl Pipeline {
             .steps
             .iter()
             .filter_map(Step::module)
-            .filter(|module| module.script.is_none());
+            .filter(|module| module.code.is_none());
         distinct(modules.map(|module| module.path.value.as_str()))
     }
 

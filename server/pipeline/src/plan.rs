@@ -16,7 +16,7 @@ use plugin::{Deployment, ProcessorName};
 use streams::TaskOptions;
 use streams::changelog::Progress;
 
-use self::outline::{Outline, State, Stateless};
+use self::outline::{Outline, State, Stateless, is_same_config};
 use crate::duration::shown;
 use crate::file::chain::aggregation;
 use crate::file::quoting::characters;
@@ -210,14 +210,16 @@ impl Findings {
                 .push(format!("`call_time` or `memory` of step {name} changes"));
         }
 
-        let is_script = plugin::script::is_script(&new.deployment.config);
         // The values of a configuration may be secret.
         let parts = [
             (
-                if is_script { "script" } else { "module" },
+                if new.step.is_script { "script" } else { "module" },
                 old.deployment.module != new.deployment.module,
             ),
-            ("config", old.deployment.config != new.deployment.config && !is_script),
+            (
+                "config",
+                !is_same_config(&old.deployment.config, &new.deployment.config),
+            ),
         ];
         for (part, _) in parts.into_iter().filter(|(_, differs)| *differs) {
             self.changes.push(format!(

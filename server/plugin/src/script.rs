@@ -2,16 +2,14 @@
 //!
 //! A program is one line of JSON that says how to run the code, and then the code. `plugins/sdk/javascript` reads it.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 
 use crate::ModuleError;
 
 /// Each new instance parses the code again.
 pub const SCRIPT_BYTES_MAX: usize = 1 << 20;
-/// The parameter of a `script` step that counts the lines of the file above its code. It is no part of the program, so that a step
-/// keeps its module when it moves.
+/// The setting that counts the lines of a pipeline's file above the code of a step. It is no part of the program, so that a step
+/// keeps its module when it moves. The interpreter reads it, so a plugin need not declare it.
 pub const LINES_ABOVE: &str = "script_lines_above";
 /// What errors call the code of a step.
 const STEP_FILE: &str = "script";
@@ -52,6 +50,12 @@ impl Script {
         Ok(Script::new(&json!({"file": name}), code))
     }
 
+    /// Like [`Script::of_file`], for the `code` that a step has in place of a `module`.
+    #[must_use]
+    pub fn of_plugin_in_step(code: &str) -> Self {
+        Script::new(&json!({"file": STEP_FILE}), code.trim_end())
+    }
+
     /// A module whose default export is a function of a record.
     #[must_use]
     pub fn of_step(code: &str, has_state: bool, expire_after_ms: Option<i64>) -> Self {
@@ -75,12 +79,6 @@ impl Script {
             program: format!("{header}\n{code}"),
         }
     }
-}
-
-/// Whether a step with these parameters is a `script`.
-#[must_use]
-pub fn is_script(config: &BTreeMap<String, String>) -> bool {
-    config.contains_key(LINES_ABOVE)
 }
 
 impl<'a> Mistake<'a> {

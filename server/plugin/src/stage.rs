@@ -116,6 +116,9 @@ pub enum Action {
         config: BTreeMap<String, String>,
         #[serde(skip_serializing_if = "ModuleLimits::is_unset", default)]
         limits: ModuleLimits,
+        /// Whether the file has it as the step `script`.
+        #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+        is_script: bool,
     },
     /// Added before an aggregate. It drops tombstones, and rejects records without a key.
     PrepareAggregate,
@@ -147,6 +150,9 @@ pub struct StateStep {
     pub index: u16,
     pub name: String,
     pub action: StateAction,
+    /// Whether the file has it as the step `script`.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub is_script: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,7 +192,7 @@ impl Stage {
         match (output, &self.state) {
             (1.., _) if self.steps().filter(routes_there).count() > 1 => None,
             (1.., _) => self.steps().find(routes_there).map(named),
-            (0, Some(state)) if self.after.is_empty() => Some((state.index, state.action.kind())),
+            (0, Some(state)) if self.after.is_empty() => Some((state.index, state.kind())),
             (0, _) => self.steps().last().map(named),
         }
     }
@@ -220,7 +226,7 @@ impl Action {
             Action::Explode { .. } => "explode",
             Action::Route(_) => "route",
             Action::Lookup { .. } => "lookup",
-            Action::Wasm { config, .. } if crate::script::is_script(config) => "script",
+            Action::Wasm { is_script: true, .. } => "script",
             Action::Wasm { .. } => "wasm",
             Action::PrepareAggregate => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",
@@ -229,10 +235,11 @@ impl Action {
     }
 }
 
-impl StateAction {
+impl StateStep {
     fn kind(&self) -> &'static str {
-        match self {
+        match self.action {
             StateAction::Aggregate(_) => "aggregate",
+            StateAction::Module if self.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Join { .. } => "join",

@@ -11,6 +11,7 @@ use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
 use plugin::operation::{FieldError, JoinSpec, Kind};
 use plugin::running::{Deployed, DeploymentError};
+use plugin::script::LINES_ABOVE;
 use plugin::stage::StateAction;
 use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
 use registry::NodeCatalog;
@@ -192,7 +193,8 @@ fn check_config(deployment: &Deployment, parameters: &[Parameter]) -> Result<(),
         return Err(field("config", reason));
     }
     for name in config.keys() {
-        if !parameters.iter().any(|parameter| parameter.name == *name) {
+        let is_for_interpreter = name == LINES_ABOVE && deployment.stage.is_some();
+        if !is_for_interpreter && !parameters.iter().any(|parameter| parameter.name == *name) {
             return Err(field("config", unknown(name, parameters)));
         }
     }

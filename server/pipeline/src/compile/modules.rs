@@ -56,7 +56,10 @@ impl Modules {
 
     fn check(&self, step: &Step, module: &Module) -> Vec<FileError> {
         let refusal = |problem: &str| {
-            let message = format!("the module `{}` {problem}", brief(&module.path.value));
+            let message = match module.code {
+                Some(_) => format!("the code {problem}"),
+                None => format!("the module `{}` {problem}", brief(&module.path.value)),
+            };
             vec![FileError::new(module.path.at, message)]
         };
         let Some(info) = self.get(module) else {

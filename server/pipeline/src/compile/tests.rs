@@ -6,6 +6,7 @@ use plugin::{Descriptor, Parameter, World};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::file::script::SCRIPT_PREFIX;
 use crate::file::summary::of_action;
 use crate::file::{NAME_LENGTH_MAX, NESTING_MAX};
 
@@ -22,6 +23,7 @@ fn module(path: &str) -> Option<ModuleInfo> {
         "sums" => (5, World::WindowAggregator, &[], &["required"]),
         "keyed" => (6, World::KeyedAggregator, &[], &[]),
         "optionally-keyed" => (7, World::KeyedAggregator, &[], &["key_field", "time_field"]),
+        _ if path.starts_with(SCRIPT_PREFIX) => (8, World::Processor, &[], &["text"]),
         _ => return None,
     };
     let parameter = |name: &&str| Parameter {
@@ -347,4 +349,17 @@ fn the_longest_names_and_the_deepest_objects_can_be_stored() {
             deployment
         );
     }
+}
+
+#[test]
+fn code_in_place_of_a_module_is_a_plugin_and_may_change_keys() {
+    let script = drawing(&["- script: a", COUNT]);
+    assert!(script.len() == 1 && script[0].contains("script0"), "{script:?}");
+    assert_eq!(
+        drawing(&["- wasm: { code: a }", COUNT]),
+        drawing(&["- wasm: { module: plain }", COUNT])
+    );
+
+    let errors = compiled("", &["- aggregate: { window: { type: global }, code: a }"]).unwrap_err();
+    assert!(errors[0].message.starts_with("the code is a "), "{errors:?}");
 }

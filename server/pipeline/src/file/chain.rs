@@ -6,7 +6,7 @@ use expression::Aggregation;
 use model::TopicName;
 use plugin::ModuleLimits;
 use plugin::operation::Operation;
-use plugin::script::Script;
+use plugin::script::{LINES_ABOVE, Script};
 use plugin::stage::{Action, Template};
 
 use super::{FileError, Pipeline};
@@ -78,7 +78,14 @@ pub(crate) struct Module {
     pub(crate) config: BTreeMap<String, Located<String>>,
     pub(crate) limits: ModuleLimits,
     /// Set if the module is made from the text of the step.
-    pub(crate) script: Option<Script>,
+    pub(crate) code: Option<Code>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Code {
+    pub(crate) script: Script,
+    /// In its author's file. `None` if its lines are not those of the file, as in a JSON string with `\n`.
+    pub(crate) lines_above: Option<usize>,
 }
 
 impl Step {
@@ -114,6 +121,11 @@ impl Step {
         !matches!(self.body, Body::Stateless(_) | Body::Wasm(_))
     }
 
+    /// Whether its code is a function of a record. That of other steps is a plugin.
+    pub(crate) fn is_script(&self) -> bool {
+        self.kind == "script"
+    }
+
     pub(crate) fn is_route(&self) -> bool {
         matches!(self.body, Body::Stateless(Action::Route(_)))
     }
@@ -121,8 +133,14 @@ impl Step {
 
 impl Module {
     pub(crate) fn settings(&self) -> BTreeMap<String, String> {
-        let settings = self.config.iter();
-        settings.map(|(name, it)| (name.clone(), it.value.clone())).collect()
+        let lines_above = self.code.as_ref().and_then(|code| code.lines_above);
+        let place = lines_above.map(|count| (LINES_ABOVE.to_owned(), count.to_string()));
+
+        let written = self
+            .config
+            .iter()
+            .map(|(name, setting)| (name.clone(), setting.value.clone()));
+        written.chain(place).collect()
     }
 }
 

@@ -85,7 +85,7 @@ fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
                 Body::Stateless(Action::Filter(_)) => {
                     "a row that no longer passes would keep its earlier value; delete it with `map: \"CONDITION ? value : null\"`"
                 }
-                Body::Wasm(module) if module.script.is_some() => {
+                Body::Wasm(_) if step.is_script() => {
                     "a row for which it returns nothing would keep its earlier value; use `map`, or run the script in another pipeline and return null to delete a row"
                 }
                 Body::Stateless(Action::Route(_) | Action::Explode { .. }) => {

@@ -1,15 +1,17 @@
-//! The step `script`. It is a `wasm` step whose module is made from the text, and named after the text's hash.
+//! The JavaScript in a pipeline: the step `script`, and `code` in place of a `module`.
+//!
+//! Each gets a module that is made from the text, and named after the text's hash.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use plugin::script::{LINES_ABOVE, Mistake, Script};
+use plugin::script::{Mistake, Script};
 use plugin::{Digest, ModuleError, ModuleLimits};
 use sha2::{Digest as _, Sha256};
 
-use super::chain::{Located, Module, Step};
+use super::chain::{Code, Located, Module, Step};
 use super::quoting::split_comment;
 use super::reader::{Fields, Reader};
-use super::source::indentation;
+use super::source::{has_content, indentation};
 use super::{FileError, Pipeline};
 use crate::yaml::{Entry, Position, Style};
 
@@ -23,15 +25,18 @@ pub struct StepScript<'a> {
     pub script: &'a Script,
     /// Where the code begins.
     at: Position,
+    has_lines_of_file: bool,
 }
 
 impl Pipeline {
     pub fn scripts(&self) -> impl Iterator<Item = StepScript<'_>> {
         self.steps.iter().filter_map(Step::module).filter_map(|module| {
+            let code = module.code.as_ref()?;
             Some(StepScript {
                 name: &module.path.value,
-                script: module.script.as_ref()?,
+                script: &code.script,
                 at: module.path.at,
+                has_lines_of_file: code.lines_above.is_some(),
             })
         })
     }
@@ -45,11 +50,8 @@ impl Pipeline {
     /// Lets exceptions name the lines of the file from which the text was cut.
     pub fn set_script_lines(&mut self, lines: &[usize]) {
         let modules = self.steps.iter_mut().filter_map(Step::module_mut);
-        for (module, line) in modules.filter(|module| module.script.is_some()).zip(lines) {
-            module.config = parameters(Position {
-                line: *line,
-                ..module.path.at
-            });
+        for (code, line) in modules.filter_map(|module| module.code.as_mut()).zip(lines) {
+            code.lines_above = code.lines_above.and(Some(line.saturating_sub(1)));
         }
     }
 }
@@ -60,6 +62,14 @@ impl StepScript<'_> {
     pub fn refusal(&self, error: &ModuleError) -> FileError {
         let reason = error.to_string();
         let mistake = Mistake::of(&reason);
+        if !self.has_lines_of_file {
+            let Mistake { line, column, message } = mistake;
+            return FileError::new(
+                self.at,
+                format!("in line {line}, column {column} of this code: {message}"),
+            );
+        }
+
         let at = Position {
             line: self.at.line.saturating_add(mistake.line.saturating_sub(1)),
             column: self.at.column.saturating_add(mistake.column.saturating_sub(1)),
@@ -80,26 +90,29 @@ impl Reader<'_> {
             None => None,
         };
 
-        let code = self.required(fields, "code")?;
-        self.script_of_code(code, has_state, expire_after_ms)
+        let entry = self.required(fields, "code")?;
+        self.module_of_code(entry, &|code| Script::of_step(code, has_state, expire_after_ms))
     }
 
-    pub(super) fn script_of_code(
-        &mut self,
-        entry: &Entry,
-        has_state: bool,
-        expire_after_ms: Option<i64>,
-    ) -> Option<Module> {
+    pub(super) fn module_of_code(&mut self, entry: &Entry, script_of: &dyn Fn(&str) -> Script) -> Option<Module> {
+        if entry.value.scalar().is_none()
+            && let Some(error) = unmarked_code(self.lines, entry.at.line)
+        {
+            self.add(error);
+            return None;
+        }
+
         let code = self.text(entry)?;
         let mut at = entry.value.at;
         if code.ends_with(".js") && !code.contains([' ', '=']) {
             return self.fail(
                 at,
-                "a script is the code itself; name a file as the `module` of a `wasm` step",
+                "expected the code itself; name a file as the `module` of a `wasm` or `aggregate` step",
             );
         }
 
-        match entry.value.scalar()?.style {
+        let style = entry.value.scalar()?.style;
+        match style {
             // The parser's position is that of the first line with content.
             Style::Literal => {
                 at.line = at
@@ -107,7 +120,7 @@ impl Reader<'_> {
                     .saturating_sub(code.len() - code.trim_start_matches('\n').len())
                     .max(1)
             }
-            style if style == Style::Folded || self.is_changed_by_yaml(at, style, code) => {
+            _ if style == Style::Folded || self.is_changed_by_yaml(at, style, code) => {
                 let advice = format!(
                     "YAML would join the lines of this code, or cut it at ` #`; write `{}: |` and the code below it",
                     entry.name
@@ -118,16 +131,19 @@ impl Reader<'_> {
             _ => at.column += 1,
         }
 
-        let script = Script::of_step(code, has_state, expire_after_ms);
+        let script = script_of(code);
+        let has_lines_of_file = style == Style::Literal || !script.code().contains('\n');
+        let lines_above = has_lines_of_file.then_some(at.line.saturating_sub(1));
+
         let hash = Digest::new(Sha256::digest(script.program()).into());
         Some(Module {
             path: Located {
                 value: format!("{SCRIPT_PREFIX}{hash}"),
                 at,
             },
-            config: parameters(at),
+            config: BTreeMap::new(),
             limits: ModuleLimits::default(),
-            script: Some(script),
+            code: Some(Code { script, lines_above }),
         })
     }
 
@@ -144,9 +160,43 @@ impl Reader<'_> {
     }
 }
 
-fn parameters(at: Position) -> BTreeMap<String, Located<String>> {
-    let value = at.line.saturating_sub(1).to_string();
-    BTreeMap::from([(LINES_ABOVE.to_owned(), Located { value, at })])
+/// The error for a line that belongs to JavaScript which is neither in quotes nor below a `|`. That is a guess, so ask it only about
+/// a line that YAML has not read as text.
+pub(super) fn unmarked_code(lines: &[String], number: usize) -> Option<FileError> {
+    let mut inner_margin = usize::MAX;
+
+    for (index, line) in lines.iter().enumerate().take(number).rev() {
+        let content = line.trim_start_matches([' ', '-']);
+        let margin = line.len() - content.len();
+        if !has_content(line) || margin >= inner_margin {
+            continue;
+        }
+        inner_margin = margin;
+
+        let Some((name @ ("script" | "code"), beside)) = content.split_once(':') else {
+            continue;
+        };
+        let below = lines[index + 1..].iter().map(String::as_str);
+        let start = std::iter::once(beside).chain(below).find(|text| has_content(text))?;
+
+        if begins_like_javascript(start.trim_start()) {
+            let at = Position {
+                line: index + 1,
+                column: margin + 1,
+            };
+            let advice =
+                format!("YAML gives `: ` and ` #` in this code a meaning; write `{name}: |` and the code below it");
+            return Some(FileError::new(at, advice));
+        }
+    }
+    None
+}
+
+fn begins_like_javascript(text: &str) -> bool {
+    const STARTS: [&str; 6] = ["export ", "import ", "function ", "const ", "let ", "//"];
+
+    let start = text.split([':', '"', '\'', '#']).next().unwrap_or_default();
+    start.contains("=>") || STARTS.iter().any(|word| start.starts_with(word))
 }
 
 /// The numbers of the lines below `script: |` and `code: |`. Tabs and typographic characters are no mistakes there.
@@ -171,6 +221,8 @@ pub(super) fn code_lines(lines: &[String]) -> BTreeSet<usize> {
 
 #[cfg(test)]
 mod tests {
+    use plugin::script::LINES_ABOVE;
+
     use super::*;
     use crate::file::File;
 
@@ -185,6 +237,7 @@ mod tests {
             ("- script: 'a b'", "1:3", 4, 14),
             ("- script: |\n    a;\n    a b\n", "2:3", 6, 7),
             ("- script:\n    code: | # why\n\n\n      a b\n", "3:3", 8, 9),
+            ("- wasm:\n    code: |\n      a;\n      a b\n", "2:3", 7, 9),
         ] {
             let pipeline = parse(step).unwrap();
             let error = ModuleError::Program(format!("script:{place}: SyntaxError: no"));
@@ -195,6 +248,32 @@ mod tests {
                 "{step}"
             );
         }
+    }
+
+    #[test]
+    fn the_lines_within_a_string_are_not_taken_for_those_of_the_file() {
+        let mut pipeline = parse(r#"- script: "a;\nb;\na b""#).unwrap();
+        pipeline.set_script_lines(&[20]);
+        assert!(pipeline.steps[0].module().unwrap().settings().is_empty());
+
+        let error = ModuleError::Program("script:3:2: no".to_owned());
+        let refusal = pipeline.scripts().next().unwrap().refusal(&error);
+        assert_eq!(refusal.line, 4);
+        assert_eq!(refusal.message, "in line 3, column 2 of this code: no");
+    }
+
+    #[test]
+    fn code_keeps_its_lines_and_its_config_in_a_text_that_is_written_anew() {
+        let text = "pipelines:\n  o: { from: &in in, to: o, steps: [{ filter: size > 0 }] }\n  p:\n    from: *in\n    to: out\n    steps:\n    \
+                    - wasm:\n        code: |\n          a;\n\n            b;\n        config: { n: 1 }\n";
+        let whole = File::parse(text.as_bytes()).unwrap().pipelines.remove(1);
+        let mut alone = Pipeline::parse("p", whole.text.as_bytes()).unwrap();
+        alone.set_script_lines(&whole.script_lines());
+
+        assert_eq!(alone.scripts().next().unwrap().script.code(), "a;\n\n  b;");
+        let settings = alone.steps[0].module().unwrap().settings();
+        assert_eq!(settings[LINES_ABOVE], "8");
+        assert_eq!(settings["n"], "1");
     }
 
     #[test]
@@ -216,6 +295,15 @@ mod tests {
             ("- script: >\n    a // b\n    + c", "write `script: |`"),
             ("- script:\n    code: a // b\n      + c", "write `code: |`"),
             ("- script: r => 'a #b'", "write `script: |`"),
+            ("- script: r => ({ a: 1 })", "write `script: |`"),
+            ("- script: r => r.value ? 1 : 2", "write `script: |`"),
+            ("- script:\n    export default r => ({ a: 1 })", "write `script: |`"),
+            (
+                "- wasm:\n    code: export default f({\n      a: 1 })",
+                "write `code: |`",
+            ),
+            ("- wasm: { module: m, code: a }", "cannot be combined"),
+            ("- wasm: { name: w }", "needs `module` or `code`"),
             ("- script: rules.js", "`module`"),
             (
                 "- join: { topic: t, type: table-table, as: r }\n- script: a",

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::quoting::{self, LINE_BYTES_MAX};
+use super::script::{code_lines, unmarked_code};
 use super::{ERRORS_MAX, FILE_BYTES_MAX, FileError, reported};
 use crate::yaml::{self, Node, Position};
 
@@ -33,7 +34,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Source, Vec<FileError>> {
     let unified = text.replace("\r\n", "\n");
     let mut lines: Vec<String> = unified.split(['\n', '\r']).map(str::to_owned).collect();
     let is_json = text.trim_start().starts_with('{');
-    let script_lines = super::script::code_lines(&lines);
+    let script_lines = code_lines(&lines);
     let mut misread = replace_lookalikes(&mut lines, &script_lines);
     // The width of a tab is unknown, so nothing can be said about the structure.
     let mut errors = if is_json {
@@ -116,6 +117,9 @@ fn load_with_repairs(lines: &mut [String], misread: &mut BTreeMap<usize, FileErr
     let mut loaded = load(lines);
     for _ in 0..REPAIRS_MAX {
         let Err(error) = &loaded else { break };
+        if unmarked_code(lines, error.at.line).is_some() {
+            break;
+        }
         let Some((correction, again)) = repair(lines, error.at.line) else {
             break;
         };
@@ -167,6 +171,10 @@ fn load(lines: &[String]) -> Result<Vec<Node>, yaml::Error> {
 }
 
 fn syntax_error(error: &yaml::Error, lines: &[String]) -> FileError {
+    if let Some(advice) = unmarked_code(lines, error.at.line) {
+        return advice;
+    }
+
     let message = error.message.as_str();
     let earlier = &lines[..lines.len().min(error.at.line - 1)];
     let previous = earlier.iter().rposition(|line| has_content(line));

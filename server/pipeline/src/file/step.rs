@@ -1,16 +1,19 @@
 //! Reads the steps of a pipeline, and follows which variables each of them leaves to the next.
 
+use std::collections::BTreeMap;
+
 use expression::Scope;
 use model::TopicName;
 use plugin::ModuleLimits;
 use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
 use plugin::operation::WindowSpec;
+use plugin::script::Script;
 use plugin::stage::{Action, Branch, Template};
 
 use super::chain::{Aggregator, Body, Join, Located, Module, Step};
 use super::expressions::Role;
 use super::reader::{Fields, Reader};
-use super::script::SCRIPT_PREFIX;
+use super::script::{SCRIPT_PREFIX, unmarked_code};
 use super::summary::brief;
 use super::{FIELDS_MAX, FileError, ROUTES_MAX, STEPS_MAX};
 use crate::compile::SOURCE;
@@ -42,6 +45,7 @@ pub(super) const AGGREGATE_FIELDS: &[&str] = &[
     "emit_interval",
     "fields",
     "module",
+    "code",
     "config",
     "call_time",
     "memory",
@@ -62,7 +66,7 @@ pub(super) const JOIN_FIELDS: &[&str] = &[
     "history",
     "as",
 ];
-pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "config", "call_time", "memory"];
+pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "code", "config", "call_time", "memory"];
 
 /// The variables of a record that comes straight from a topic.
 pub(super) const TOPIC_SCOPE: Scope = Scope {
@@ -266,15 +270,15 @@ impl Reader<'_> {
         let has_window = operation
             .as_ref()
             .is_none_or(|it| it.window != Some(WindowSpec::Global {}));
-        let of_module = ["module", "config", "call_time", "memory"]
+        let of_module = ["module", "code", "config", "call_time", "memory"]
             .into_iter()
             .find_map(|name| fields.get(name));
         let aggregator = match (fields.get("fields"), of_module) {
             (Some(_), Some(other)) => self.fail(other.at, format!("`{}` cannot be combined with `fields`", other.name)),
             (Some(entry), None) => self.aggregate_fields(&entry.value, has_window),
             (None, Some(_)) => self.module(&fields).map(Aggregator::Module),
-            (None, None) if fields.is_misspelt("fields") || fields.is_misspelt("module") => None,
-            (None, None) => self.fail(fields.at, "`aggregate` needs `fields` or a `module`"),
+            (None, None) if ["fields", "module", "code"].iter().any(|name| fields.is_misspelt(name)) => None,
+            (None, None) => self.fail(fields.at, "`aggregate` needs `fields`, `code` or a `module`"),
         };
         self.scope.has_window = has_window;
         Some(Body::Aggregate {
@@ -319,8 +323,8 @@ impl Reader<'_> {
 
     fn script(&mut self, entry: &Entry, parts: &mut Parts) -> Option<Module> {
         self.follows_wasm = true;
-        if entry.value.scalar().is_some() {
-            return self.script_of_code(entry, false, None);
+        if entry.value.scalar().is_some() || unmarked_code(self.lines, entry.at.line).is_some() {
+            return self.module_of_code(entry, &|code| Script::of_step(code, false, None));
         }
 
         let fields = self.named_fields(&entry.value, "`script`", SCRIPT_FIELDS, parts)?;
@@ -344,7 +348,23 @@ impl Reader<'_> {
         if bytes > CONFIG_BYTES_MAX {
             self.report(fields.at, format!("`config` has more than {CONFIG_BYTES_MAX} bytes"));
         }
-        let entry = self.required(fields, "module")?;
+
+        let limits = self.module_limits(fields);
+        let module = match (fields.get("module"), fields.get("code")) {
+            (Some(_), Some(code)) => self.fail(code.at, "`code` cannot be combined with `module`"),
+            (Some(path), None) => self.module_of_path(path),
+            (None, Some(code)) => self.module_of_code(code, &Script::of_plugin_in_step),
+            (None, None) if fields.is_misspelt("module") || fields.is_misspelt("code") => None,
+            (None, None) => self.fail(fields.at, "this step needs `module` or `code`"),
+        };
+        Some(Module {
+            config,
+            limits,
+            ..module?
+        })
+    }
+
+    fn module_of_path(&mut self, entry: &Entry) -> Option<Module> {
         let path = Located {
             value: self.text(entry)?.to_owned(),
             at: entry.value.at,
@@ -357,12 +377,11 @@ impl Reader<'_> {
             );
         }
 
-        let limits = self.module_limits(fields);
         Some(Module {
             path,
-            config,
-            limits,
-            script: None,
+            config: BTreeMap::new(),
+            limits: ModuleLimits::UNSET,
+            code: None,
         })
     }
 

@@ -5,7 +5,7 @@ use plugin::deployment::Guarantee;
 use plugin::operation::{JoinSpec, Operation, WindowSpec};
 use plugin::stage::{Action, Branch, Template};
 
-use super::chain::{Aggregator, Body, Step};
+use super::chain::{Aggregator, Body, Module, Step};
 use super::document::GUARANTEES;
 use super::operation::{EMIT_MODES, JOIN_KINDS, UNITS};
 use crate::duration::shown;
@@ -29,19 +29,16 @@ pub(super) fn of_step(step: &Step) -> String {
             let topics = Vec::from_iter(step.topics.iter().map(|topic| topic.value.clone()));
             of_action(action, &topics).1
         }
-        Body::Wasm(module) => match &module.script {
-            Some(script) => script
-                .code()
-                .trim_start()
-                .trim_start_matches("export default")
-                .to_owned(),
-            None => module.path.value.clone(),
-        },
+        Body::Wasm(Module { code: Some(code), .. }) if step.is_script() => {
+            let text = code.script.code().trim_start();
+            text.trim_start_matches("export default").to_owned()
+        }
+        Body::Wasm(module) => of_module(module),
         Body::Dedupe { by, within_ms } => format!("by {} within {}", of_template(by), shown(*within_ms)),
         Body::Aggregate { operation, aggregator } => {
             let results = match aggregator {
                 Aggregator::Fields(fields) => listed(fields.iter().map(|(name, _)| name.clone())),
-                Aggregator::Module(module) => module.path.value.clone(),
+                Aggregator::Module(module) => of_module(module),
             };
             let shape = ["window type", "window", "gap", "unit"];
             format!("{}: {results}", values(operation, &shape))
@@ -51,6 +48,13 @@ pub(super) fn of_step(step: &Step) -> String {
             format!("{shape} with {} as {}", join.topic, join.field)
         }
     })
+}
+
+fn of_module(module: &Module) -> String {
+    match module.code {
+        Some(_) => "JavaScript".to_owned(),
+        None => module.path.value.clone(),
+    }
 }
 
 /// The type of a step without state, and what it does. `routes` are the outputs from 1 on.

@@ -2,7 +2,7 @@
 
 use super::quoting::{json_string, split_comment};
 use super::source::{self, has_content, indentation};
-use crate::yaml::{Entry, Node, Value};
+use crate::yaml::{Entry, Node, Style, Value};
 
 /// The pipeline's own lines, or its content written anew if those lines alone mean something else.
 pub(super) fn own_text(lines: &[String], pipeline: &Entry) -> String {
@@ -61,7 +61,9 @@ fn written(node: &Node) -> Vec<String> {
         Value::Map(entries) => {
             for entry in entries {
                 let (name, value) = (scalar(&entry.name, entry.is_quoted), written(&entry.value));
-                if entry.value.scalar().is_some() {
+                if let Some(block) = code_block(entry) {
+                    lines.extend(block);
+                } else if entry.value.scalar().is_some() {
                     lines.push(format!("{name}: {}", value.concat()));
                 } else {
                     lines.push(format!("{name}:"));
@@ -71,6 +73,22 @@ fn written(node: &Node) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Code stays a block, so that its errors can name the lines of its author's file.
+fn code_block(entry: &Entry) -> Option<Vec<String>> {
+    let text = &entry.value.scalar().filter(|value| value.style == Style::Literal)?.text;
+    let is_code = !entry.is_quoted && matches!(entry.name.as_str(), "script" | "code");
+    // White space at either end would need further indicators.
+    let first = text.trim_start_matches('\n').chars().next()?;
+    if !is_code || first.is_whitespace() || text.ends_with("\n\n") {
+        return None;
+    }
+
+    let indicator = if text.ends_with('\n') { "|" } else { "|-" };
+    let mut lines = vec![format!("{}: {indicator}", entry.name)];
+    lines.extend(text.lines().map(|line| format!("  {line}")));
+    Some(lines)
 }
 
 fn scalar(text: &str, is_quoted: bool) -> String {

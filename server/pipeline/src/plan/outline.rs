@@ -1,6 +1,8 @@
 //! Puts the stages of a pipeline back together as one chain of steps, so that two versions can be compared step by step.
 
-use plugin::script::is_script;
+use std::collections::BTreeMap;
+
+use plugin::script::LINES_ABOVE;
 use plugin::stage::{Action, Source, Stage, StateAction, StateStep};
 use plugin::{Deployment, ProcessorName};
 
@@ -110,7 +112,7 @@ impl State<'_> {
         match self.step.action {
             StateAction::Aggregate(_) => "an aggregate with fields",
             StateAction::Module if self.deployment.operation.window.is_some() => "an aggregate with a module",
-            StateAction::Module if is_script(&self.deployment.config) => "script",
+            StateAction::Module if self.step.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Join { .. } => "join",
@@ -133,17 +135,22 @@ impl Stateless<'_> {
         match (self.action, other.action) {
             // The number of an output depends on the other routes of its stage.
             (Action::Route(_), Action::Route(_)) => self.text == other.text,
-            // The parameter of a script is only its place in the file.
             (
                 Action::Wasm {
                     module, config, limits, ..
                 },
                 Action::Wasm {
                     module: other_module,
+                    config: other_config,
                     limits: other_limits,
                     ..
                 },
-            ) if is_script(config) => module == other_module && limits == other_limits && self.text == other.text,
+            ) => {
+                module == other_module
+                    && is_same_config(config, other_config)
+                    && limits == other_limits
+                    && self.text == other.text
+            }
             (one, other) => one == other,
         }
     }
@@ -151,6 +158,12 @@ impl Stateless<'_> {
     pub(super) fn label(&self) -> String {
         format!("`{}: {}`", self.kind, brief(&self.text))
     }
+}
+
+/// Code that only moves to another line keeps its `config`.
+pub(super) fn is_same_config(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
+    let mut names = one.keys().chain(other.keys());
+    names.all(|name| name == LINES_ABOVE || one.get(name) == other.get(name))
 }
 
 /// The expression for the event time. `None` if the stage reads a repartition topic.

@@ -391,3 +391,16 @@ fn a_pipeline_with_a_missing_processor_needs_a_replay() {
         assert!(matches!(compare(&current, &wanted), Edit::NeedsReplay(_)), "{index}");
     }
 }
+
+#[test]
+fn code_changes_with_its_config_but_not_with_its_line() {
+    let text = STATELESS.replace("module: plain", "code: a");
+    let compiled = |text: &str| stages(&Pipeline::parse("p", text.as_bytes()).unwrap());
+    let changed = Edit::KeepsState(vec!["step `wasm: w` changes".to_owned()]);
+
+    assert_eq!(
+        compare(&compiled(&text), &compiled(&text.replace("text: a", "text: b"))),
+        changed
+    );
+    assert_ne!(compare(&compiled(&text), &compiled(&format!("\n{text}"))), changed);
+}

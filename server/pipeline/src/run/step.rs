@@ -103,6 +103,7 @@ impl Compiled {
                 module,
                 config,
                 limits,
+                ..
             } => {
                 let limits = plugin::InstanceLimits::of_processor(*limits);
                 let transform = resources.transform(name, *module, config, limits)?;

@@ -97,6 +97,7 @@ fn wasm(name: &str) -> Action {
         module: Digest::new([0; 32]),
         config: BTreeMap::new(),
         limits: plugin::ModuleLimits::UNSET,
+        is_script: false,
     }
 }
 
@@ -510,6 +511,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         index: 1,
         name: "state".to_owned(),
         action,
+        is_script: false,
     });
     Stage {
         pipeline: "p".to_owned(),

@@ -80,6 +80,7 @@ fn status() -> PipelineStatus {
             index: 2,
             name: "count".to_owned(),
             action: StateAction::Aggregate(Vec::new()),
+            is_script: false,
         }),
         writes_as: None,
         ..source.clone()

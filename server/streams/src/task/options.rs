@@ -148,8 +148,6 @@ pub struct StageOptions {
     pub stage: Stage,
     /// How many outputs its steps without state have.
     pub outputs: u32,
-    /// Whether its step with state is a script, whose timers only delete state.
-    pub is_script: bool,
 }
 
 impl TaskOptions {
@@ -194,7 +192,6 @@ impl TaskOptions {
             options.stage = Some(StageOptions {
                 stage: stage.clone(),
                 outputs: std::mem::replace(&mut options.outputs, 1),
-                is_script: plugin::script::is_script(&deployment.config),
             });
         }
         Ok(options)
@@ -234,8 +231,10 @@ impl TaskOptions {
         Some(&self.stage.as_ref()?.stage.state.as_ref()?.action)
     }
 
+    /// Whether the step with state is a `script`, whose timers only delete state.
     pub(crate) fn runs_script(&self) -> bool {
-        self.stage.as_ref().is_some_and(|stage| stage.is_script)
+        let state = self.stage.as_ref().and_then(|options| options.stage.state.as_ref());
+        state.is_some_and(|state| state.is_script)
     }
 
     fn check_stage(&self, stage: &Stage) -> Result<(), FieldError> {

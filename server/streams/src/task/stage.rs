@@ -92,7 +92,7 @@ impl Staging {
     /// Without a `cursor`, the task is new and begins at `start`.
     pub(super) fn restore(
         options: &TaskOptions,
-        StageOptions { stage, outputs, .. }: &StageOptions,
+        StageOptions { stage, outputs }: &StageOptions,
         StageSteps { before, after }: StageSteps,
         (start, cursor): (Offset, Option<&[u8]>),
     ) -> Result<Self, RestoreError> {

@@ -58,7 +58,12 @@ pub(crate) fn add_state(stages: &mut Stages, index: u16, operation: &str) {
         _ => StateAction::Module,
     };
     let name = format!("step-{index}");
-    stage(last).state = Some(StateStep { index, name, action });
+    stage(last).state = Some(StateStep {
+        index,
+        name,
+        action,
+        is_script: false,
+    });
 }
 
 /// Lets the last `count` stages write the topic `name`, and adds the stage that reads it.

@@ -244,7 +244,7 @@ fn invalid_steps_are_refused() {
         ("- aggregate: §{ fields: { n: count() } }", "needs a `window`"),
         (
             "- aggregate: §{ window: { type: global } }",
-            "needs `fields` or a `module`",
+            "needs `fields`, `code` or a `module`",
         ),
         (
             "- aggregate: { window: { type: global }, fields: { n: count() }, §module: a }",
