@@ -16,6 +16,7 @@ mod topics;
 mod transactional;
 mod uploads;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::CallContext;
@@ -141,6 +142,18 @@ impl<'a> Writer<'a> {
             entries.push((key, deployment.as_ref().map(encode_value)));
         }
         self.write_deployments(entries).await
+    }
+
+    /// The record of a pipeline after a write that has failed, but may still take effect. Appends are conditional, so storing the
+    /// record again either fails or rules that out.
+    async fn settle_pipeline(&mut self, name: &PipelineName) -> Result<Option<Arc<StoredPipeline>>, Error> {
+        InternalTopic::Deployments
+            .await_followed(self.plugins, self.deployments_end)
+            .await?;
+
+        let record = self.plugins.pipeline(name).map(|pipeline| pipeline.record);
+        self.write_pipeline(name, record.as_deref(), &[]).await?;
+        Ok(record)
     }
 
     pub(crate) async fn write_topic_plugins(

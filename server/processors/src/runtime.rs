@@ -123,6 +123,8 @@ impl Runtime {
             progress,
             changes: Arc::default(),
             detached: Arc::default(),
+            parsing: Arc::default(),
+            loading_scripts: Arc::default(),
             recent_lookup: Default::default(),
             modules,
             deployments,

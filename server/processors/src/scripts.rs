@@ -1,4 +1,4 @@
-//! Finds the modules for the `script` steps of a pipeline.
+//! Finds the modules for the code in the steps of a pipeline.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ pub(crate) struct Scripts {
 }
 
 /// A script that the stored pipeline does not have. Its module is loaded, but may not be in the cluster.
+#[derive(Clone)]
 pub(crate) struct NewScript {
     pub(crate) script: Script,
     pub(crate) module: Arc<dyn Module>,
@@ -38,6 +39,9 @@ impl Scripts {
     ) -> Result<Self, Error> {
         let mut scripts = Scripts::default();
         for step in pipeline.scripts() {
+            if scripts.digests.contains_key(step.name) {
+                continue;
+            }
             if let Some(digest) = stored(step.name).filter(|digest| plugins.module(digest).is_some()) {
                 scripts.digests.insert(step.name.to_owned(), digest);
                 continue;

@@ -27,13 +27,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::CallContext;
 use model::TopicName;
+use model::causes::describe;
 use plugin::deployment::From;
 use plugin::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
 use plugin::report::ReportKey;
 use plugin::{Deployment, Digest, ProcessorName};
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
-use self::candidate::Candidate;
+use self::candidate::{Candidate, Prepared};
 use self::plan::{Change, Planner};
 use super::deploying::check_transactions;
 use super::start::{await_start, first_offsets};
@@ -41,7 +43,7 @@ use super::{ProcessorChange, Writer, topics};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
-use crate::scripts::Scripts;
+use crate::scripts::{NewScript, Scripts};
 
 pub use self::file_plan::{FilePlan, PipelineFile, TopicChange};
 pub use self::plan::{Plan, PlanAction};
@@ -65,7 +67,8 @@ pub struct PipelineText {
 impl Plugins {
     /// Changes nothing.
     pub async fn plan_pipeline(self: &Arc<Self>, caller: &CallContext, text: PipelineText) -> Result<Plan, Error> {
-        let candidate = Candidate::compile(self, caller, text).await?;
+        let prepared = Prepared::parse(self, text).await?.with_scripts(self, caller).await?;
+        let candidate = Candidate::compile(self, caller, prepared).await?;
         Ok(Planner::new(self, caller).plan(candidate, false).await?.plan)
     }
 
@@ -76,15 +79,14 @@ impl Plugins {
         text: PipelineText,
         may_replay: bool,
     ) -> Result<Plan, Error> {
-        // A first script compiles its interpreter, and other changes must not wait for that. Only the result in the turn counts.
-        let early = Candidate::compile(self, &caller, text.clone()).await;
-        let _loaded_scripts = early.ok().map(|candidate| candidate.scripts);
+        let name = text.name.clone();
+        let prepared = Prepared::parse(self, text).await?.with_scripts(self, &caller).await?;
 
-        let (plugins, name) = (self.clone(), text.name.clone());
+        let plugins = self.clone();
         let applying = self.detach(async move {
             let mut writer = Writer::begin(&plugins).await?;
             let candidate = writer
-                .keep_turn_during(Candidate::compile(&plugins, &caller, text))
+                .keep_turn_during(Candidate::compile(&plugins, &caller, prepared))
                 .await?;
             let scripts = candidate.scripts.clone();
             let change = Planner::new(&plugins, &caller).plan(candidate, false).await?;
@@ -123,8 +125,9 @@ impl Plugins {
                 modules: BTreeMap::new(),
                 script_lines: Vec::new(),
             };
+            let prepared = writer.keep_turn_during(Prepared::parse(&plugins, text)).await?;
             let candidate = writer
-                .keep_turn_during(Candidate::compile(&plugins, &caller, text))
+                .keep_turn_during(Candidate::compile(&plugins, &caller, prepared))
                 .await?;
             let scripts = candidate.scripts.clone();
             let change = Planner::new(&plugins, &caller).plan(candidate, true).await?;
@@ -204,20 +207,32 @@ impl Plugins {
 
 impl Writer<'_> {
     async fn carry_out(&mut self, change: Change, scripts: &Scripts) -> Result<Plan, Error> {
-        let earlier = self.plugins.pipeline(&change.plan.name);
-        self.store_scripts(scripts).await?;
+        let name = &change.plan.name;
+        let earlier = self.plugins.pipeline(name);
+        let missing = self.missing_scripts(scripts);
 
-        match change.plan.action {
-            PlanAction::None => {}
-            PlanAction::Update => self.store_stages(&change, false).await?,
-            PlanAction::Create => self.start_over(&change, Intent::Create).await?,
-            PlanAction::Replay => self.start_over(&change, Intent::Replay).await?,
+        if let Err(error) = self.store_change(&change, &missing).await {
+            if let Err(cause) = self.take_back_scripts(name, &missing).await {
+                warn!(pipeline = %name, error = describe(&cause), "cannot delete the scripts of a failed change");
+            }
+            return Err(error);
         }
 
         if let Some(earlier) = earlier {
             self.delete_unused_scripts(&earlier.record).await;
         }
         Ok(change.plan)
+    }
+
+    async fn store_change(&mut self, change: &Change, scripts: &[NewScript]) -> Result<(), Error> {
+        self.store_scripts(scripts).await?;
+
+        match change.plan.action {
+            PlanAction::None => Ok(()),
+            PlanAction::Update => self.store_stages(change, false).await,
+            PlanAction::Create => self.start_over(change, Intent::Create).await,
+            PlanAction::Replay => self.start_over(change, Intent::Replay).await,
+        }
     }
 
     async fn start_over(&mut self, change: &Change, intent: Intent) -> Result<(), Error> {
@@ -235,6 +250,14 @@ impl Writer<'_> {
         record.topics.extend_from_slice(&earlier_topics);
         record.topics.sort();
         record.topics.dedup();
+
+        // If this change fails, the next one must find the earlier scripts to delete them.
+        if let Some(earlier) = plugins.pipeline(name) {
+            let mut modules = earlier.record.modules.clone();
+            modules.append(&mut record.modules);
+            record.modules = modules;
+        }
+
         // Nothing but its end keeps an earlier task from writing to a new repartition topic.
         if let Some(task) = self.stop_stages(name, &record).await? {
             return Err(still_runs(&task, "the pipeline is stopped; repeat the request"));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use model::causes::describe;
 use pipeline::file::script::SCRIPT_PREFIX;
 use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
-use plugin::pipeline::StoredPipeline;
+use plugin::pipeline::{PipelineName, StoredPipeline};
 use plugin::running::DeploymentError;
 use plugin::script::Script;
 use plugin::{Digest, ModuleInfo};
@@ -16,7 +16,7 @@ use tracing::warn;
 use super::{Stored, Writer};
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
-use crate::scripts::Scripts;
+use crate::scripts::{NewScript, Scripts};
 
 impl Plugins {
     pub async fn upload(&self, file: &Bytes) -> Result<(Stored, ModuleInfo), Error> {
@@ -54,12 +54,37 @@ impl Plugins {
 }
 
 impl Writer<'_> {
-    pub(super) async fn store_scripts(&mut self, scripts: &Scripts) -> Result<(), Error> {
-        for new in &scripts.new {
-            let digest = new.module.info().digest;
-            if self.plugins.module(&digest).is_none() {
-                let module = self.plugins.script_module(new.script.clone()).await?;
-                write_module(self, digest, &module).await?;
+    /// The new scripts that no other pipeline has stored.
+    pub(super) fn missing_scripts(&self, scripts: &Scripts) -> Vec<NewScript> {
+        let mut missing = scripts.new.clone();
+        missing.retain(|new| self.plugins.module(&new.module.info().digest).is_none());
+        missing
+    }
+
+    pub(super) async fn store_scripts(&mut self, scripts: &[NewScript]) -> Result<(), Error> {
+        for new in scripts {
+            let module = self.plugins.script_module(new.script.clone()).await?;
+            write_module(self, new.module.info().digest, &module).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes what a failed change has stored of its scripts, unless the pipeline's record names them by now.
+    pub(super) async fn take_back_scripts(&mut self, name: &PipelineName, scripts: &[NewScript]) -> Result<(), Error> {
+        if scripts.is_empty() {
+            return Ok(());
+        }
+
+        let named = self
+            .settle_pipeline(name)
+            .await?
+            .map(|record| record.modules.clone())
+            .unwrap_or_default();
+        for new in scripts {
+            let info = new.module.info();
+            let digest = info.digest.to_string();
+            if !named.values().any(|other| *other == digest) {
+                self.delete_module(info).await?;
             }
         }
         Ok(())

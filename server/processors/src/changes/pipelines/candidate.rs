@@ -31,16 +31,63 @@ pub(super) struct Candidate {
     pub(super) rekeyed_tables: Vec<(String, TopicName)>,
 }
 
+/// What can be done with a text before the turn of its change. A first script compiles its interpreter, and other changes must not
+/// wait for that.
+pub(super) struct Prepared {
+    text: PipelineText,
+    parsed: Pipeline,
+    /// Keeps the modules loaded. Which of them are new is decided again in the turn.
+    scripts: Scripts,
+}
+
+impl Prepared {
+    pub(super) async fn parse(plugins: &Plugins, text: PipelineText) -> Result<Self, Error> {
+        let turn = plugins.parsing.clone().lock_owned().await;
+
+        let parsing = blocking(move || -> Result<Self, Error> {
+            let _turn = turn;
+            let parsed = Pipeline::parse(text.name.as_str(), &text.bytes).map_err(Error::InvalidPipeline)?;
+            Ok(Prepared {
+                text,
+                parsed,
+                scripts: Scripts::default(),
+            })
+        });
+        parsing.await?
+    }
+
+    pub(super) async fn with_scripts(self, plugins: &Arc<Plugins>, caller: &CallContext) -> Result<Self, Error> {
+        if self.parsed.script_lines().is_empty() {
+            return Ok(self);
+        }
+
+        let turn = plugins.loading_scripts.clone().lock_owned().await;
+        let plugins = plugins.clone();
+        let caller = caller.clone();
+
+        let loading = blocking(move || -> Result<Self, Error> {
+            let _turn = turn;
+            let scripts = load_scripts(&plugins, &caller, &self.text.name, &self.parsed)?;
+            Ok(Prepared { scripts, ..self })
+        });
+        loading.await?
+    }
+}
+
 impl Candidate {
     pub(super) async fn compile(
         plugins: &Arc<Plugins>,
         caller: &CallContext,
-        text: PipelineText,
+        prepared: Prepared,
     ) -> Result<Self, Error> {
         let plugins = plugins.clone();
         let caller = caller.clone();
         let compiled = blocking(move || -> Result<Candidate, Error> {
-            let mut parsed = Pipeline::parse(text.name.as_str(), &text.bytes).map_err(Error::InvalidPipeline)?;
+            let Prepared {
+                text,
+                mut parsed,
+                scripts: _loaded,
+            } = prepared;
             let script_lines = script_lines(&plugins, &text, &parsed)?;
             parsed.set_script_lines(&script_lines);
 
@@ -66,9 +113,7 @@ impl Candidate {
         paths: &BTreeMap<String, Digest>,
         new_modules: &[ModuleInfo],
     ) -> Result<Self, Error> {
-        let stored = plugins.pipeline(&name);
-        let stored_digest = |script: &str| stored.as_ref()?.record.modules.get(script)?.parse().ok();
-        let scripts = Scripts::load(plugins, caller, parsed, &stored_digest)?;
+        let scripts = load_scripts(plugins, caller, &name, parsed)?;
         Candidate::with_scripts(plugins, scripts, name, parsed, paths, new_modules).map_err(Error::InvalidPipeline)
     }
 
@@ -164,6 +209,17 @@ impl Candidate {
         let mut written = self.compiled.outputs.iter().chain(&self.record.topics);
         self.name != reader.name && written.any(|topic| reader.compiled.inputs.contains(topic))
     }
+}
+
+fn load_scripts(
+    plugins: &Plugins,
+    caller: &CallContext,
+    name: &PipelineName,
+    parsed: &Pipeline,
+) -> Result<Scripts, Error> {
+    let stored = plugins.pipeline(name);
+    let stored_digest = |script: &str| stored.as_ref()?.record.modules.get(script)?.parse().ok();
+    Scripts::load(plugins, caller, parsed, &stored_digest)
 }
 
 /// A text that is applied again, as in a replay, keeps the lines that its scripts have in their file.
