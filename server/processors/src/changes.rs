@@ -105,11 +105,14 @@ impl<'a> Writer<'a> {
         Ok(writer)
     }
 
-    /// Writes to the modules topic in order, one batch per entry because a piece nearly fills one.
+    /// Writes to the modules topic in order. A piece nearly fills a batch, so only tombstones share one.
     pub(crate) async fn write_modules(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
-        for entry in entries {
+        let is_deletion = entries.iter().all(|(_, value)| value.is_none());
+        let entries_per_batch = if is_deletion { entries.len().max(1) } else { 1 };
+
+        for batch in entries.chunks(entries_per_batch) {
             self.confirm_turn().await?;
-            self.append(InternalTopic::Modules, &[entry]).await?;
+            self.append(InternalTopic::Modules, batch).await?;
         }
         InternalTopic::Modules
             .await_followed(self.plugins, self.modules_end)

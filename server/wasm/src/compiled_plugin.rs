@@ -11,13 +11,13 @@ mod worlds;
 use std::sync::{Arc, Weak};
 
 use plugin::host::{Digest, MODULE_BYTES_MAX, ModuleError, ModuleInfo, World};
-use sha2::{Digest as _, Sha256};
 use wasmtime::Store;
 use wasmtime::component::{Component, Instance, InstancePre};
 
 use crate::bindings::exports::millstream::plugin as exports;
 use crate::engine::Shared;
 use crate::host::{self, HostState};
+use crate::script::digest_of;
 use crate::window_aggregator::AggregationIndices;
 
 /// The WebAssembly magic number. The version and file kind follow it.
@@ -72,7 +72,7 @@ impl CompiledPlugin {
         match module.strip_prefix(MAGIC) {
             None => Err(ModuleError::NotWasm),
             Some(rest) if rest.starts_with(CORE_VERSION) => Err(ModuleError::CoreModule),
-            Some(_) => Ok(Digest::new(Sha256::digest(module).into())),
+            Some(_) => Ok(digest_of(module)),
         }
     }
 

@@ -48,9 +48,9 @@ pub(crate) fn with_program(interpreter: &[u8], program: &[u8]) -> Vec<u8> {
     put_sized(SECTION_NAME, &mut contents);
     contents.extend_from_slice(program);
 
-    let mut module = [interpreter, &[CUSTOM_SECTION]].concat();
-    put_sized(&contents, &mut module);
-    module
+    let mut section = vec![CUSTOM_SECTION];
+    put_sized(&contents, &mut section);
+    [interpreter, section.as_slice()].concat()
 }
 
 /// Takes a length in LEB128, and then that many bytes.

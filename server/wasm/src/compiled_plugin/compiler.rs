@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use plugin::host::{Digest, ModuleError};
-use sha2::{Digest as _, Sha256};
 use wasmtime::Engine;
 use wasmtime::component::Component;
 
 use super::cache::Cache;
 use crate::program::Parts;
+use crate::script::digest_of;
 
 pub(crate) struct Compiler {
     cache: Option<Cache>,
@@ -37,7 +37,7 @@ impl Compiler {
     /// # Errors
     /// If the component does not compile.
     pub(crate) fn compile(&self, engine: &Engine, parts: &Parts<'_>) -> Result<Arc<Component>, ModuleError> {
-        let digest = Digest::new(Sha256::digest(parts.component).into());
+        let digest = digest_of(parts.component);
         let cached = || Some(self.remember(digest, self.cache.as_ref()?.load(engine, digest)?));
         let component = match self.in_use(digest).or_else(cached) {
             Some(component) => component,
