@@ -25,6 +25,8 @@ pub use streams::pipeline_trial::{TopicRecord, TrialSettings};
 pub struct Environment {
     modules: Vec<Arc<dyn Module>>,
     logs: Arc<Logs>,
+    /// The stages whose step with state has a log of its own.
+    state_logs: BTreeMap<ProcessorName, Arc<Logs>>,
     schemas: Option<Arc<dyn Catalog>>,
     tables: Arc<RwLock<BTreeMap<TopicName, Keys>>>,
 }
@@ -40,6 +42,7 @@ impl Environment {
         Environment {
             modules,
             logs,
+            state_logs: BTreeMap::new(),
             schemas,
             tables,
         }
@@ -80,6 +83,10 @@ impl Environment {
             Some(stage) => run::steps(stage, &deployment.input, &mut resources)?,
             None => StageSteps::default(),
         };
+
+        if let Some(logs) = self.state_logs.get(name) {
+            resources.settings.logs = Arc::clone(logs);
+        }
         let plugin = match (run::state_plugin(deployment)?, deployment.module) {
             (Some(plugin), _) => plugin,
             (None, None) => Plugin::None,

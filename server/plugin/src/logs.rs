@@ -5,13 +5,18 @@
 //! The plugin's errors, its other entries, the node's errors and the node's other entries each have a queue with its own rate.
 //! The largest queue makes room, so a flood in one costs the others nothing.
 
+mod transcript;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::{PartitionIndex, Timestamp};
 
+use self::transcript::Transcript;
 use crate::error::shorten_to;
+
+pub use self::transcript::Event;
 
 /// Maximum log bytes retained per deployment.
 pub const KEPT_BYTES_MAX: usize = 256 << 10;
@@ -25,6 +30,8 @@ pub const TEXT_BYTES_MAX: usize = 4 << 10;
 pub const FIELDS_MAX: usize = 32;
 /// Overhead per entry.
 const ENTRY_BYTES: usize = 64;
+/// The entries that the reason of a failed start repeats.
+const QUOTED_ENTRIES_MAX: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -60,6 +67,19 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
+    /// A remark about a transcript, which belongs to no time or task.
+    #[must_use]
+    pub fn notice(message: String) -> Self {
+        LogEntry {
+            sequence: 0,
+            time: Timestamp::from_millis(0),
+            partition: PartitionIndex::new(0),
+            level: Level::Warn,
+            message,
+            fields: Vec::new(),
+        }
+    }
+
     fn size_bytes(&self) -> usize {
         let fields: usize = self.fields.iter().map(|(name, value)| name.len() + value.len()).sum();
         ENTRY_BYTES + self.message.len() + fields
@@ -70,6 +90,7 @@ impl LogEntry {
 #[derive(Debug, Default)]
 pub struct Logs {
     kept: Mutex<LogBuffer>,
+    transcript: Option<Mutex<Transcript>>,
 }
 
 #[derive(Debug, Default)]
@@ -97,6 +118,45 @@ impl Logs {
     #[must_use]
     pub fn new() -> Self {
         Logs::default()
+    }
+
+    /// A log that also has a [transcript](Logs::transcript). Its instances must run one at a time.
+    #[must_use]
+    pub fn with_transcript() -> Self {
+        Logs {
+            kept: Mutex::default(),
+            transcript: Some(Mutex::default()),
+        }
+    }
+
+    /// Only a transcript needs to know.
+    pub fn note(&self, event: Event) {
+        if let Some(mut transcript) = self.lock_transcript() {
+            transcript.note(event);
+        }
+    }
+
+    /// The first entries, without those that restarts and retries repeat.
+    #[must_use]
+    pub fn transcript(&self) -> Vec<LogEntry> {
+        self.lock_transcript()
+            .map(|transcript| transcript.entries())
+            .unwrap_or_default()
+    }
+
+    /// Adds the latest entries to the reason why a plugin has not started, because nobody can read its log.
+    #[must_use]
+    pub fn explain(&self, mut reason: String) -> String {
+        let entries = self.entries(0, QUOTED_ENTRIES_MAX);
+        if !entries.is_empty() {
+            reason += "\nits last printed lines:";
+        }
+
+        for entry in entries {
+            reason += "\n    ";
+            reason += &entry.message;
+        }
+        reason
     }
 
     /// Adds an entry of the plugin, or counts it as dropped if it exceeds the rate limit.
@@ -132,6 +192,7 @@ impl Logs {
         mut message: String,
         mut fields: Vec<(String, String)>,
     ) {
+        let is_cut = message.len() > TEXT_BYTES_MAX;
         shorten_to(&mut message, TEXT_BYTES_MAX);
         fields.truncate(FIELDS_MAX);
         fields.shrink_to_fit();
@@ -148,6 +209,15 @@ impl Logs {
             fields,
         };
         kept.next += 1;
+
+        if let Some(mut transcript) = self.lock_transcript() {
+            let mut copy = entry.clone();
+            if is_cut {
+                copy.message.push('…');
+            }
+            transcript.push(copy);
+        }
+
         let size = entry.size_bytes();
         let queue = &mut kept.queues[2 * author as usize + usize::from(level == Level::Error)];
         if !queue.allow(now, size) {
@@ -182,6 +252,10 @@ impl Logs {
     /// Ignores lock poisoning, because a panic cannot leave a partial update.
     fn lock(&self) -> MutexGuard<'_, LogBuffer> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock_transcript(&self) -> Option<MutexGuard<'_, Transcript>> {
+        Some(self.transcript.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

@@ -45,6 +45,8 @@ pub struct TrialSettings {
     /// The partition counts of the topics that the stages read. A topic that is not named has one partition.
     pub partitions: BTreeMap<TopicName, u32>,
     pub limits: Limits,
+    /// The stages that have other limits.
+    pub stage_limits: BTreeMap<ProcessorName, Limits>,
 }
 
 /// What readers of committed records have got.
@@ -319,11 +321,12 @@ impl<'a> PipelineTrial<'a> {
         changelog: BTreeMap<Bytes, Bytes>,
     ) -> Result<Task, TrialError> {
         let (name, deployment) = &self.stages[stage];
+        let limits = self.settings.stage_limits.get(name).unwrap_or(&self.settings.limits);
         let options = TaskOptions {
             partition,
             keeps_late_rows: true,
             is_transactional: deployment.is_exactly_once(),
-            limits: self.settings.limits.clone(),
+            limits: limits.clone(),
             ..TaskOptions::for_deployment(deployment).map_err(failure)?
         };
         if options.stage.is_none() {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use plugin::host::{InstanceSettings, ModuleError};
+use plugin::logs::Event;
 use plugin::state::SharedState;
 use plugin::{Batch, CallError, Failure, NULL, Output, Rejection, Trap, TrapKind};
 use wasmtime::component::Instance as WasmtimeInstance;
@@ -131,6 +132,10 @@ impl<G> Instance<G> {
             Some(running) => running,
             None => self.make().map_err(|trap| Trap::new(TrapKind::Start, trap.reason))?,
         };
+        self.settings.logs.note(Event::Calling {
+            first_offset: purpose.first_offset,
+        });
+
         let store = &mut running.store;
         store.data_mut().call = Call {
             output: purpose.output,
@@ -151,6 +156,9 @@ impl<G> Instance<G> {
                 let trap = trap::from_error(&error, store.data_mut());
                 if trap.kind == TrapKind::Interrupted {
                     self.late_start.note_timeout(reserve, items, Instant::now());
+                }
+                if trap.kind.is_transient() {
+                    self.settings.logs.note(Event::Exhausted);
                 }
                 return Err(self.with_advice(trap));
             }
@@ -203,8 +211,14 @@ impl<G> Instance<G> {
         let start_time = self.settings.limits.start_time;
         let mut store = store(&self.plugin.shared, HostState::new(self.settings.clone(), start_time));
         let _in_flight = self.plugin.shared.running();
+
+        self.settings.logs.note(Event::Starting);
         let started = self.initialise(&mut store);
         store.data_mut().end_lines();
+        if matches!(started, Ok(Ok(_))) {
+            self.settings.logs.note(Event::Started);
+        }
+
         match started {
             Ok(Ok(guest)) => Ok(Running {
                 store,

@@ -27,6 +27,42 @@ pipelines:
             };
     to: NAME-out
 """
+SUMS = """\
+pipelines:
+  NAME:
+    from: SOURCE
+    steps:
+      - script: |
+          export default (record) => { console.log("saw", record.value); return record.value; };
+      - aggregate:
+          window: { type: tumbling, size: 1m }
+          emit: final
+          call_time: 5s
+          config: { factor: 10 }
+          code: |
+            import { aggregator, config } from "millstream";
+            console.log("loaded");
+            export default aggregator({
+              name: "sums",
+              parameters: { factor: { doc: "Multiplies each sum.", secret: true } },
+              read: (row) => row.json(),
+              begin: () => 0,
+              fold(sum, amount) {
+                console.log("fold", amount);
+                if (amount < 0) throw new RangeError("no refunds");
+                return sum + amount;
+              },
+              merge: (left, right) => left + right,
+              fire(firing, sum, output) {
+                console.log("fire", sum, "by", config.factor);
+                if (sum === 13) throw new Error("unlucky");
+                output.emit(firing.key, String(sum * config.factor));
+              },
+            });
+    to: NAME-out
+"""
+PAYMENTS = [("a", 1), ("a", -5), ("a", 2), ("b", 13)]
+PAID_AT = 1_700_000_040_000
 MISBEHAVING = """
 import { transform } from "millstream";
 const wishes = {
@@ -57,13 +93,22 @@ def digests():
     return {module["sha256"] for module in call("GET", "/api/v1/modules", ok=200).json["modules"]}
 
 
+def preview_payments(text, **fields):
+    records = [{"key": key, "value": str(amount), "timestamp_ms": PAID_AT} for key, amount in PAYMENTS]
+    return call("POST", "/api/v1/pipeline-preview", {"text": text, "records": records, **fields}, ok=200).json
+
+
+def printed(step):
+    return [line["message"] for line in step["logs"] if line["level"] == "info"]
+
+
 @contextlib.contextmanager
-def pipeline_file(input_topic):
+def pipeline_file(input_topic, text=TOTALS):
     name = new_name()
     TOPICS.append(f"{name}-out")
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder, "totals.yaml")
-        path.write_text(TOTALS.replace("NAME", name).replace("SOURCE", input_topic))
+        path.write_text(text.replace("NAME", name).replace("SOURCE", input_topic))
         try:
             yield name, path
         finally:
@@ -164,6 +209,59 @@ def a_preview_runs_a_script_and_marks_its_mistake_without_storing_it():
     [error] = preview(wrong)["errors"]
     assert (error["line"], error["column"]) == (6, 24), error
     assert call("PUT", f"/api/v1/pipelines/{new_name()}", wrong, YAML, ok=422).json["errors"] == [error]
+    assert digests() == before
+
+
+@case
+def a_preview_shows_each_printed_line_once_and_at_its_own_step():
+    before = digests()
+    script, sums = preview_payments(SUMS)["steps"]
+
+    assert printed(script) == ["saw 1", "saw -5", "saw 2", "saw 13"], script
+    assert printed(sums) == ["loaded", "fold 1", "fold -5", "fold 2", "fold 13", "fire 3 by 10", "fire 13 by 10"], sums
+    assert values(sums) == ["30"], sums
+
+    refund, unlucky = (rejection["reason"] for rejection in sums["rejected"])
+    assert "no refunds" in refund and "script:22" in refund and "script:28" in unlucky, sums
+    assert digests() == before
+
+    [total] = preview_payments(TOTALS.replace("state.total =", "console.log(record.value); state.total ="))["steps"]
+    assert printed(total) == ["1", "-5", "2", "13"], total
+
+
+@case
+def a_preview_keeps_the_lines_of_a_step_that_does_not_start_or_finish():
+    [error] = preview_payments(SUMS.replace('name: "sums"', "name: missing.name"))["errors"]
+    assert error["line"] == 16 and error["message"].endswith("loaded"), error
+
+    [error] = preview_payments(SUMS.replace('name: "sums"', 'name: "sums", start() { console.log("starting"); missing(); }'))["errors"]
+    assert "script:16" in error["message"] and error["message"].endswith("starting"), error
+
+    code = "function* large(record) { console.log(record.value); for (let n = 0; n < 9; n++) yield new Uint8Array(1 << 19); }; large"
+    stopped = preview_payments(str({"from": "in", "to": "out", "steps": [{"script": {"code": code, "call_time": "5s"}}]}))
+    assert any("stops at step 1" in warning for warning in stopped["warnings"]), stopped["warnings"]
+    assert printed(stopped["steps"][0]) == ["1", "-5", "2", "13"]
+
+
+@case
+def code_replaces_a_module_and_keeps_its_secret():
+    input_topic = source()
+    before = digests()
+    send(input_topic, *[(key, amount, PAID_AT) for key, amount in PAYMENTS[:3]])
+
+    with pipeline_file(input_topic, SUMS) as (name, path):
+        millstream("apply", str(path))
+        call("POST", f"/api/v1/pipelines/{name}/close-windows", {}, ok=200)
+        assert values(read(f"{name}-out")) == [30]
+        [letter] = read(f"{name}.aggregate-dead-letter")["records"]
+        assert "script:22" in headers(letter)["dead-letter.reason"], letter
+
+        shown = call("GET", f"/api/v1/pipelines/{name}", ok=200).text
+        assert 'factor: "<hidden>"' in shown, shown
+        script, sums = preview_payments(shown, name=name)["steps"]
+        [notice] = sums["logs"]
+        assert printed(script) and values(sums) == ["30"] and "hidden secret" in notice["message"], sums
+        assert preview_payments(shown.replace("sum * config", "config"), name=name)["steps"] == []
     assert digests() == before
 
 

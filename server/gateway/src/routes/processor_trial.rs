@@ -5,6 +5,7 @@ use axum::extract::State;
 use client::{CallContext, FetchLimits, Isolation, Start};
 use model::{Arrivals, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 use plugin::deployment::From;
+use plugin::logs::LogEntry;
 use plugin::trial::TrialRecord;
 use plugin::{Batch, BatchBuilder, Deployment};
 use processors::check_time;
@@ -87,6 +88,15 @@ pub(crate) struct TestLogLine {
     message: String,
 }
 
+impl TestLogLine {
+    pub(crate) fn show(entry: LogEntry) -> Self {
+        TestLogLine {
+            level: entry.level.into(),
+            message: entry.message,
+        }
+    }
+}
+
 /// Test a processor
 ///
 /// Runs the specification on records of one input partition, with an empty state. Nothing is written or created, and the
@@ -158,14 +168,7 @@ pub(crate) async fn test(
             .into_iter()
             .map(|(store, page)| ProcessorStore::show(store, partition, &page))
             .collect(),
-        logs: report
-            .logs
-            .into_iter()
-            .map(|it| TestLogLine {
-                level: it.level.into(),
-                message: it.message,
-            })
-            .collect(),
+        logs: report.logs.into_iter().map(TestLogLine::show).collect(),
         error: report.error,
     }))
 }

@@ -79,6 +79,8 @@ pub(crate) struct Module {
     pub(crate) limits: ModuleLimits,
     /// Set if the module is made from the text of the step.
     pub(crate) code: Option<Code>,
+    /// Whether `config` has a value that the text hides, and that its sender may not know.
+    pub(crate) has_stored_secret: bool,
 }
 
 #[derive(Clone, Debug)]

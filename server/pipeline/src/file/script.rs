@@ -144,6 +144,7 @@ impl Reader<'_> {
             config: BTreeMap::new(),
             limits: ModuleLimits::default(),
             code: Some(Code { script, lines_above }),
+            has_stored_secret: false,
         })
     }
 

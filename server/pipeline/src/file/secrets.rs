@@ -31,7 +31,13 @@ impl Pipeline {
         let (mut places, mut errors) = (Vec::new(), Vec::new());
         for (index, step) in self.steps.iter_mut().enumerate() {
             let step_name = step.state_name().to_owned();
-            let Some(Module { path, config, .. }) = step.module_mut() else {
+            let Some(Module {
+                path,
+                config,
+                has_stored_secret,
+                ..
+            }) = step.module_mut()
+            else {
                 continue;
             };
             let parameters = module(&path.value)
@@ -46,6 +52,7 @@ impl Pipeline {
                         continue;
                     };
                     setting.value.clone_from(value);
+                    *has_stored_secret = true;
                 } else if parameters.iter().any(|it| it.secret && it.name == *name) {
                     places.push((index, name.clone()));
                 } else {

@@ -382,6 +382,7 @@ impl Reader<'_> {
             config: BTreeMap::new(),
             limits: ModuleLimits::UNSET,
             code: None,
+            has_stored_secret: false,
         })
     }
 

@@ -1,12 +1,13 @@
 //! Shows some records after each step of a pipeline.
 //!
 //! A step without state takes what the one before has given. A step with state depends on the times of filtered records too, so the
-//! whole pipeline up to that step runs on the input, and closes all windows at its end.
+//! whole pipeline up to that step runs on the input, and closes all windows at its end. Only the step that is shown prints to its log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::logs::{Event, LogEntry, Logs};
 use plugin::stage::Steps;
 use plugin::{BatchBuilder, CallError, Deployment, Module, Output, OutputRow, ProcessorName};
 use streams::trial::TrialError;
@@ -19,6 +20,8 @@ use crate::run::steps_of;
 pub const RECORDS_MAX: usize = 1_000;
 /// The size of the records of all steps together.
 const BYTES_MAX: usize = 16 << 20;
+const LOGS_WITHHELD: &str =
+    "what this step prints could show its hidden secret; write the value itself to see the lines";
 
 /// What a preview runs on. The records of a partition are in the order of their offsets.
 #[derive(Default)]
@@ -45,7 +48,7 @@ pub struct Preview {
     pub errors: Vec<FileError>,
     pub warnings: Vec<String>,
     pub input: Vec<TopicRecord>,
-    /// If some are missing at the end, a warning says why.
+    /// If some are missing at the end, a warning says why. The step at which the preview stops is here only if it has printed.
     pub steps: Vec<StepPreview>,
 }
 
@@ -56,6 +59,7 @@ pub struct StepPreview {
     pub records: Vec<TopicRecord>,
     /// The dead letters and the late records, each with its reason.
     pub rejected: Vec<(String, TopicRecord)>,
+    pub logs: Vec<LogEntry>,
 }
 
 impl Preview {
@@ -74,19 +78,42 @@ impl Preview {
             environment: Environment::new(sources.modules.clone(), Arc::default(), sources.schemas.clone()),
             is_overdue,
             size_bytes: 0,
+            logs: Arc::default(),
         };
         run.load_tables();
         let (mut warnings, mut steps, mut samples) = (pipeline.warnings(), Vec::new(), sources.input.clone());
         for (step, written) in pipeline.steps().into_iter().zip(&pipeline.steps) {
             let number = step.index + 1;
-            let mut flow = match run.step(step.index, &samples, &steps) {
+            run.logs = Arc::new(Logs::with_transcript());
+            let outcome = run.step(step.index, &samples, &steps);
+
+            let is_secret = written.module().is_some_and(|module| module.has_stored_secret);
+            let logs = if is_secret {
+                vec![LogEntry::notice(LOGS_WITHHELD.to_owned())]
+            } else {
+                run.logs.transcript()
+            };
+
+            let mut flow = match outcome {
                 Ok(flow) => flow,
-                Err(Halt::Start(reason)) => return Preview::refused(vec![FileError::new(written.at, reason)]),
+                Err(Halt::Start(reason)) => {
+                    let reason = if is_secret { reason } else { run.logs.explain(reason) };
+                    return Preview::refused(vec![FileError::new(written.at, reason)]);
+                }
                 Err(Halt::Run(reason)) => {
                     warnings.push(format!("the preview stops at step {number}: {reason}"));
+                    if !logs.is_empty() {
+                        steps.push(StepPreview {
+                            step,
+                            records: Vec::new(),
+                            rejected: Vec::new(),
+                            logs,
+                        });
+                    }
                     break;
                 }
             };
+
             if flow.passed.len().max(flow.rejected.len()) > RECORDS_MAX {
                 warnings.push(format!(
                     "step {number} has more than {RECORDS_MAX} records, and the preview shows only the first ones"
@@ -99,6 +126,7 @@ impl Preview {
                 step,
                 records: records_of(&samples),
                 rejected: flow.rejected,
+                logs,
             });
         }
         Preview {
@@ -137,6 +165,8 @@ struct Run<'a> {
     environment: Environment,
     is_overdue: &'a dyn Fn() -> bool,
     size_bytes: usize,
+    /// Of the current step.
+    logs: Arc<Logs>,
 }
 
 /// What a step has made of its records.
@@ -180,6 +210,7 @@ impl Run<'_> {
         let (name, deployment, step) = found.expect("each step is in a stage");
         let time = self.pipeline.time.as_deref().filter(|_| index == 0);
         let mut resources = self.environment.resources(name, deployment, PartitionIndex::new(0));
+        resources.settings.logs = Arc::clone(&self.logs);
         let mut steps = steps_of(time, std::slice::from_ref(step), &mut resources).map_err(Halt::Start)?;
         self.without_state(&mut *steps, samples)
     }
@@ -189,6 +220,7 @@ impl Run<'_> {
         for siblings in samples.chunk_by(|one, next| (one.partition, one.offset) == (next.partition, next.offset)) {
             let before = flow.passed.len();
             for sample in siblings {
+                self.logs.note(Event::NextRecord);
                 match apply(steps, sample)? {
                     Ok(made) => {
                         made.iter().try_for_each(|it| self.count(&it.record))?;
@@ -218,6 +250,7 @@ impl Run<'_> {
         let (mut stages, pipeline, sources) = (stages.to_vec(), self.pipeline, self.sources);
         let (name, last) = stages.last_mut().expect("the step has a stage");
         let name = name.clone();
+        let has_module = last.module.is_some();
         last.output = pipeline.to().clone();
         if let Some(stage) = &mut last.stage {
             (stage.after, stage.writes_as) = (Vec::new(), None);
@@ -236,7 +269,17 @@ impl Run<'_> {
             let count = u32::try_from(partitions_of(samples).len()).expect("a partition's number has 31 bits");
             settings.partitions.insert(topic.clone(), count.max(1));
         }
-        let started = self.environment.start(&stages, settings);
+
+        let mut environment = self.environment.clone();
+        if has_module {
+            // A task repeats parts of a failed call to find its cause, and the module would print their lines again.
+            let limits = settings.stage_limits.entry(name.clone()).or_default();
+            limits.rows_per_call = 1;
+            limits.firings_per_call = 1;
+            environment.state_logs.insert(name.clone(), Arc::clone(&self.logs));
+        }
+
+        let started = environment.start(&stages, settings);
         let mut trial = started.map_err(|error| Halt::Start(error.0))?;
         trial.give_up_when(self.is_overdue);
         for (topic, samples) in inputs {

@@ -99,6 +99,7 @@ pub(crate) fn start(stages: &Stages, partitions: &[(&str, usize)], limits: Limit
         now: Timestamp::from_millis(NOW_MS),
         partitions: counts.collect(),
         limits,
+        ..TrialSettings::default()
     };
     PipelineTrial::new(stages, settings, Box::new(plugins)).unwrap()
 }

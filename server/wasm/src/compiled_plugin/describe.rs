@@ -52,10 +52,11 @@ impl Inspection {
             plugin::error::shorten(&mut reason);
             ModuleError::Program(reason)
         };
-        let loaded = program.load(&mut self.store, &self.instance);
-        let name = loaded
-            .unwrap_or_else(|error| Err(reason(&error, &mut self.store)))
-            .map_err(refusal)?;
+        let name = match program.load(&mut self.store, &self.instance) {
+            Ok(Ok(name)) => name,
+            Ok(Err(mistake)) => return Err(refusal(self.store.data().settings.logs.explain(mistake))),
+            Err(error) => return Err(refusal(reason(&error, &mut self.store))),
+        };
 
         let world = World::ALL.into_iter().find(|world| world.name() == name);
         world.ok_or_else(|| refusal(format!("no kind of plugin is called {name}")))

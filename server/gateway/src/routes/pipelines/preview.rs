@@ -24,6 +24,7 @@ use crate::gateway::Gateway;
 use crate::problem::{PipelineError, Problem};
 use crate::routes::access::Rule;
 use crate::routes::parameters::Caller;
+use crate::routes::processor_trial::TestLogLine;
 
 /// Room for a text as a JSON string, and for records.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
@@ -84,6 +85,9 @@ pub(crate) struct PreviewStep {
     records: Vec<PreviewRecord>,
     /// The dead letters and the late records. Those of the pipeline's `time` are at the first step.
     rejected: Vec<PreviewRejection>,
+    /// What the step has printed, in order. After 1,000 lines or 128 KiB, a last line says how many there were. A step at which the
+    /// preview stops has its lines, but no records. A step with a hidden secret has only a notice.
+    logs: Vec<TestLogLine>,
 }
 
 /// A record that a step has not taken.
@@ -190,6 +194,7 @@ impl PreviewStep {
             summary: shown.step.summary,
             records: shown.records.iter().map(PreviewRecord::show).collect(),
             rejected: rejected.collect(),
+            logs: shown.logs.into_iter().map(TestLogLine::show).collect(),
         }
     }
 }

@@ -133,6 +133,7 @@ impl Case {
             now: Timestamp::from_millis(1 << 41),
             partitions,
             limits: self.limits.clone(),
+            ..TrialSettings::default()
         };
         environment.start(&stages, settings).unwrap()
     }
