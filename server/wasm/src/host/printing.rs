@@ -4,6 +4,9 @@ use plugin::logs::{Level, TEXT_BYTES_MAX};
 
 use super::HostState;
 
+/// Where the JavaScript interpreter panics to end a call with an uncaught exception.
+const EXCEPTION_PANIC: &str = " panicked at crates/runtime/src/interpreter.rs:";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stream {
     Output,
@@ -49,6 +52,9 @@ impl HostState {
             Stream::Output => Level::Info,
             Stream::Error => {
                 self.call.printed.note_error(&line);
+                if self.repeats_logged_exception() {
+                    return;
+                }
                 Level::Warn
             }
         };
@@ -56,6 +62,12 @@ impl HostState {
         self.settings
             .logs
             .push(super::now(), partition, level, line, Vec::new());
+    }
+
+    /// The SDK has logged the exception with its author's lines. The interpreter's own report has other numbers, and would mislead.
+    fn repeats_logged_exception(&self) -> bool {
+        let report = self.call.printed.crash_report.as_deref();
+        self.call.last_error.is_some() && report.is_some_and(|report| report.contains(EXCEPTION_PANIC))
     }
 }
 
