@@ -16,6 +16,7 @@ mod topics;
 mod transactional;
 mod uploads;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::CallContext;
@@ -106,11 +107,14 @@ impl<'a> Writer<'a> {
         Ok(writer)
     }
 
-    /// Writes to the modules topic in order, one batch per entry because a piece nearly fills one.
+    /// Writes to the modules topic in order. A piece nearly fills a batch, so only tombstones share one.
     pub(crate) async fn write_modules(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
-        for entry in entries {
+        let is_deletion = entries.iter().all(|(_, value)| value.is_none());
+        let entries_per_batch = if is_deletion { entries.len().max(1) } else { 1 };
+
+        for batch in entries.chunks(entries_per_batch) {
             self.confirm_turn().await?;
-            self.append(InternalTopic::Modules, &[entry]).await?;
+            self.append(InternalTopic::Modules, batch).await?;
         }
         InternalTopic::Modules
             .await_followed(self.plugins, self.modules_end)
@@ -143,6 +147,18 @@ impl<'a> Writer<'a> {
             entries.push((key, deployment.as_ref().map(encode_value)));
         }
         self.write_deployments(entries).await
+    }
+
+    /// The record of a pipeline after a write that has failed, but may still take effect. Appends are conditional, so storing the
+    /// record again either fails or rules that out.
+    async fn settle_pipeline(&mut self, name: &PipelineName) -> Result<Option<Arc<StoredPipeline>>, Error> {
+        InternalTopic::Deployments
+            .await_followed(self.plugins, self.deployments_end)
+            .await?;
+
+        let record = self.plugins.pipeline(name).map(|pipeline| pipeline.record);
+        self.write_pipeline(name, record.as_deref(), &[]).await?;
+        Ok(record)
     }
 
     pub(crate) async fn write_topic_plugins(
