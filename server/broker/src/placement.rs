@@ -93,4 +93,10 @@ impl Layout for Snapshot {
     fn check_releases(&self) -> Result<(), String> {
         self.image.check_transactions().map_err(|reason| reason.to_string())
     }
+
+    fn outdated_nodes(&self) -> Vec<BrokerId> {
+        let brokers = self.image.cluster.brokers.values();
+        let outdated = brokers.filter(|broker| broker.has_outdated_plugin_host());
+        outdated.map(|broker| broker.id).collect()
+    }
 }

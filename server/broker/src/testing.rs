@@ -185,6 +185,28 @@ impl TestBroker {
         })]);
     }
 
+    /// Registers a second broker that is down. It has the features of release 0.3.0, and level 1 of the `added` ones.
+    pub fn register_stopped_broker(&self, added: &[&'static str]) {
+        let added = added.iter().map(|name| (*name, 0, 1));
+        let features = FeaturesImage::SERVED
+            .into_iter()
+            .chain(added)
+            .map(|(name, least, greatest)| BrokerFeature {
+                name: name.into(),
+                min_supported_version: least,
+                max_supported_version: greatest,
+                ..BrokerFeature::default()
+            });
+
+        self.tell([MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+            broker_id: NODE + 1,
+            broker_epoch: 2,
+            fenced: true,
+            features: features.collect(),
+            ..RegisterBrokerRecord::default()
+        })]);
+    }
+
     /// Deletes a topic if it exists.
     pub fn delete_topic(&self, name: &str) {
         let found = self.broker.view().image.topics.by_name(name).map(|topic| topic.id);

@@ -19,6 +19,10 @@ use serde::{Deserialize, Serialize};
 /// The number of tasks of each processor.
 pub type TaskCounts = BTreeMap<String, usize>;
 
+/// Ends [`WorkerIdentity::process`] from release 0.4.0 on. It is no field of its own, because a leader of release 0.3.0 would drop that
+/// from the assignment.
+pub const RELEASE_MARK: &str = "+plugins.1";
+
 /// One process of a worker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerIdentity {
@@ -126,6 +130,16 @@ impl Assignment {
     #[must_use]
     pub fn task_counts(&self) -> TaskCounts {
         counts(&self.tasks)
+    }
+
+    /// The workers of release 0.3.0.
+    #[must_use]
+    pub fn outdated_workers(&self) -> Vec<BrokerId> {
+        let outdated = self
+            .workers
+            .iter()
+            .filter(|worker| !worker.process.contains(RELEASE_MARK));
+        outdated.filter_map(|worker| BrokerId::from_wire(worker.id)).collect()
     }
 
     /// The worker that runs a task, and the task's epoch.

@@ -366,6 +366,11 @@ pub trait Host: Send + Sync {
 pub trait Module: Send + Sync {
     fn info(&self) -> &ModuleInfo;
 
+    /// Whether it imports WASI or is the program of an interpreter. Release 0.3.0 can load neither.
+    fn needs_wasi(&self) -> bool {
+        false
+    }
+
     /// # Errors
     /// If the module is another kind of plugin, or the instance refuses its settings.
     fn partitioner(&self, settings: InstanceSettings) -> Result<Box<dyn Partitioner>, ModuleError>;

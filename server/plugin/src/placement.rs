@@ -75,6 +75,11 @@ pub trait Layout: Send + Sync {
         Ok(())
     }
 
+    /// The nodes of release 0.3.0 or earlier, sorted by id. A broker that is down counts with the release that it ran last.
+    fn outdated_nodes(&self) -> Vec<BrokerId> {
+        Vec::new()
+    }
+
     /// Why this worker must run no task and make no change.
     fn fault(&self) -> Option<String> {
         None

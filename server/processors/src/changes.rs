@@ -9,6 +9,7 @@ mod histories;
 mod lock;
 mod log;
 mod pipelines;
+pub(crate) mod releases;
 mod reprocessing;
 mod shadow;
 mod start;

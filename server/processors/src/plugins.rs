@@ -250,7 +250,7 @@ impl Plugins {
             .filter(|plugins| self.is_bound_still(topic, plugins))
     }
 
-    /// The topics of a deployment whose plugins make a difference to it. A partitioner makes none to a reader.
+    /// The topics of a deployment whose plugins make a difference to it.
     pub(crate) fn topics_with_plugins(&self, deployment: &Deployment) -> Vec<TopicName> {
         let written = deployment.written_topics().map(|(_, topic)| topic);
         let mut found = Vec::new();
@@ -259,9 +259,7 @@ impl Plugins {
             let Some(bound) = self.topic_plugins(topic) else {
                 continue;
             };
-            let has_serde = bound.key_serde.is_some() || bound.value_serde.is_some();
-            let is_placed = bound.partitioner.is_some() && deployment.writes_to(topic);
-            if (has_serde || is_placed) && !deployment.repartitions_through(topic) {
+            if is_affected(deployment, topic, &bound) {
                 found.push(topic.clone());
             }
         }
@@ -328,4 +326,14 @@ impl Plugins {
         let known = layout.topic(topic.as_str());
         known.is_some_and(|known| plugins.topic_id.is_none_or(|id| id == known.id))
     }
+}
+
+/// Whether these plugins of a topic make a difference to a deployment. A partitioner makes none to a reader.
+pub(crate) fn is_affected(deployment: &Deployment, topic: &TopicName, bound: &TopicPlugins) -> bool {
+    let written = deployment.written_topics().map(|(_, name)| name);
+    let mut used = deployment.inputs().chain(deployment.lookup_topics()).chain(written);
+
+    let has_serde = bound.key_serde.is_some() || bound.value_serde.is_some();
+    let is_placed = bound.partitioner.is_some() && deployment.writes_to(topic);
+    (has_serde || is_placed) && used.any(|name| name == topic) && !deployment.repartitions_through(topic)
 }

@@ -22,7 +22,7 @@ use client::admin::{ClusterFault, ClusterState, FaultKind};
 use client::{Client, Options};
 use model::BrokerId;
 use plugin::Host;
-use plugin::assignment::WorkerIdentity;
+use plugin::assignment::{RELEASE_MARK, WorkerIdentity};
 use plugin::placement::Placement;
 use security::Accounts;
 use tokio::sync::watch;
@@ -186,7 +186,7 @@ async fn run(
         };
         let identity = WorkerIdentity {
             id: parts.id.get(),
-            process: parts.process,
+            process: parts.process + RELEASE_MARK,
             host,
             listeners: parts.listeners,
         };

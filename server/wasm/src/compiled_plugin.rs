@@ -33,6 +33,7 @@ pub(crate) struct CompiledPlugin {
     pub(crate) lifecycle: exports::lifecycle::GuestIndices,
     pub(crate) indices: Indices,
     pub(crate) program: Option<Program>,
+    pub(crate) imports_wasi: bool,
     /// Lets another program of the same interpreter find its native code.
     _component: Arc<Component>,
 }
@@ -123,6 +124,7 @@ impl CompiledPlugin {
             lifecycle,
             indices,
             program,
+            imports_wasi: worlds::imports_wasi(component),
             _component: component.clone(),
         }))
     }

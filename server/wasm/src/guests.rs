@@ -13,6 +13,10 @@ impl Module for CompiledPlugin {
         &self.info
     }
 
+    fn needs_wasi(&self) -> bool {
+        self.imports_wasi || self.program.is_some()
+    }
+
     fn partitioner(&self, settings: InstanceSettings) -> Result<Box<dyn Partitioner>, ModuleError> {
         match self.indices.clone() {
             Indices::Partitioner(it) => Ok(Box::new(Instance::start(self, settings, move |store, at| {

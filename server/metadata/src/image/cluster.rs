@@ -95,6 +95,15 @@ impl BrokerRegistration {
         features.any(|it| &*it.feature == FeaturesImage::STREAMS && it.greatest > 0)
     }
 
+    /// Whether the broker runs a Millstream release without [`FeaturesImage::PLUGIN`].
+    #[must_use]
+    pub fn has_outdated_plugin_host(&self) -> bool {
+        let lists = |feature: &str| self.features.iter().any(|range| &*range.feature == feature);
+
+        // An older Kafka broker lists neither feature.
+        lists(FeaturesImage::STREAMS) && !self.is_kafka() && !lists(FeaturesImage::PLUGIN)
+    }
+
     /// Whether it may lead and be in sync.
     #[must_use]
     pub fn is_active(&self) -> bool {

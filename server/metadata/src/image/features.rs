@@ -43,6 +43,10 @@ impl FeaturesImage {
     pub const STREAMS: &str = "streams.version";
     pub const TRANSACTION: &str = "transaction.version";
 
+    /// Brokers register this from release 0.4.0 on: they run scripts, offer WASI, and apply a module's limits and a topic's plugins in
+    /// tasks. It is never finalized, so Kafka's controllers and those of earlier releases accept it.
+    pub const PLUGIN: &str = "millstream.plugin.version";
+
     /// The levels whose requests a broker serves. It registers these, so a Kafka cluster that uses more refuses it.
     pub const SERVED: [(&str, i16, i16); 7] = [
         (MetadataVersion::FEATURE, 7, 33),

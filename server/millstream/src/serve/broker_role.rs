@@ -75,7 +75,10 @@ impl BrokerRole {
         let registration = Registration {
             incarnation_id: prepared.incarnation_id,
             listeners: prepared.advertised.broker.clone(),
-            features: FeaturesImage::SERVED.to_vec(),
+            features: FeaturesImage::SERVED
+                .into_iter()
+                .chain([(FeaturesImage::PLUGIN, 0, 1)])
+                .collect(),
             rack: config.settings.rack.clone(),
             log_directories: directories.ids(),
             previous_broker_epoch: directories.previous_broker_epoch(),

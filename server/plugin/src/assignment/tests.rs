@@ -82,6 +82,15 @@ fn a_copy_of_a_running_worker_is_left_out() {
 }
 
 #[test]
+fn a_worker_without_the_release_mark_is_outdated() {
+    let mut upgraded = worker(1);
+    upgraded.process += RELEASE_MARK;
+
+    let assignment = Assignment::new([upgraded, worker(2)].map(newcomer).into(), None);
+    assert_eq!(assignment.outdated_workers(), [BrokerId::new(2)]);
+}
+
+#[test]
 fn a_loopback_listener_is_reached_only_from_its_own_machine() {
     let addresses = |texts: &[&str]| Vec::from_iter(texts.iter().map(|it| it.parse::<SocketAddr>().unwrap()));
     let listening = WorkerIdentity {

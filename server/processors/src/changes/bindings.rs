@@ -11,7 +11,7 @@ use plugin::validator::can_have_validator;
 use plugin::{Deployment, Digest, TopicPlugins};
 
 use super::deploying::check_parameters;
-use super::{Stored, Writer, topics};
+use super::{Stored, Writer, releases, topics};
 use crate::coders::Role;
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
@@ -36,6 +36,7 @@ impl Plugins {
             None => Stored::New,
         };
         if current.is_none_or(|current| *current != *wanted) {
+            releases::check_binding(self, topic, wanted).await?;
             for (role, digest) in Role::all_of(wanted) {
                 check(self, topic, role, digest, &wanted.config).await?;
             }

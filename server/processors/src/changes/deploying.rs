@@ -12,7 +12,7 @@ use plugin::{Deployment, Descriptor, ProcessorName};
 use super::shadow::Shadow;
 use super::start::first_offsets;
 use super::topics::{self, check_changelog_exists, prepare_topics};
-use super::{Stored, Writer};
+use super::{Stored, Writer, releases};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal, blocking};
 use crate::owner;
@@ -250,6 +250,7 @@ pub(super) fn check_count(processors: usize) -> Result<(), Error> {
 
 pub(super) async fn check(plugins: &Arc<Plugins>, name: &ProcessorName, deployment: &Deployment) -> Result<(), Error> {
     plugins.check_module(deployment)?;
+    releases::check_deployment(plugins, deployment).await?;
     if deployment.is_exactly_once() {
         check_transactions(plugins, name).await?;
     }

@@ -13,7 +13,7 @@ use plugin::script::Script;
 use plugin::{Digest, ModuleInfo};
 use tracing::warn;
 
-use super::{Stored, Writer};
+use super::{Stored, Writer, releases};
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
 use crate::scripts::Scripts;
@@ -29,6 +29,7 @@ impl Plugins {
         let stored = if self.module(&info.digest).is_some() {
             Stored::Existing
         } else {
+            releases::check_module(self, &*module)?;
             write_module(&mut writer, info.digest, file).await?;
             Stored::New
         };

@@ -6,6 +6,7 @@ mod exactly_once;
 mod fencing;
 pub(crate) mod node;
 mod pipelines;
+mod releases;
 mod upstream;
 
 use std::collections::BTreeMap;

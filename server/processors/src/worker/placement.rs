@@ -240,6 +240,10 @@ impl Layout for Snapshot {
         true
     }
 
+    fn outdated_nodes(&self) -> Vec<BrokerId> {
+        self.state.assignment.outdated_workers()
+    }
+
     fn fault(&self) -> Option<String> {
         let cause = match (self.state.failure, self.state.error.as_deref()) {
             (Some(failure), _) => failure.to_string(),

@@ -54,6 +54,12 @@ pub(super) fn check_imports(component: &Component, world: World) -> Result<(), M
     Ok(())
 }
 
+pub(super) fn imports_wasi(component: &Component) -> bool {
+    let of_component = component.component_type();
+    let mut imports = of_component.imports(component.engine());
+    imports.any(|(name, _)| name.starts_with("wasi:"))
+}
+
 /// The imports that a kind has beside [`IMPORTS`].
 fn own_imports(world: World) -> &'static [&'static str] {
     match world {

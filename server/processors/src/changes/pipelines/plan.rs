@@ -19,6 +19,7 @@ use super::candidate::{Candidate, module_info};
 use super::plugin_plan::PluginChanges;
 use super::topic_plan::{Shape, Shapes};
 use crate::changes::deploying::check_count;
+use crate::changes::releases::{self, Unsupported};
 use crate::changes::topics::{check_deletion_enabled, find_topic};
 use crate::error::{Error, Refusal, blocking};
 use crate::owner;
@@ -107,6 +108,9 @@ impl<'a> Planner<'a> {
         if change.plan.action == PlanAction::Replay {
             check_deletion_enabled(plugins).await?;
         }
+        for (_, stage) in &change.stages {
+            releases::check_deployment(plugins, stage).await?;
+        }
         if !change.stages.is_empty() {
             self.check_stages(&candidate).await?;
         }
@@ -128,6 +132,9 @@ impl<'a> Planner<'a> {
         if let Err(reason) = self.plugins.placement.layout().check_releases() {
             let detail = format!("pipeline {name} cannot run beside a broker of an earlier release: {reason}");
             return Err(Error::new(Refusal::OutdatedBrokers, detail));
+        }
+        if !candidate.scripts.new.is_empty() {
+            releases::refuse_if_outdated(self.plugins, Unsupported::Script)?;
         }
         let is_foreign = |it: &&Deployed| {
             PipelineName::before_dot(it.name.as_str()).as_ref() == Some(name) && it.deployment.stage.is_none()

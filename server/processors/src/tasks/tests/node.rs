@@ -58,6 +58,10 @@ impl Module for Double {
         &self.info
     }
 
+    fn needs_wasi(&self) -> bool {
+        self.word.starts_with("wasi")
+    }
+
     fn partitioner(&self, _: InstanceSettings) -> Result<Box<dyn Partitioner>, ModuleError> {
         Err(self.wrong("partitioner"))
     }
