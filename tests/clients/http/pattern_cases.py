@@ -123,7 +123,7 @@ def tables_and_joins_keep_their_state():
         server.wait_for(lambda: {it["state"] for it in lookup.status()["tasks"]} == {"stopped"}, "the join notices that its sides differ")
         assert lookup.status()["state"] == "failed"
         assert any("same number of partitions" in task.get("reason", "") for task in lookup.status()["tasks"])
-        call("GET", f"{lookup.path}/state?key=a").problem(409, "task_failed")
+        assert [entry["value"] for entry in lookup.state("?key=a")["entries"]] == [3]
         call("POST", f"/api/v1/topics/{events}/partitions", {"count": 3}, ok=204)
         moved = "had 2 partitions and now have 3"
         server.wait_for(
@@ -133,6 +133,10 @@ def tables_and_joins_keep_their_state():
         call("PUT", tables.path, tables.specification, ok=200)
         call("DELETE", f"{tables.path}?keep_state=true", ok=204)
         call("PUT", tables.path, tables.specification).problem(409, "orphans_state")
+
+        call("DELETE", f"/api/v1/topics/{changes}", ok=204)
+        server.wait_for(lambda: {task["state"] for task in table.status()["tasks"]} == {"stopped"}, "the table notices the deletion")
+        call("GET", f"{table.path}/state").problem(409, "task_failed")
         call("POST", f"{lookup.path}/replay", {"from": "latest"}, ok=200)
         server.wait_for(lambda: {task["state"] for task in lookup.status()["tasks"]} == {"running"}, "the replay begins")
 

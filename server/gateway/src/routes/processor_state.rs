@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use client::CallContext;
-use model::{BrokerId, PartitionIndex, Timestamp};
+use model::{PartitionIndex, Timestamp};
 use plugin::builtin::partition_for_key;
 use plugin::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
@@ -130,7 +130,7 @@ impl ProcessorStore {
 /// Read a processor's state
 ///
 /// Returns the open windows, the table or the stored records of one task, as they are now. That can be ahead of the last
-/// commit. Any broker answers. The task must be running or paused.
+/// commit. Any broker answers. A task that has failed or is backing off shows its last commit.
 #[schema_attributes::operation(
     tag = "processors",
     operation_id = "read_processor_state",
@@ -211,18 +211,14 @@ async fn ask(
     query: StateQuery,
     target: Option<String>,
 ) -> Result<Answer, Problem> {
-    if let TaskPhase::Stopped { reason } = &task.phase {
-        let detail = format!("the task has stopped: {reason}");
-        return Err(Problem::conflict("task_failed", detail));
-    }
     if let Some(target) = target.filter(|_| gateway.node_id.is_some_and(|own| own != task.broker)) {
-        return forward(gateway, caller, task.broker, &target).await;
+        return forward(gateway, caller, task, &target).await;
     }
     let store = query.store.clone();
     let page = gateway.plugins.query(name, task.partition, query).await;
     let page = page.map_err(|error| match error {
         QueryError::Invalid(reason) => Problem::invalid(reason),
-        QueryError::Unavailable(reason) => unavailable(reason),
+        QueryError::Unavailable(reason) => unavailable(task, reason),
     })?;
     Ok(Answer {
         is_empty: page.entries.is_empty() && page.next.is_none(),
@@ -294,7 +290,8 @@ impl StateParameters {
     }
 }
 
-async fn forward(gateway: &Gateway, caller: &CallContext, broker: BrokerId, target: &str) -> Result<Answer, Problem> {
+async fn forward(gateway: &Gateway, caller: &CallContext, task: &TaskStatus, target: &str) -> Result<Answer, Problem> {
+    let broker = task.broker;
     let request = Request::get(target)
         .body(Bytes::new())
         .expect("the target comes from a request");
@@ -307,12 +304,19 @@ async fn forward(gateway: &Gateway, caller: &CallContext, broker: BrokerId, targ
                 response: (answer.status(), headers, answer.into_body()).into_response(),
             })
         }
-        Forwarded::NotThere | Forwarded::Failed(_) => Err(unavailable(format!(
-            "cannot reach the HTTP listener of broker {broker}, which has the task"
-        ))),
+        Forwarded::NotThere | Forwarded::Failed(_) => Err(unavailable(
+            task,
+            format!("cannot reach the HTTP listener of broker {broker}, which has the task"),
+        )),
     }
 }
 
-fn unavailable(detail: String) -> Problem {
-    Problem::unavailable("task_unavailable", detail)
+fn unavailable(task: &TaskStatus, detail: String) -> Problem {
+    match &task.phase {
+        TaskPhase::Stopped { reason } if detail.ends_with(reason.as_str()) => Problem::conflict("task_failed", detail),
+        TaskPhase::Stopped { reason } => {
+            Problem::conflict("task_failed", format!("{detail}; it has stopped: {reason}"))
+        }
+        _ => Problem::unavailable("task_unavailable", detail),
+    }
 }

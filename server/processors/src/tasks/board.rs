@@ -98,6 +98,10 @@ impl TaskEntry {
         self.lock().position
     }
 
+    pub(super) fn has_stopped(&self) -> bool {
+        matches!(self.lock().phase, TaskPhase::Stopped { .. })
+    }
+
     pub(super) fn set_held(&self, is_held: bool) {
         if let Some(stage) = &mut self.lock().stage {
             stage.is_held = is_held;
@@ -253,10 +257,10 @@ impl TaskBoard {
                 task.ok_or_else(|| QueryError::Unavailable("the task is moving to another broker".to_owned()))?;
             let mut changes = task.changes.subscribe();
             let mut answer = std::pin::pin!(task.queries.ask(query));
-            // The task may stop while the query waits.
+            // The task may start over while the query waits.
             loop {
-                if let Some(error) = super::queries::refusal(task.status().phase) {
-                    return Err(error);
+                if task.status().phase == TaskPhase::Restoring {
+                    return Err(super::queries::unavailable("is restoring its state"));
                 }
                 tokio::select! {
                     answer = &mut answer => return answer,

@@ -80,9 +80,7 @@ impl Job {
         if Restoration::must_fence(&options, last.as_ref().and_then(changelog::transactional_epoch)) {
             self.take_over_transactions().await?;
         }
-        let (store, from, end) = self.store().await?;
-        self.changelog_epoch = store.epoch.clone();
-        let replay = self.replay(options.clone(), store, from, end).await?;
+        let replay = self.catch_up(&options).await?;
         let Replay {
             mut restoration, begun, ..
         } = replay;
@@ -104,6 +102,39 @@ impl Job {
             )));
         }
         Ok(task)
+    }
+
+    /// Restores the last commit for a query. It fences nobody and writes no record, so the task must process nothing.
+    pub(super) async fn restore_for_reading(&mut self) -> Result<Task, Halt> {
+        self.check_rights()?;
+        self.changelog_topic().await?;
+        let mut options = self.options()?;
+        // A reader accepts the commits of any owner.
+        options.epoch = TaskEpoch::new(u32::MAX);
+
+        let mut restored = self.catch_up(&options).await;
+        if let Err(Halt::Store(reason)) = restored {
+            self.wipe(reason).await;
+            restored = self.catch_up(&options).await;
+        }
+        let restoration = restored?.restoration;
+
+        // The steps need their tables to start, but a query looks nothing up. An incomplete table will do.
+        if let Err(halt) = self.load_tables().await
+            && self.stage.tables.is_empty()
+        {
+            return Err(halt);
+        }
+        let (plugin, steps) = self.plugins(&options).await?;
+        let finished = self.on_pool(move || restoration.finish_with(plugin, steps)).await?;
+        finished.map_err(halt)
+    }
+
+    /// Brings the local store up to the changelog.
+    async fn catch_up(&mut self, options: &TaskOptions) -> Result<Replay, Halt> {
+        let (store, from, end) = self.store().await?;
+        self.changelog_epoch = store.epoch.clone();
+        self.replay(options.clone(), store, from, end).await
     }
 
     /// Reads the last record of the last commit. `None` if the changelog is empty.

@@ -3,7 +3,7 @@
 //! ```text
 //! restoring ──► running ◄──► paused
 //!     ▲            │
-//!     └ backing off┘         stopped: final for this run
+//!     └ backing off┘         stopped: the run only answers queries until it is replaced
 //! ```
 
 use std::sync::Arc;
@@ -165,6 +165,9 @@ impl Job {
                 }
                 Halt::Asked(Some(reason)) | Halt::Stop(reason) | Halt::Again(reason) | Halt::Store(reason) => {
                     self.stop(reason);
+                    self.stage = StageRun::default();
+                    // Only a command to stop ends this.
+                    let _ = self.answer_without_task(None).await;
                 }
             }
             return;
@@ -173,12 +176,14 @@ impl Job {
 
     /// A missing right costs nothing to check, so the task need not sit out a long backoff after it has returned.
     async fn await_retry(&mut self, wait: Duration) -> Result<(), Halt> {
+        let now = tokio::time::Instant::now;
+        let end = now() + wait;
         if self.check_rights().is_ok() {
-            return self.pause_for(wait).await;
+            return self.answer_without_task(Some(end)).await;
         }
-        let end = Instant::now() + wait;
-        while self.check_rights().is_err() && Instant::now() < end {
-            self.pause_for(RIGHTS_INTERVAL).await?;
+
+        while self.check_rights().is_err() && now() < end {
+            self.answer_without_task(Some(now() + RIGHTS_INTERVAL)).await?;
         }
         Ok(())
     }
@@ -215,7 +220,7 @@ impl Job {
 
     /// Wipes a failed local store, which is only a cache of the changelog. The task retries after a backoff that grows
     /// until it makes progress. If the store cannot be wiped, its database is reopened.
-    async fn wipe(&self, reason: String) -> Halt {
+    pub(super) async fn wipe(&self, reason: String) -> Halt {
         warn!(plugin = %self.name, partition = %self.partition(), reason, "the local store failed; rebuilding it");
         let (stores, name) = (self.parts.stores.clone(), self.name.clone());
         let (partition, ids) = (self.partition(), self.ids);
@@ -280,7 +285,7 @@ impl Job {
     }
 
     /// A task uses its tables and its changelog as the node, and a fetch may have waited since before a right was removed.
-    fn check_rights(&self) -> Result<(), Halt> {
+    pub(super) fn check_rights(&self) -> Result<(), Halt> {
         let leased = self
             .parts
             .client
@@ -440,7 +445,7 @@ impl Job {
                     let message = format!("retrying in {} ms: {reason}", wait.as_millis());
                     self.log(Level::Warn, message, Vec::new());
                     self.entry.set_phase(TaskPhase::BackingOff { reason });
-                    self.pause_for(wait).await?;
+                    task = self.answer_for(task, wait).await?;
                     self.entry.set_phase(TaskPhase::Running);
                     call = Call::Resume;
                 }

@@ -271,13 +271,19 @@ impl Supervision {
             return self.start(key, wanted);
         };
         let is_same = run.wanted.identity == wanted.identity;
+        let is_redeployed = run.wanted.processor.offset != wanted.processor.offset;
         if run.has_ended {
-            let is_redeployed = run.wanted.processor.offset != wanted.processor.offset;
             if run.is_stopping || !is_same || is_redeployed {
                 self.start(key, wanted);
             }
         } else if run.is_stopping {
             // The task restarts once this run has ended.
+        } else if run.entry.has_stopped() {
+            if !is_same || is_redeployed {
+                // Whoever has resumed the processor must not see the old failure.
+                run.entry.set_phase(TaskPhase::Restoring);
+                run.stop(None);
+            }
         } else if is_same {
             let command = wanted.command();
             run.wanted = wanted;
@@ -366,6 +372,7 @@ impl Supervision {
         let run = self.keys.remove(&id).and_then(|key| self.runs.get_mut(&key));
         let Some(run) = run else { return };
         run.has_ended = true;
+        run.entry.queries.close();
         if let Err(error) = ended {
             let reason = match error.try_into_panic() {
                 Ok(panic) => format!("the task panicked: {}", panic_text(&*panic)),
@@ -428,7 +435,8 @@ impl Supervision {
         if self.parts.board.of(name).is_empty() {
             let reason = format!("topic {} does not exist", deployment.input);
             let phase = TaskPhase::Stopped { reason };
-            self.parts.board.add(name, PartitionIndex::new(0), Vec::new(), phase);
+            let entry = self.parts.board.add(name, PartitionIndex::new(0), Vec::new(), phase);
+            entry.queries.close();
         }
     }
 

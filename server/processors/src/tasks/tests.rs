@@ -3,6 +3,7 @@
 
 mod compiling;
 mod exactly_once;
+mod failed_state;
 mod fencing;
 pub(crate) mod node;
 mod pipelines;
