@@ -237,10 +237,21 @@ def work_on_first_use(folder):
     yield run(folder, module(folder, code), [gives({"value": 3}, 9), gives({"value": 4}, 16)])
 
 
+def first_use_after_an_endless_loop(folder):
+    code = """let squares;
+        export default ({ value }) => {
+          while (value === "loop");
+          return value && (squares ??= Array.from({ length: 100_000 }, (_, n) => n * n))[value];
+        };"""
+    steps = [gives({"value": 0}, 0), rejects({"value": "loop"}, "CPU time"), gives({"value": 3}, 9)]
+    yield run(folder, module(folder, code, STATELESS), steps, call_time_ms=10)
+
+
 def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
     checks += [accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
+    checks += [first_use_after_an_endless_loop]
 
     with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:
         for check in checks:

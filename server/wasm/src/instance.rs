@@ -150,7 +150,8 @@ impl<G> Instance<G> {
             Err(error) => {
                 let trap = trap::from_error(&error, store.data_mut());
                 if trap.kind == TrapKind::Interrupted {
-                    self.late_start.note_timeout(reserve, items, Instant::now());
+                    self.late_start
+                        .note_timeout(&self.settings.limits, reserve, items, Instant::now());
                 }
                 return Err(self.with_advice(trap));
             }

@@ -2,6 +2,9 @@
 //!
 //! Once a single item has timed out, an instance gets the time of a start once more, as a reserve for its calls. An endless loop
 //! uses that up in vain. For a while, only single items then get a reserve, and only about as much as has helped before.
+//!
+//! Nothing but the whole reserve tells a first use from a loop. A processor therefore always gets it for one of an item's two tries,
+//! and its task pays with time instead of good records. A topic's plugin does not, because a request waits for it.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +18,8 @@ const FIRST_WASTED_MAX: u32 = 3;
 /// What the instances of one guest have shown so far.
 #[derive(Default)]
 pub(crate) struct LateStart {
-    /// The last call has timed out on a single item. Callers repeat it once.
+    /// The last timeout was that of a single item without the whole reserve. Callers repeat the item once. An answer changes nothing,
+    /// because one try can take several calls, such as for the key, the accumulator and the result.
     is_suspected: bool,
     /// The most of its reserve that an instance has used for calls that succeeded. `None` before the first answer.
     needed: Option<Duration>,
@@ -28,8 +32,10 @@ impl LateStart {
     pub(crate) fn reserve(&self, limits: &InstanceLimits, items: usize, now: Instant) -> Duration {
         let is_paused = self.is_paused(now);
         let needed = self.needed.unwrap_or_default();
+        let is_processor = limits.chosen.is_some();
+        let is_owed = is_processor && self.is_suspected && items <= 1;
 
-        if !is_paused && (self.is_suspected || !needed.is_zero()) {
+        if is_owed || (!is_paused && (self.is_suspected || !needed.is_zero())) {
             limits.start_time
         } else if items <= 1 && !needed.is_zero() {
             // The same work can take twice as long on a busy machine.
@@ -40,12 +46,11 @@ impl LateStart {
     }
 
     pub(crate) fn note_answer(&mut self, reserve_used: Duration) {
-        self.is_suspected = false;
         self.needed = self.needed.max(Some(reserve_used));
     }
 
-    pub(crate) fn note_timeout(&mut self, reserve: Duration, items: usize, now: Instant) {
-        self.is_suspected = reserve.is_zero() && items <= 1;
+    pub(crate) fn note_timeout(&mut self, limits: &InstanceLimits, reserve: Duration, items: usize, now: Instant) {
+        self.is_suspected = reserve < limits.start_time && items <= 1;
         if reserve.is_zero() || self.is_paused(now) {
             return;
         }
@@ -75,7 +80,7 @@ mod tests {
         let mut total = Duration::ZERO;
         for _ in 0..calls {
             let reserve = late_start.reserve(&LIMITS, 1, now);
-            late_start.note_timeout(reserve, 1, now);
+            late_start.note_timeout(&LIMITS, reserve, 1, now);
             total += reserve;
         }
         total
@@ -87,6 +92,32 @@ mod tests {
         let mut late_start = LateStart::default();
         assert_eq!(waste(&mut late_start, 100, now), LIMITS.start_time * FIRST_WASTED_MAX);
         assert_eq!(waste(&mut late_start, 100, now + PAUSE), LIMITS.start_time);
+    }
+
+    #[test]
+    fn each_item_of_a_processor_gets_the_whole_reserve_once() {
+        let limits = InstanceLimits {
+            call_time: LIMITS.call_time,
+            ..InstanceLimits::PROCESSOR
+        };
+        let now = Instant::now();
+
+        for needed in [Duration::ZERO, Duration::from_millis(50)] {
+            let mut late_start = LateStart::default();
+            let mut time_out = || {
+                late_start.note_answer(needed);
+                let reserve = late_start.reserve(&limits, 1, now);
+                late_start.note_timeout(&limits, reserve, 1, now);
+                reserve == limits.start_time
+            };
+
+            for _ in 0..10 {
+                let first = time_out();
+                let second = time_out();
+                assert_ne!(first, second);
+            }
+            assert_eq!(late_start.reserve(&limits, 2, now), Duration::ZERO);
+        }
     }
 
     #[test]

@@ -300,7 +300,7 @@ impl Operator for Stepwise {
         let most = self.core.options.limits.firings_per_call.max(1);
         let (mut limit, mut is_repeated, mut given_up) = (most, false, None::<String>);
         while let Some(due) = self.next_due()? {
-            if self.core.is_step_full(step) {
+            if given_up.is_none() && self.core.is_step_full(step) {
                 return Err(Halt::Yield);
             }
             let (mut handled, is_giving_up) = (0, given_up.is_some());

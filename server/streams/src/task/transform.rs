@@ -334,7 +334,7 @@ impl Operator for Transforming {
         let most = self.core.options.limits.firings_per_call.max(1);
         let (mut limit, mut is_repeated, mut given_up) = (most, false, None::<String>);
         while let Some((clock, now)) = self.due_clock()? {
-            if self.core.is_step_full(step) {
+            if given_up.is_none() && self.core.is_step_full(step) {
                 return Err(Halt::Yield);
             }
             self.begin_call(step);

@@ -35,6 +35,13 @@ impl Core {
         Ok(())
     }
 
+    /// An item that has timed out twice has also used up the time for a first use. That fills a step, so other tasks get their turn.
+    pub(super) fn count_given_up(&self, trap: &Trap, step: &mut Step<'_>) {
+        if trap.kind == TrapKind::Interrupted {
+            step.traps = step.traps.max(self.options.limits.traps_per_step);
+        }
+    }
+
     /// Judges the setback of a call with `items` rows or timers. A busy machine can cause a timeout, so an isolated item
     /// is repeated once.
     pub(super) fn remedy(
@@ -52,7 +59,11 @@ impl Core {
             _ if items > 1 => Ok(Remedy::Split),
             Setback::Trap(trap) if trap.kind.is_transient() && !is_repeated => Ok(Remedy::Repeat),
             Setback::Invalid(reason) => Err(Halt::Stop(reason)),
-            Setback::Trap(Trap { reason, .. }) | Setback::TooLarge(reason) => Ok(Remedy::GiveUp(reason)),
+            Setback::Trap(trap) => {
+                self.count_given_up(&trap, step);
+                Ok(Remedy::GiveUp(trap.reason))
+            }
+            Setback::TooLarge(reason) => Ok(Remedy::GiveUp(reason)),
         }
     }
 

@@ -67,6 +67,15 @@ fn an_interrupted_row_that_passes_the_second_time_is_not_poison() {
 }
 
 #[test]
+fn each_endless_loop_ends_its_step() {
+    let (mut task, _, mut shell) = task(&options(Emit::Update));
+    feed(&mut task, &rows(4, &[0, 1, 2], Behaviour::Interrupt), &mut shell);
+
+    assert_eq!((shell.dead.len(), shell.results.len()), (3, 1));
+    assert!(shell.yields >= 3, "{}", shell.yields);
+}
+
+#[test]
 fn many_poison_rows_slow_the_task_down_and_do_not_stop_it() {
     let bad: Vec<usize> = (0..512).step_by(8).collect();
     let events = rows(512, &bad, Behaviour::Trap);

@@ -37,6 +37,9 @@ fn run(wish: &str) -> Outcome {
     let mut effects = Vec::new();
     let end = Offset::new(i64::try_from(ROWS).unwrap());
     task.on_rows(&rows(&values), end, &mut effects);
+    while effects.pop_if(|effect| *effect == Effect::Yield).is_some() {
+        task.on_rows(&rows(&values), end, &mut effects);
+    }
     let (mut results, mut dead) = (Vec::new(), Vec::new());
     for effect in effects {
         let delivery = match effect {

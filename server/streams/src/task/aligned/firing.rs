@@ -138,6 +138,7 @@ impl Aggregation {
                 ranges.push(range);
             } else {
                 finish(self, due, panes, step)?;
+                self.core.count_given_up(&trap, step);
                 self.give_up_window(&firings[0], trap.reason, step);
             }
         }

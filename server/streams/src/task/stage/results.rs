@@ -22,6 +22,8 @@ use crate::window::GLOBAL;
 
 /// After this many traps, the call fails and is repeated with fewer rows or windows.
 const TRAPS_PER_CALL_MAX: u32 = 48;
+/// A result that has timed out twice has also used up the time for a first use, which is that of ten calls.
+const TRAPS_PER_ENDLESS_LOOP: u32 = 10;
 
 /// What has become of the results of one call.
 #[derive(Clone, Default)]
@@ -132,6 +134,9 @@ fn run_after(
                 if trap.kind.is_transient() && interrupted.replace(range.start) != Some(range.start) {
                     ranges.push(range);
                     continue;
+                }
+                if trap.kind == TrapKind::Interrupted {
+                    outcome.of_results.traps += TRAPS_PER_ENDLESS_LOOP;
                 }
                 steps.given_up(trap.reason)
             }
