@@ -1,16 +1,21 @@
 #!/usr/bin/env python3
 """Checks that ordinary Go works in a plugin: clocks, zones, random numbers, printing, panics and accumulators."""
 
+import collections
+import json
 import pathlib
+import random
 import shutil
 import subprocess
 import sys
 import tempfile
 
 from compiled_guests import SECRET, check_ordinary_code, check_simulated_clock, check_steps, deployed
-from processing import ROOT, Report
+from processing import ROOT, Report, harness, wait_for_http, wait_processed, wait_until
 
+import deployments  # noqa: E402
 import plugin_projects  # noqa: E402
+from poison import records  # noqa: E402
 
 SOURCES = pathlib.Path(__file__).resolve().with_suffix("")
 # Release 0.3.0, whose SDK does not tell the adapter when it can call the host.
@@ -58,6 +63,44 @@ def check_accumulators(report, component):
     check_steps(report, "an accumulator comes back as it was", component, deployment, steps)
 
 
+def check_windows_across_kills(report, directory, component):
+    chance = random.Random(1)
+    rows = [{"key": f"k{n % 5}", "value": chance.randrange(40), "timestamp": 5 * n} for n in range(600)]
+    panes = collections.defaultdict(collections.Counter)
+    for row in rows:
+        panes[row["key"], row["timestamp"] // 1000 * 1000][row["value"]] += 1
+    rows.append({"key": "end", "value": 0, "timestamp": 9000})
+
+    node = harness.Millstream(directory / "killed").start()
+    try:
+        api = wait_for_http(node)
+        deployments.create_topic(api, "numbers", {"retention.ms": -1}, partitions=1)
+        window = {"type": "tumbling", "size_ms": 1000, "grace_ms": 0}
+        settings = {"input": "numbers", "from": "earliest", "output": "tallies", "window": window, "emit": "final"}
+        deployments.deploy(api, "numbers", settings | {"module": deployments.upload(api, component)})
+
+        # Each kill leaves a window open.
+        for start in range(0, len(rows), 150):
+            if start:
+                node.kill()
+                api = wait_for_http(node.start())
+            wait_processed(api, "numbers", "numbers")
+            api.call("POST", "/api/v1/topics/numbers/records", {"records": rows[start : start + 150]})
+            wait_processed(api, "numbers", "numbers")
+
+        wait_until(lambda: sum(api.ends("tallies")) >= len(panes), "all windows have closed")
+        results = records(api, "tallies")
+    finally:
+        node.kill()
+
+    found = {(key, int(headers["window.start"])): json.loads(value) for key, value, headers in results}
+    expected = {
+        pane: {"Distinct": len(counts), "Squares": sum(count * count for count in counts.values())} for pane, counts in panes.items()
+    }
+    is_exact = found == expected and len(results) == len(expected)
+    report.case("windows across kill -9", [] if is_exact else [f"expected {expected}, got {results}"], len(expected))
+
+
 def check_old_sdk(report, project):
     sdk = project / "sdk"
     shutil.rmtree(sdk)
@@ -78,6 +121,7 @@ def main():
 
         check_commands(report, directory, build(project, "commands"))
         check_accumulators(report, build(project, "averages"))
+        check_windows_across_kills(report, directory, build(project, "tallies"))
         check_old_sdk(report, project)
     return report.close()
 

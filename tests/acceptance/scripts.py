@@ -177,6 +177,19 @@ def accumulators(folder):
     yield in_any_batches(folder, module(folder, AGGREGATOR), steps, window=window, emit="final")
 
 
+def storage_after_each_record(folder):
+    """The result counts the records that got the very object of the record before them."""
+    code = """import { aggregator } from "millstream";
+        let last;
+        const fold = (all) => (last = { unstored: all.unstored + (all === last) });
+        export default aggregator({ name: "same", read: () => 0, begin: () => ({ unstored: 0 }), fold, merge: (left) => left });"""
+    records = [{"key": "a", "value": 0, "time": time} for time in (1, 2, 3, 10)]
+    step = {"send": records, "expect": [{"value": {"unstored": 0}}]}
+
+    window = {"type": "tumbling", "size_ms": 10, "grace_ms": 0}
+    yield run(folder, module(folder, code), [step], window=window, emit="final")
+
+
 def records_of_a_step(folder):
     large = '{"id":-9007199254740993,"list":[18446744073709551615,1e+21,9007199254740991]}'
     precise = '{"total":12345678901234567.89,"rate":1.000000000000000000001,"count":1}'
@@ -251,7 +264,7 @@ def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
     checks += [accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
-    checks += [first_use_after_an_endless_loop]
+    checks += [first_use_after_an_endless_loop, storage_after_each_record]
 
     with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:
         for check in checks:

@@ -10,8 +10,9 @@ import re
 import tarfile
 import threading
 
+import script_modules
 import server as harness
-from cluster import BROKER, Node, until, until_equal
+from cluster import BROKER, until, until_equal
 from steps.errors import Error, Refused
 from steps.group import TRANSACTION_KEY, coordinator_of
 from steps.load import LibrdkafkaLoad
@@ -19,6 +20,7 @@ from steps.operator import CommandLine
 from steps.producers import JavaProducer, both_clients
 from steps.scenario import contains, equal, extended_scenario
 from steps.topic import all_topics, batch, new_producer_id
+from workers import apache_kafka, expect_members
 
 OLD_BINARY = os.environ.get("OLD_MILLSTREAM")
 MODULES = harness.TESTS / "released" / "dd51b38" / "plugins.tar.xz"
@@ -105,7 +107,7 @@ def pass_cursor_around(nodes, topic):
 
 def use_release(node):
     """Until `del node.command`."""
-    node.command = lambda: [OLD_BINARY, *Node.command(node)[1:]]
+    node.command = lambda: [OLD_BINARY, *type(node).command(node)[1:]]
     return node
 
 
@@ -193,6 +195,88 @@ def transactions_begin_with_the_last_upgrade(cluster, admin):
     equal({1, 2, 3}, {it["BrokerId"] for it in registered}, "the registered brokers")
 
 
+def new_plugin_features(node):
+    """Makes the changes that release 0.3.0 can run. Returns the requests that it cannot, each after the words of its refusal."""
+
+    def upload(name):
+        return node.api("POST", "modules", (harness.ROOT / "demo" / f"{name}.wasm").read_bytes())["sha256"]
+
+    def pipeline(source, output, **step):
+        return {"from": source, "to": output, "steps": [step or {"filter": "true"}]}
+
+    for name in ("plain", "packed"):
+        node.api("POST", "topics", {"name": name, "partitions": 1})
+    serde = {"value_serde": upload("json-binary-serde")}
+    node.api("PUT", "topics/packed/plugins", serde)
+    node.api("PUT", "pipelines/copy", pipeline("plain", "copied"))
+    module = {"module": upload("route-by-text"), "config": {"text": "a"}}
+    processor = {"input": "packed", "from": "earliest", "output": "routed", **module}
+    node.api("PUT", "processors/route", processor)
+
+    script = script_modules.module(node.data_directory.parent, "() => 2", {"state": False, "expire_after_ms": None})
+    return [
+        ("imports WASI", "POST", "modules", script.read_bytes()),
+        ("scripts", "PUT", "pipelines/script", pipeline("plain", "ones", script="() => 1")),
+        ("call time", "PUT", "pipelines/limits", pipeline("plain", "limited", wasm=module | {"memory": "128MiB"})),
+        ("call time", "PUT", "processors/route", processor | {"call_time_ms": 500}),
+        ("topic packed", "PUT", "processors/route", processor | {"topic_plugins": True}),
+        ("topic packed", "PUT", "pipelines/unpack", pipeline("packed", "unpacked")),
+        ("topic copied", "PUT", "topics/copied/plugins", serde),
+    ]
+
+
+def expect_outdated(node, requests, culprits):
+    for cause, *request in requests:
+        status, text = node.request(*request)
+        equal(409, status, f"the status of {request[1]} with {text}")
+        for words in ("outdated_brokers", culprits, cause):
+            contains(text, words)
+
+
+def upgrade(node):
+    node.stop()
+    del node.command
+    node.start().wait_caught_up()
+
+
+def plugin_features_wait_for_the_last_broker(cluster, _admin):
+    first, second, last = map(use_release, cluster.define(combined=3, settings=SETTINGS))
+    cluster.start()
+    upgrade(first)
+    wait_until_healthy(cluster)
+    requests = new_plugin_features(first)
+    expect_outdated(first, requests, "brokers 2, 3 run")
+
+    upgrade(second)
+    wait_until_healthy(cluster)
+    last.stop()
+    expect_outdated(first, requests, "broker 3 runs")
+
+    del last.command
+    last.start().wait_caught_up()
+    wait_until_healthy(cluster)
+    last.stop()
+    for _, *request in requests:
+        first.api(*request)
+
+
+def plugin_features_wait_for_the_last_worker(cluster, _admin):
+    with apache_kafka(cluster, {"group.initial.rebalance.delay.ms": 0}) as kafka:
+        # The old worker leads the group, so the new one's identity passes through it.
+        old = use_release(cluster.add_worker(kafka.bootstrap)).launch().wait_ready()
+        new = cluster.add_worker(kafka.bootstrap).launch().wait_ready()
+        expect_members(cluster)
+        requests = new_plugin_features(new)
+        expect_outdated(new, requests, f"worker {old.worker_id()} runs")
+
+        old.stop()
+        expect_members(cluster)
+        for _, *request in requests:
+            new.api(*request)
+
+
 if OLD_BINARY:
+    extended_scenario(plugin_features_wait_for_the_last_broker)
+    extended_scenario(plugin_features_wait_for_the_last_worker)
     extended_scenario(transactions_begin_with_the_last_upgrade)
     extended_scenario(rolling_upgrade_loses_and_repeats_nothing)
