@@ -3,9 +3,11 @@
 
 mod compiling;
 mod exactly_once;
+mod failed_state;
 mod fencing;
 pub(crate) mod node;
 mod pipelines;
+mod releases;
 mod upstream;
 
 use std::collections::BTreeMap;
