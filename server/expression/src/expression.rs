@@ -146,6 +146,16 @@ impl<'a> Computed<'a> {
         Ok(Some(key))
     }
 
+    /// Whether [`Computed::into_key`] gives the JSON of a value that is no string.
+    #[inline]
+    #[must_use]
+    pub fn is_json_key(&self) -> bool {
+        matches!(
+            self.0,
+            Value::Bool(_) | Value::Number(..) | Value::List(_) | Value::Map(_) | Value::Json(_)
+        )
+    }
+
     /// Bytes that are the same for equal values. Null has none.
     pub fn identity(&self, budget: &Budget) -> Result<Option<Vec<u8>>, Error> {
         (!self.0.is_null())

@@ -302,6 +302,7 @@ impl Draft {
                 state: None,
                 after: Vec::new(),
                 writes_as: None,
+                stores_typed_keys: false,
             },
         }
     }

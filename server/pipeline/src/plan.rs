@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use plugin::operation::Operation;
-use plugin::stage::StateAction;
+use plugin::stage::{Stage, StateAction};
 use plugin::{Deployment, ProcessorName};
 use streams::TaskOptions;
 use streams::changelog::Progress;
@@ -32,7 +32,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner`, `first_partitions`, `first_offsets`, `changelog_id` and `topic_plugins`.
+/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins` and `stores_typed_keys`.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -73,6 +73,10 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         first_offsets: Vec::new(),
         changelog_id: None,
         topic_plugins: None,
+        stage: deployment.stage.clone().map(|stage| Stage {
+            stores_typed_keys: false,
+            ..stage
+        }),
         ..deployment.clone()
     };
     stages.iter().map(|(name, it)| (name, definition(it))).collect()

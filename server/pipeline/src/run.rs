@@ -7,6 +7,7 @@ mod chain;
 mod dedupe;
 mod join;
 mod module;
+mod plain_keys;
 mod step;
 mod template;
 #[cfg(test)]
@@ -28,15 +29,13 @@ use aggregate::Aggregate;
 use chain::Chain;
 use dedupe::Dedupe;
 use join::Join;
+pub use plain_keys::with_plain_keys;
 
 /// Reading the file has refused the variables that a step does not have.
 pub(crate) const SCOPE: Scope = Scope {
     has_window: true,
     has_position: true,
 };
-
-/// Whether the keys of a stage come from a key serde. A serde can be bound while the stage runs.
-pub type KeySerdeCheck = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// What steps need from the node that runs them.
 pub trait Resources {
@@ -55,9 +54,9 @@ pub trait Resources {
         None
     }
 
-    /// Without one, a join compares keys as they are.
-    fn key_serde_check(&self) -> Option<KeySerdeCheck> {
-        None
+    /// Whether the rows and the results have [typed keys](plugin::typed_keys).
+    fn has_typed_keys(&self) -> bool {
+        false
     }
 
     /// For the values of a topic that name a schema. Without one, the steps get their bytes.

@@ -43,6 +43,7 @@ pub mod tally;
 pub mod time_fields;
 pub mod transform;
 pub mod trial;
+pub mod typed_keys;
 pub mod validator;
 pub mod window_aggregator;
 

@@ -202,6 +202,11 @@ impl Output {
         self.rows
     }
 
+    #[must_use]
+    pub fn bounds(&self) -> OutputBounds {
+        self.bounds
+    }
+
     /// Takes the rows emitted so far and leaves this output empty.
     #[must_use]
     pub fn take(&mut self) -> Output {

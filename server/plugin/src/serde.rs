@@ -54,7 +54,7 @@ impl Datum {
     }
 }
 
-/// A decoded key as the text that steps and modules expect. A string loses its quotes, unless it would then read as other JSON:
+/// A decoded key in its [typed form](crate::typed_keys). A string loses its quotes, unless it would then read as other JSON:
 /// `"42"` and `42` are two keys, and each must be written as it was read.
 #[must_use]
 pub fn key_of_json(json: String) -> String {
@@ -71,13 +71,7 @@ pub fn json_of_key(key: &[u8]) -> Result<String, DatumError> {
     Ok(as_json(text).map_or_else(|| Value::from(text).to_string(), str::to_owned))
 }
 
-/// The text of a key that has kept its quotes. A lookup computes the same bytes for `"42"` and `42`, so it compares keys without them.
-#[must_use]
-pub fn unquoted_key(key: &[u8]) -> Option<Bytes> {
-    serde_json::from_slice::<String>(key).ok().map(Bytes::from)
-}
-
-fn as_json(text: &str) -> Option<&str> {
+pub(crate) fn as_json(text: &str) -> Option<&str> {
     serde_json::from_str::<&RawValue>(text).ok().map(RawValue::get)
 }
 

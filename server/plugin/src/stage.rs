@@ -43,6 +43,9 @@ pub struct Stage {
     /// Set if output 0 is a repartition topic: this stage's index among that topic's writers.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub writes_as: Option<u8>,
+    /// Whether the pipeline's state and repartition topics hold [typed keys](crate::typed_keys).
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub stores_typed_keys: bool,
 }
 
 /// What the processor's input is.
@@ -171,6 +174,12 @@ impl Stage {
         self.state
             .as_ref()
             .is_some_and(|it| matches!(it.action, StateAction::Dedupe { .. }))
+    }
+
+    /// Whether it or a later stage has state.
+    #[must_use]
+    pub fn feeds_state(&self) -> bool {
+        self.state.is_some() || self.writes_as.is_some()
     }
 
     pub fn steps(&self) -> impl Iterator<Item = &Step> {

@@ -99,7 +99,7 @@ impl Plugins {
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
         };
-        let mut input = match records.is_empty() {
+        let input = match records.is_empty() {
             true => latest(reader.read(pipeline.from(), INPUT).await?.samples),
             false => Sample::numbered(records),
         };
@@ -112,9 +112,6 @@ impl Plugins {
             });
         }
         let others = reader.read_others(&compiled).await?;
-        if compiled.stages.iter().any(|(_, stage)| stage.operation.join.is_some()) {
-            reader.unquote(pipeline.from(), &mut input);
-        }
 
         let (plugins, request) = (self.clone(), Arc::new(()));
         let waiting = Arc::downgrade(&request);
@@ -262,48 +259,16 @@ impl Reader<'_> {
                 bytes_max: OTHERS.bytes_max / count,
                 ..OTHERS
             };
-            let mut excerpt = self.read(&topic, extent).await?;
+            let excerpt = self.read(&topic, extent).await?;
             if excerpt.is_partial {
                 self.warnings.push(format!(
                     "the preview has read only {} records of topic {topic}, so it can miss matches that the pipeline finds",
                     excerpt.samples.len()
                 ));
             }
-            if compiled.stages.iter().all(|(_, stage)| stage.input != topic) {
-                self.add_unquoted(&topic, &mut excerpt.samples);
-            } else {
-                self.unquote(&topic, &mut excerpt.samples);
-            }
             others.insert(topic, excerpt.samples);
         }
         Ok(others)
-    }
-
-    /// A join compares decoded keys without their quotes.
-    fn unquote(&self, topic: &TopicName, samples: &mut [Sample]) {
-        let serdes = self.coders.serdes(topic);
-        for sample in samples {
-            if let Some(key) = sample.record.key.as_deref().and_then(|key| serdes.unquoted(key)) {
-                sample.record.key = Some(key);
-            }
-        }
-    }
-
-    /// A lookup finds a decoded key such as `"42"` with or without its quotes.
-    fn add_unquoted(&self, topic: &TopicName, samples: &mut Vec<Sample>) {
-        let serdes = self.coders.serdes(topic);
-        for sample in std::mem::take(samples) {
-            if let Some(key) = sample.record.key.as_deref().and_then(|key| serdes.unquoted(key)) {
-                let mut record = sample.record.clone();
-                record.key = Some(key);
-                samples.push(Sample {
-                    partition: sample.partition,
-                    offset: sample.offset,
-                    record,
-                });
-            }
-            samples.push(sample);
-        }
     }
 
     async fn read(&mut self, topic: &TopicName, extent: Extent) -> Result<Excerpt, Error> {

@@ -56,7 +56,9 @@ impl Plugins {
             let coders = Coders::new(self.clone());
             for batch in &mut rows {
                 let serdes = coders.serdes(deployment.input_at(batch.input()));
-                let decoded = coders.decode_batch(&serdes, batch, Offset::ZERO).await;
+                let decoded = coders
+                    .decode_batch(&serdes, batch, Offset::ZERO, serdes.key.is_some())
+                    .await;
                 if let Some(decoded) = decoded.map_err(|error| Error::new(Refusal::NotReady, error.to_string()))? {
                     *batch = decoded;
                 }

@@ -14,7 +14,8 @@ use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::schemas::Decoder;
-use plugin::stage::{self, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps, TIME_BLAME};
+use plugin::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps, TIME_BLAME};
+use plugin::typed_keys::{self, marked_for_join};
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
 use super::module::ModuleStep;
@@ -32,6 +33,8 @@ pub(super) struct Chain {
     modules: Vec<(ModuleStep, Vec<Step>)>,
     /// Whether a module may choose the partition of a record.
     keeps_partitions: bool,
+    has_typed_keys: bool,
+    feeds_join: bool,
     decoder: Option<Arc<dyn Decoder>>,
     /// Whether a decoded value that no step has changed goes on as it was stored. A routed one always does.
     keeps_bytes: bool,
@@ -62,6 +65,10 @@ impl Chain {
             first,
             modules,
             keeps_partitions,
+            has_typed_keys: resources.has_typed_keys(),
+            feeds_join: steps
+                .last()
+                .is_some_and(|step| matches!(step.action, Action::PrepareJoin(_))),
             decoder: None,
             keeps_bytes: true,
             tested_fields: None,
@@ -88,7 +95,9 @@ impl Chain {
         for (origin, row) in (0_u32..).zip(batch.rows()) {
             headers.clear();
             headers.extend(row.headers());
-            let (key, value) = (Payload::new(row.key()), Payload::new(row.value()));
+            let unquoted = run.unquote(row.key());
+            let key = Payload::new(unquoted.as_deref().or(row.key()));
+            let value = Payload::new(row.value());
             let mut record = record_of(&row, &key, &value, &headers);
             record.partition = batch.partition();
             let budget = Budget::for_bytes(record.size_bytes());
@@ -125,7 +134,7 @@ impl Chain {
         if decoded.as_ref().is_some_and(|it| it.len() < rows.len()) {
             return Err(Trap::new(TrapKind::Memory, "the decoded records are too large for one call").into());
         }
-        let mut run = Run::new(decoded.as_ref().unwrap_or(rows));
+        let mut run = Run::new(decoded.as_ref().unwrap_or(rows), self.has_typed_keys);
         self.start(&mut run)?;
         for (module, steps) in &mut self.modules {
             let results = run.call(module)?;
@@ -141,6 +150,10 @@ impl Chain {
             if decoded.is_some() && (self.keeps_bytes || row.output != 0) {
                 origin.restore(&mut row.value, &mut row.headers);
             }
+        }
+
+        if self.has_typed_keys && self.feeds_join {
+            run.mark_for_join();
         }
         run.finish(output)
     }
@@ -174,10 +187,13 @@ struct Run<'a> {
     /// The row that is being processed, and how many records it has become.
     origin: u32,
     records: usize,
+    has_typed_keys: bool,
+    /// Whether the current key is a string that may need quotes when it leaves the steps.
+    quotes_key: bool,
 }
 
 impl<'a> Run<'a> {
-    fn new(batch: &'a Batch) -> Self {
+    fn new(batch: &'a Batch, has_typed_keys: bool) -> Self {
         Run {
             batch,
             rows: Vec::with_capacity(batch.len()),
@@ -188,11 +204,49 @@ impl<'a> Run<'a> {
             rejected: BTreeMap::new(),
             origin: 0,
             records: 0,
+            has_typed_keys,
+            quotes_key: false,
         }
     }
 
     fn begin(&mut self, origin: u32) {
         (self.origin, self.records) = (origin, 1);
+    }
+
+    /// Notes the type of the next record's key. Returns what the steps see, if that differs.
+    #[inline]
+    fn unquote(&mut self, key: Option<&[u8]>) -> Option<Bytes> {
+        if !self.has_typed_keys {
+            return None;
+        }
+
+        let unquoted = key.and_then(typed_keys::unquoted);
+        self.quotes_key = unquoted.is_some();
+        unquoted
+    }
+
+    /// The key with which a record leaves the steps, if it differs from what they see.
+    #[inline]
+    fn quoted(&self, record: &Record<'_>) -> Option<Bytes> {
+        record
+            .key
+            .bytes()
+            .filter(|_| self.quotes_key)
+            .and_then(typed_keys::quoted)
+    }
+
+    /// See [`marked_for_join`].
+    fn mark_for_join(&mut self) {
+        for row in self.rows.iter_mut().filter(|row| row.output == 0) {
+            let as_string = row.key.clone().map(typed_keys::to_plain).map(typed_keys::of_string);
+            let is_string = as_string == row.key;
+
+            row.key = as_string;
+            row.value = row
+                .value
+                .as_deref()
+                .map(|value| Bytes::from(marked_for_join(value, is_string)));
+        }
     }
 
     /// Takes one record through the steps. It fails if the call has made too much.
@@ -234,15 +288,17 @@ impl<'a> Run<'a> {
                 let value = &Payload::new(value.as_deref());
                 self.pass(rest, &Record { value, ..*record }, budget)?;
             }
-            Effect::Key(key) => {
+            Effect::Key { key, is_json } => {
+                self.quotes_key = self.has_typed_keys && !is_json;
                 let key = &Payload::new(key.as_deref());
                 self.pass(rest, &Record { key, ..*record }, budget)?;
             }
             Effect::Id(id) => {
-                let (key, own) = (
-                    &Payload::new(id.as_deref()),
-                    (DEDUPE_KEY_HEADER.as_bytes(), record.key.bytes()),
-                );
+                let quoted = self.quoted(record);
+                let own = (DEDUPE_KEY_HEADER.as_bytes(), quoted.as_deref().or(record.key.bytes()));
+                self.quotes_key = false;
+
+                let key = &Payload::new(id.as_deref());
                 let headers: Vec<_> = record.headers.iter().copied().chain([own]).collect();
                 let headers = &headers[..];
                 self.pass(
@@ -262,7 +318,9 @@ impl<'a> Run<'a> {
                     return Err((index, step.label.blame(cause)));
                 }
                 self.note_count(index, values.len());
+                let quotes_key = self.quotes_key;
                 for value in &values {
+                    self.quotes_key = quotes_key;
                     let value = &Payload::new(Some(value.as_slice()));
                     self.pass(rest, &Record { value, ..*record }, budget)?;
                 }
@@ -284,7 +342,9 @@ impl<'a> Run<'a> {
             partition: None,
             timestamp: (!has_own_time).then_some(record.timestamp),
             origin: Some(self.origin),
-            key: record.key.bytes().map(|it| self.share(it)),
+            key: self
+                .quoted(record)
+                .or_else(|| record.key.bytes().map(|key| self.share(key))),
             value: record.value.bytes().map(|it| self.share(it)),
             headers,
         };
@@ -346,10 +406,9 @@ impl<'a> Run<'a> {
                 .iter()
                 .map(|it| (it.name.as_bytes(), it.value.as_deref()));
             let headers: Vec<_> = headers.collect();
-            let (key, value) = (
-                Payload::new(result.key.as_deref()),
-                Payload::new(result.value.as_deref()),
-            );
+            let unquoted = self.unquote(result.key.as_deref());
+            let key = Payload::new(unquoted.as_deref().or(result.key.as_deref()));
+            let value = Payload::new(result.value.as_deref());
             let record = Record {
                 partition: batch.partition(),
                 timestamp: result.timestamp.unwrap_or(row.timestamp()),

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
 use plugin::schemas::Decoder;
-use plugin::serde::unquoted_key;
 use plugin::stage::{self, Action, LookupTable};
 use sha2::{Digest as _, Sha256};
 
 use super::module::ModuleStep;
+use super::plain_keys::PlainKeys;
 use super::template::{Template, compile};
-use super::{KeySerdeCheck, Label, Resources};
+use super::{Label, Resources};
 
 /// The most records that one record becomes in a task.
 pub(super) const EXPLODED_RECORDS_MAX: usize = 10_000;
@@ -41,7 +41,7 @@ enum Work {
     Lookup(Arc<dyn LookupTable>, Option<Arc<dyn Decoder>>, Template, String),
     PrepareAggregate,
     PrepareDedupe(Template),
-    PrepareJoin(Option<Template>, Option<KeySerdeCheck>),
+    PrepareJoin(Option<Template>),
 }
 
 /// What becomes of a record.
@@ -50,7 +50,10 @@ pub(super) enum Effect<'a> {
     Drop,
     Route(u32),
     Value(Option<Vec<u8>>),
-    Key(Option<Cow<'a, [u8]>>),
+    Key {
+        key: Option<Cow<'a, [u8]>>,
+        is_json: bool,
+    },
     /// The key by which `dedupe` gets the record. Its own key goes with it in a header.
     Id(Option<Cow<'a, [u8]>>),
     /// One record for each value.
@@ -105,15 +108,16 @@ impl Compiled {
                 limits,
             } => {
                 let limits = plugin::InstanceLimits::of_processor(*limits);
-                let transform = resources.transform(name, *module, config, limits)?;
+                let mut transform = resources.transform(name, *module, config, limits)?;
+                if resources.has_typed_keys() {
+                    let adapted = PlainKeys { inner: transform };
+                    transform = Box::new(adapted);
+                }
                 return Ok(Compiled::Module(ModuleStep::new(label, transform, resources.clock())));
             }
             Action::PrepareAggregate => Work::PrepareAggregate,
             Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
-            Action::PrepareJoin(key) => Work::PrepareJoin(
-                key.as_ref().map(Template::new).transpose()?,
-                resources.key_serde_check(),
-            ),
+            Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
         };
         Ok(Compiled::Native(Step { label, work }))
     }
@@ -157,7 +161,7 @@ impl Step {
                 let edits: Vec<_> = fields.iter().map(|name| (name.as_str(), None)).collect();
                 Effect::Value(Some(record.value.edited(&edits, budget)?))
             }
-            Work::Key(template) => Effect::Key(template.evaluate(record, budget)?.into_key(budget)?),
+            Work::Key(template) => key_effect(template, record, budget)?,
             Work::Explode(items, field) => Effect::Values(explode(items, field.as_deref(), record, budget)?),
             Work::Route(branches) => route(branches, record, budget)?,
             Work::Lookup(table, decoder, key, field) => {
@@ -178,23 +182,15 @@ impl Step {
                 Effect::Value(Some(with_field(record.value, field, found.as_deref(), budget)?))
             }
             Work::PrepareAggregate if is_tombstone => Effect::Drop,
-            Work::PrepareAggregate if has_key => Effect::Pass,
-            Work::PrepareJoin(None, check) if has_key => {
-                match record.key.bytes().and_then(|key| unquoted(key, check.as_ref())) {
-                    Some(text) => Effect::Key(Some(Cow::Owned(text))),
-                    None => Effect::Pass,
-                }
-            }
-            Work::PrepareAggregate | Work::PrepareJoin(None, _) => {
+            Work::PrepareAggregate | Work::PrepareJoin(None) if has_key => Effect::Pass,
+            Work::PrepareAggregate | Work::PrepareJoin(None) => {
                 return Err(Refusal::Unfit("the record has no key; give it one with a `key` step"));
             }
             // A tombstone's own key may be that of another row of the join, so it does not stand in.
-            Work::PrepareJoin(Some(key), check) => {
-                let key = key.evaluate(record, budget)?.into_key(budget)?;
-                let key = key.ok_or(Refusal::Unfit("the `key` of the join is null"))?;
-                let text = unquoted(&key, check.as_ref());
-                Effect::Key(Some(text.map_or(key, Cow::Owned)))
-            }
+            Work::PrepareJoin(Some(template)) => match key_effect(template, record, budget)? {
+                Effect::Key { key: None, .. } => return Err(Refusal::Unfit("the `key` of the join is null")),
+                effect => effect,
+            },
             Work::PrepareDedupe(template) => match id(template, record, budget) {
                 Ok(Some(id)) => Effect::Id(Some(Cow::Owned(id))),
                 // It is never dropped, so it needs no id.
@@ -206,12 +202,12 @@ impl Step {
     }
 }
 
-/// The text of a decoded key that has kept its quotes. The other side of a join may have it as a plain or a computed key.
-fn unquoted(key: &[u8], check: Option<&KeySerdeCheck>) -> Option<Vec<u8>> {
-    if !key.starts_with(b"\"") || !check.is_some_and(|has_key_serde| has_key_serde()) {
-        return None;
-    }
-    unquoted_key(key).map(Vec::from)
+#[inline]
+fn key_effect<'a>(template: &'a Template, record: &Record<'a>, budget: &Budget) -> Result<Effect<'a>, Error> {
+    let computed = template.evaluate(record, budget)?;
+    let is_json = computed.is_json_key();
+    let key = computed.into_key(budget)?;
+    Ok(Effect::Key { key, is_json })
 }
 
 /// An object with another record's value, or null, as one of its fields.

@@ -518,6 +518,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         state,
         after: Vec::new(),
         writes_as,
+        stores_typed_keys: false,
     }
 }
 

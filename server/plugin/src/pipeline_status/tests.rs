@@ -65,6 +65,7 @@ fn status() -> PipelineStatus {
         state: None,
         after: Vec::new(),
         writes_as: Some(0),
+        stores_typed_keys: false,
     };
     let writer = Writer {
         processor: ProcessorName::new("p.source").unwrap(),

@@ -96,7 +96,7 @@ fn keeps_keys_of(plugins: &Plugins, deployment: &Deployment, topic: &TopicName) 
     if let Some(stage) = &deployment.stage {
         let mut steps = stage.before.iter();
         let computes_keys = steps.any(|step| matches!(step.action, Action::Key(_) | Action::PrepareJoin(Some(_))));
-        return !computes_keys && (stage.state.is_some() || stage.writes_as.is_some());
+        return !computes_keys && stage.feeds_state();
     }
 
     match deployment.operation.kind() {

@@ -1,6 +1,6 @@
 //! Applies a topic's serdes and partitioner to whole records, for tasks, lookup tables and previews.
 //!
-//! Values are JSON, and keys have the form of [`key_of_json`]. As over HTTP, nulls bypass the serdes, and the partitioner sees the
+//! Values are JSON, and a draft has a [typed key](plugin::typed_keys). As over HTTP, nulls bypass the serdes, and the partitioner sees the
 //! encoded record. Unlike a request, a task has nobody who would send a skipped record again, so each one gets its own answer.
 
 use bytes::Bytes;
@@ -8,7 +8,8 @@ use client::{Fetched, ProduceRecord, Topic};
 use model::{Offset, TopicName};
 use plugin::Batch;
 use plugin::schemas::{DECODED_BYTES_MAX, Readable};
-use plugin::serde::{Datum, DatumError, json_of_key, key_of_json, unquoted_key};
+use plugin::serde::{Datum, DatumError, json_of_key, key_of_json};
+use plugin::typed_keys::{of_string, to_plain};
 
 use super::{Bound, Coders, ItemError, NewRow, PluginUnavailable, Role};
 
@@ -56,13 +57,26 @@ impl Serdes {
         self.key.is_none() && self.value.is_none()
     }
 
-    /// See [`unquoted_key`]. Only a serde leaves such quotes.
-    pub(crate) fn unquoted(&self, key: &[u8]) -> Option<Bytes> {
-        self.key.as_ref().and_then(|_| unquoted_key(key))
+    /// Converts the key of a decoded draft to the form that its reader has.
+    fn read_key(&self, key: Option<Bytes>, has_typed_keys: bool) -> Option<Bytes> {
+        convert_key(key, self.key.is_some(), has_typed_keys)
+    }
+
+    /// Converts a writer's key to the form that the key serde takes, or that a topic without one holds.
+    pub(crate) fn written_key(&self, key: Option<Bytes>, has_typed_keys: bool) -> Option<Bytes> {
+        convert_key(key, has_typed_keys, self.key.is_some())
     }
 
     fn all(&self) -> Vec<&Bound> {
         self.key.iter().chain(&self.value).collect()
+    }
+}
+
+fn convert_key(key: Option<Bytes>, is_typed: bool, becomes_typed: bool) -> Option<Bytes> {
+    match (is_typed, becomes_typed) {
+        (true, false) => key.map(to_plain),
+        (false, true) => key.map(of_string),
+        _ => key,
     }
 }
 
@@ -80,9 +94,10 @@ impl Coders {
         serdes: &Serdes,
         batch: &Batch,
         start: Offset,
+        has_typed_keys: bool,
     ) -> Result<Option<Batch>, PluginUnavailable> {
         let first = batch.rows().take_while(|row| row.offset() < start).count();
-        if serdes.is_empty() || first == batch.len() {
+        if (serdes.is_empty() && !has_typed_keys) || first == batch.len() {
             return Ok(None);
         }
 
@@ -93,14 +108,14 @@ impl Coders {
         self.decode_drafts(serdes, &mut drafts).await?;
 
         let rows = drafts.into_iter().map(|draft| Readable {
-            key: draft.record.key,
+            key: serdes.read_key(draft.record.key, has_typed_keys),
             value: draft.record.value,
             flaw: draft.misfit.as_ref().map(Misfit::to_string),
         });
         Ok(Some(batch.with_readable(first, rows)))
     }
 
-    /// Decodes in place, and shortens a fetch that gets too large. Returns an entry for each record, or none without serdes.
+    /// Decodes in place to plain keys, and shortens a fetch that gets too large. Returns an entry for each record, or none without serdes.
     pub(crate) async fn decode_fetched(
         &self,
         serdes: &Serdes,
@@ -123,7 +138,7 @@ impl Coders {
 
         let mut misfits = Vec::new();
         for (record, draft) in fetched.records.iter_mut().zip(drafts) {
-            record.key = draft.record.key;
+            record.key = serdes.read_key(draft.record.key, false);
             record.value = draft.record.value;
             misfits.push(draft.misfit);
         }
@@ -133,26 +148,6 @@ impl Coders {
     pub(crate) async fn encode_drafts(&self, serdes: &Serdes, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
         for bound in serdes.all() {
             self.encode_part(bound, drafts).await?;
-            if bound.role == Role::KeySerde {
-                self.encode_refused_keys(bound, drafts).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// A computed or joined key such as `80331` may have been a string. If the serde refuses that too, its first reason stays.
-    async fn encode_refused_keys(&self, bound: &Bound, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
-        let mut retries: Vec<Draft> = drafts
-            .iter()
-            .map(|draft| Draft::of_parts(draft.refused_key_as_string(), None))
-            .collect();
-        self.encode_part(bound, &mut retries).await?;
-
-        for (draft, retry) in drafts.iter_mut().zip(retries) {
-            if retry.record.key.is_some() && retry.misfit.is_none() {
-                draft.record.key = retry.record.key;
-                draft.misfit = None;
-            }
         }
         Ok(())
     }
@@ -250,19 +245,6 @@ impl Draft {
         };
 
         datum.inspect_err(|error| self.refuse(bound, Cause::Input(*error))).ok()
-    }
-
-    fn refused_key_as_string(&self) -> Option<Bytes> {
-        if !matches!(self.misfit.as_ref()?.cause, Cause::Plugin(ItemError::Refused(_))) {
-            return None;
-        }
-
-        let key = self.record.key.as_deref()?;
-        if json_of_key(key).ok()?.starts_with('"') {
-            return None;
-        }
-        let text = Datum::Text(std::str::from_utf8(key).ok()?.to_owned());
-        text.into_json().ok().map(Bytes::from)
     }
 
     fn set_decoded(&mut self, bound: &Bound, datum: Datum) {
@@ -386,17 +368,6 @@ mod tests {
 
             round.settle(&key_serde(), &mut drafts, vec![Err(error); items.len()], |_, ()| {});
             assert_eq!(round.early_end(0), end);
-        }
-    }
-
-    #[test]
-    fn a_refused_key_is_offered_as_a_string_unless_it_was_one() {
-        for (key, retry) in [("80331", Some("\"80331\"")), ("ada", None), ("\"42\"", None)] {
-            let mut draft = Draft::of_parts(Some(Bytes::from(key)), None);
-            assert_eq!(draft.refused_key_as_string(), None);
-
-            draft.refuse(&key_serde(), Cause::Plugin(ItemError::Refused(String::new())));
-            assert_eq!(draft.refused_key_as_string(), retry.map(Bytes::from));
         }
     }
 }

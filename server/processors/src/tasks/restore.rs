@@ -93,6 +93,7 @@ impl Job {
         }
         // The module comes last, so that compiling it does not delay the choice of the start offset.
         self.load_tables().await?;
+        self.choose_key_form();
         let (plugin, steps) = self.plugins(&options).await?;
         let finished = self.on_pool(move || restoration.finish_with(plugin, steps)).await?;
         let task = finished.map_err(halt)?;
@@ -209,9 +210,10 @@ impl Job {
             let (deployment, tables) = (self.deployment.clone(), self.stage.tables.clone());
             let topics = deployment.inputs().chain(deployment.lookup_topics());
             let schemas = topics.map(|it| (it.clone(), self.schemas_of(it))).collect();
-            let check = self.key_serde_check();
-            let made = self
-                .on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, schemas, check, settings));
+            let is_typed = self.stage.has_typed_keys;
+            let made = self.on_pool(move || {
+                start_plugins(&deployment, &definition, &modules, &tables, schemas, is_typed, settings)
+            });
             match made.await? {
                 Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use model::causes::describe;
 use model::{Monotonic, Offset, Timestamp, TopicName};
-use pipeline::run::{KeySerdeCheck, Resources};
+use pipeline::run::{Resources, with_plain_keys};
 use plugin::logs::Level;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
 use plugin::running::{DeploymentError, TaskStatus};
@@ -41,6 +41,8 @@ const SAMPLED_RESULTS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct StageRun {
     pub(super) tables: Vec<Arc<Table>>,
+    /// See [`plugin::typed_keys`].
+    pub(super) has_typed_keys: bool,
     /// `None` until the pipeline's text has been read.
     pub(super) key_uses: Option<Vec<pipeline::file::fields::KeyUse>>,
     pub(super) checks_keys_at: BTreeMap<TopicName, Monotonic>,
@@ -83,7 +85,7 @@ pub(super) fn start_plugins(
     modules: &Modules,
     tables: &[Arc<Table>],
     schemas: BTreeMap<TopicName, TopicSchemas>,
-    key_serde_check: Option<KeySerdeCheck>,
+    has_typed_keys: bool,
     settings: InstanceSettings,
 ) -> Result<(Plugin, StageSteps), DeploymentError> {
     let module = deployment.module.map(|digest| modules.load(&digest)).transpose()?;
@@ -95,7 +97,7 @@ pub(super) fn start_plugins(
         modules: BTreeMap::new(),
         tables,
         schemas,
-        key_serde_check,
+        has_typed_keys,
         settings: &settings,
     };
     for digest in stage.modules() {
@@ -107,6 +109,11 @@ pub(super) fn start_plugins(
         None if stage.state.is_none() => Plugin::None,
         None => Plugin::start(definition, module.as_deref(), settings.clone())?,
     };
+
+    // The keys of `dedupe` are its ids.
+    if has_typed_keys && !stage.dedupes() {
+        return Ok((with_plain_keys(plugin), steps));
+    }
     Ok((plugin, steps))
 }
 
@@ -114,7 +121,7 @@ struct TaskResources<'a> {
     modules: BTreeMap<Digest, Arc<dyn Module>>,
     tables: &'a [Arc<Table>],
     schemas: BTreeMap<TopicName, TopicSchemas>,
-    key_serde_check: Option<KeySerdeCheck>,
+    has_typed_keys: bool,
     settings: &'a InstanceSettings,
 }
 
@@ -148,8 +155,8 @@ impl Resources for TaskResources<'_> {
         Some(client::clock::now)
     }
 
-    fn key_serde_check(&self) -> Option<KeySerdeCheck> {
-        self.key_serde_check.clone()
+    fn has_typed_keys(&self) -> bool {
+        self.has_typed_keys
     }
 
     fn decoder(&self, topic: &TopicName) -> Option<Arc<dyn Decoder>> {

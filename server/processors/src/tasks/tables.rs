@@ -282,12 +282,6 @@ impl Reader {
         let decoded = self.coders.decode_fetched(&self.serdes, fetched).await;
         let misfits = decoded.map_err(|error| error.to_string())?;
 
-        for record in &mut fetched.records {
-            if let Some(text) = record.key.as_deref().and_then(|key| self.serdes.unquoted(key)) {
-                record.key = Some(text);
-            }
-        }
-
         if self.serdes.value.is_none() {
             self.learn_schemas(&mut fetched.records).await?;
         }

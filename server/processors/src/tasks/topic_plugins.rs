@@ -1,7 +1,7 @@
 //! Applies the serdes and partitioners of the topics that a task reads and writes.
 //!
 //! Each step uses the bindings of its moment, as a request does. The task waits while a plugin cannot run. State and repartition
-//! topics hold decoded records, so they do not depend on a binding.
+//! topics hold decoded records, so only the [form of their keys](typed_keys) depends on a binding.
 
 use std::sync::Arc;
 
@@ -9,20 +9,16 @@ use client::{FetchLimits, ProduceRecord, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, TopicName};
-use pipeline::run::KeySerdeCheck;
-use plugin::ProcessorName;
+use plugin::operation::Kind;
 use plugin::schemas::{Decoder, SCHEMA_HEADER};
+use plugin::{Deployment, ProcessorName, typed_keys};
 use streams::{DeadLetter, DeadLetterSource};
 
 use super::rows::Step;
 use super::run::{Halt, Job};
-use super::stage::writers;
 use crate::changes::Shadow;
 use crate::coders::records::{Draft, Serdes};
 use crate::coders::{Bound, PluginUnavailable, Role};
-
-/// More than a pipeline has. It ends the search if stored stages form a cycle.
-const UPSTREAM_STAGES_MAX: usize = 1024;
 
 impl From<PluginUnavailable> for Halt {
     fn from(error: PluginUnavailable) -> Self {
@@ -39,27 +35,29 @@ impl Job {
         }
     }
 
-    /// Keys pass through repartition topics as they were decoded, so the input of the first stage counts.
-    pub(super) fn key_serde_check(&self) -> Option<KeySerdeCheck> {
-        if self.deployment.topic_plugins != Some(true) {
-            return None;
-        }
-
-        let deployments = self.parts.deployments.clone();
-        let coders = self.parts.coders.clone();
-        let own = self.deployment.clone();
-        Some(Arc::new(move || {
-            let stages = std::iter::successors(Some(own.clone()), |stage| {
-                let writer = writers(stage).first()?;
-                Some(deployments.processor(&writer.processor)?.deployed.deployment)
-            });
-            let first = stages.take(UPSTREAM_STAGES_MAX).last();
-            first.is_some_and(|stage| coders.bound(&stage.input, Role::KeySerde).is_some())
-        }))
+    /// A pipeline without state follows the bindings at each start.
+    pub(super) fn choose_key_form(&mut self) {
+        self.stage.has_typed_keys = match &self.deployment.stage {
+            Some(stage) if stage.feeds_state() => stage.stores_typed_keys,
+            Some(_) => self.needs_typed_keys(),
+            None => false,
+        };
     }
 
     pub(super) fn writes_through_plugins(&self, topic: &TopicName) -> bool {
-        !self.serdes_of(topic).is_empty() || self.partitioner_of(topic).is_some()
+        !self.serdes_of(topic).is_empty()
+            || self.partitioner_of(topic).is_some()
+            || (self.deployment.applies_plugins_of(topic) && self.writes_typed_keys())
+    }
+
+    /// Undoes what a record has got for a join.
+    pub(super) fn unmarked(&self, mut record: ProduceRecord) -> ProduceRecord {
+        if self.stage.has_typed_keys && self.deployment.operation.join.is_some() {
+            let value = record.value.take();
+            record.key = record.key.map(|key| typed_keys::key_before_join(key, value.as_deref()));
+            record.value = value.map(typed_keys::value_before_join);
+        }
+        record
     }
 
     /// A decoded step may end earlier.
@@ -68,7 +66,7 @@ impl Job {
         steps: Arc<Vec<Step>>,
         positions: &[Offset],
     ) -> Result<Arc<Vec<Step>>, Halt> {
-        if self.inputs.iter().all(|input| self.serdes_of(&input.topic).is_empty()) {
+        if !self.inputs.iter().any(|input| self.decodes(&input.topic)) {
             return Ok(steps);
         }
 
@@ -77,7 +75,12 @@ impl Job {
             let input = step.batch.input();
             let serdes = self.serdes_of(self.deployment.input_at(input));
             let start = positions[input as usize];
-            let batch = self.parts.coders.decode_batch(&serdes, &step.batch, start).await?;
+            let is_typed = self.stage.has_typed_keys || (self.deployment.stage.is_none() && serdes.key.is_some());
+            let batch = self
+                .parts
+                .coders
+                .decode_batch(&serdes, &step.batch, start, is_typed)
+                .await?;
             decoded.push(step.with_batch(batch));
         }
         Ok(Arc::new(decoded))
@@ -99,6 +102,14 @@ impl Job {
             records = self.on_pool(move || without_schemas(records, &schemas)).await?;
         }
 
+        let is_typed = self.writes_typed_keys();
+        if serdes.key.is_some() && !is_typed {
+            self.check_keys_are_strings(topic, &records)?;
+        }
+        for record in &mut records {
+            record.key = serdes.written_key(record.key.take(), is_typed);
+        }
+
         let parts = &self.parts;
         let mut drafts: Vec<Draft> = records.into_iter().map(Draft::new).collect();
         parts.coders.encode_drafts(&serdes, &mut drafts).await?;
@@ -116,7 +127,7 @@ impl Job {
     pub(super) async fn restore_stored(&self, letters: &mut [DeadLetter]) -> Result<(), Halt> {
         let limits = FetchLimits::default();
         for (input, partition) in (0_u32..).zip(&self.inputs) {
-            if letters.is_empty() || self.serdes_of(&partition.topic).is_empty() {
+            if letters.is_empty() || !self.decodes(&partition.topic) {
                 continue;
             }
 
@@ -150,6 +161,50 @@ impl Job {
             }
         }
         Ok(())
+    }
+
+    fn decodes(&self, input: &TopicName) -> bool {
+        !self.serdes_of(input).is_empty() || (self.stage.has_typed_keys && self.deployment.applies_plugins_of(input))
+    }
+
+    /// Outside a pipeline, keys stay as a key serde has decoded them. A rekey makes text.
+    fn writes_typed_keys(&self) -> bool {
+        if self.deployment.stage.is_some() {
+            return self.stage.has_typed_keys;
+        }
+        !matches!(self.deployment.operation.kind(), Kind::Rekey) && self.serdes_of(&self.deployment.input).key.is_some()
+    }
+
+    fn needs_typed_keys(&self) -> bool {
+        let deployed = self.pipeline().map(|pipeline| pipeline.stages).unwrap_or_default();
+        let mut stages: Vec<&Deployment> = deployed.iter().map(|stage| &*stage.deployment).collect();
+        // The stored pipeline may be newer than this task.
+        stages.push(&self.deployment);
+
+        typed_keys::are_needed(&stages, &|topic| {
+            self.parts.coders.bound(topic, Role::KeySerde).is_some()
+        })
+    }
+
+    /// A stage that began before a key serde was bound does not know whether its key `42` was a number.
+    fn check_keys_are_strings(&self, topic: &TopicName, records: &[ProduceRecord]) -> Result<(), Halt> {
+        let Some(stage) = &self.deployment.stage else {
+            return Ok(());
+        };
+        let mut keys = records.iter().filter_map(|record| record.key.as_deref());
+        if keys.all(|key| typed_keys::quoted(key).is_none()) || !self.needs_typed_keys() {
+            return Ok(());
+        }
+
+        Err(Halt::Again(if stage.feeds_state() {
+            format!(
+                "the key serde of topic {topic} must know whether a key is a string or a number, and the state was built without \
+                 that; replay pipeline {}, or remove the serde",
+                stage.pipeline
+            )
+        } else {
+            format!("the task starts again to give the key serde of topic {topic} the types of its keys")
+        }))
     }
 
     fn partitioner_of(&self, topic: &TopicName) -> Option<Bound> {

@@ -238,6 +238,12 @@ impl TaskOptions {
         self.stage.as_ref().is_some_and(|stage| stage.is_script)
     }
 
+    pub(crate) fn stores_typed_keys(&self) -> bool {
+        self.stage
+            .as_ref()
+            .is_some_and(|options| options.stage.stores_typed_keys)
+    }
+
     fn check_stage(&self, stage: &Stage) -> Result<(), FieldError> {
         let (inputs, has_front) = match &stage.source {
             Source::Topic { .. } => (1, true),

@@ -126,6 +126,7 @@ fn deployment(input: &str, source: Source) -> Deployment {
             state: None,
             after: Vec::new(),
             writes_as: None,
+            stores_typed_keys: false,
         }),
         ..decode_value(format!(r#"{{"input":"{input}",{fields}}}"#).as_bytes()).unwrap()
     }

@@ -1,6 +1,9 @@
 //! Decides whether a pipeline applies the serdes and partitioners of its topics. Only one that an earlier release stored does not.
 
 use plugin::pipeline::DeployedPipeline;
+use plugin::running::Deployed;
+use plugin::stage::Stage;
+use plugin::{Deployment, typed_keys};
 
 use super::candidate::Candidate;
 use super::plan::Planner;
@@ -34,14 +37,41 @@ impl Planner<'_> {
                 stage.topic_plugins = Some(true);
             }
         }
+
+        let kept = if is_replay { &[][..] } else { stored };
+        self.plan_key_form(candidate, kept, &mut found);
         found
+    }
+
+    /// State with typed keys keeps them after the last key serde is gone. `kept` are the stages whose state could go on.
+    fn plan_key_form(&self, candidate: &mut Candidate, kept: &[Deployed], found: &mut PluginChanges) {
+        let stages: Vec<&Deployment> = candidate.compiled.stages.iter().map(|(_, stage)| stage).collect();
+        let are_needed = typed_keys::are_needed(&stages, &|topic| {
+            self.plugins
+                .topic_plugins(topic)
+                .is_some_and(|bound| bound.key_serde.is_some())
+        });
+
+        let earlier = kept.first().and_then(|first| first.deployment.stage.as_ref());
+        let are_stored = earlier.is_some_and(|stage| stage.stores_typed_keys);
+        if are_needed && !are_stored && earlier.is_some_and(Stage::feeds_state) {
+            let reason = "the key serde of an output must know whether a key is a string or a number, and the state was built \
+                          without that";
+            found.loses_state.push(reason.to_owned());
+        }
+
+        for (_, deployment) in &mut candidate.compiled.stages {
+            if let Some(stage) = &mut deployment.stage {
+                stage.stores_typed_keys = (are_needed || are_stored) && stage.feeds_state();
+            }
+        }
     }
 
     fn plugin_changes(&self, candidate: &Candidate) -> PluginChanges {
         let mut found = PluginChanges::default();
         for (_, deployment) in &candidate.compiled.stages {
             let stage = deployment.stage.as_ref();
-            let feeds_state = stage.is_some_and(|stage| stage.state.is_some() || stage.writes_as.is_some());
+            let feeds_state = stage.is_some_and(Stage::feeds_state);
 
             for topic in self.plugins.topics_with_plugins(deployment) {
                 if feeds_state && topic == deployment.input {

@@ -240,6 +240,7 @@ mod tests {
             state: None,
             after: Vec::new(),
             writes_as: None,
+            stores_typed_keys: false,
         };
         let (mut counts, mut bytes) = (Counts::new(&stage), BytesMut::from("cursor"));
         counts.before.entered = 5;

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 use plugin::operation::JoinKind;
+use plugin::typed_keys::key_before_join;
 
 use super::call::Call;
 use super::results::{Match, Side};
@@ -44,7 +45,12 @@ impl Pattern for TableTable {
             (true, has_other) => has_other || is_preserved(self.kind, input),
             (false, has_other) => has_other && is_preserved(self.kind, 1 - input),
         };
-        let had_own = own.is_none() && call.entries().get(&entry)?.is_some();
+        let deleted = if own.is_none() {
+            call.entries().get(&entry)?
+        } else {
+            None
+        };
+        let had_own = deleted.is_some();
         match &own {
             Some(own) => call
                 .entries()
@@ -52,7 +58,7 @@ impl Pattern for TableTable {
             None if had_own => call.entries().remove(&entry),
             None => return Ok(()),
         }
-        let key = Some(Bytes::copy_from_slice(key));
+        let mut key = Some(Bytes::copy_from_slice(key));
         let time = other.as_ref().map_or(event.time, |other| other.time.max(event.time));
         if has_result(own.is_some()) {
             call.join(Match {
@@ -64,6 +70,14 @@ impl Pattern for TableTable {
                 source: DeadLetterSource::Result(Some(event.row.offset())),
             });
         } else if has_result(had_own) {
+            // The tombstone needs the key of the result that it deletes, which has the type of its left side if it has one.
+            if call.core.options.stores_typed_keys() {
+                let value = match other {
+                    Some(left) if input == 1 => Some(left.value),
+                    _ => deleted.and_then(|stored| stored.value),
+                };
+                key = key.map(|key| key_before_join(key, value.as_deref()));
+            }
             call.send(key, None, time).headers = headers(&event.row);
         }
         Ok(())
