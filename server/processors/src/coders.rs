@@ -278,7 +278,7 @@ impl Coders {
         });
         let reason = match done.await {
             Ok(Ok(Ok(answer))) => return Ok(answer),
-            Ok(Ok(Err(trap))) => format!("it failed to start again: {trap}"),
+            Ok(Ok(Err(trap))) => trap.reason,
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };

@@ -129,7 +129,9 @@ impl<G> Instance<G> {
     ) -> Result<(R, Option<Output>), Trap> {
         let mut running = match self.running.take() {
             Some(running) => running,
-            None => self.make().map_err(|trap| Trap::new(TrapKind::Start, trap.reason))?,
+            None => self
+                .make()
+                .map_err(|trap| Trap::new(TrapKind::Start, format!("it failed to start again: {trap}")))?,
         };
         let store = &mut running.store;
         store.data_mut().call = Call {

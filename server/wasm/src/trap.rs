@@ -88,7 +88,17 @@ fn without_hashes(function: &str) -> String {
     name
 }
 
+/// The schema registry has not answered a guest.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct RegistryOutage {
+    pub(crate) reason: String,
+}
+
 fn kind(error: &wasmtime::Error) -> TrapKind {
+    if error.is::<RegistryOutage>() {
+        return TrapKind::Start;
+    }
     if error.is::<Exceeded>() {
         return TrapKind::Interrupted;
     }
@@ -109,6 +119,14 @@ fn kind(error: &wasmtime::Error) -> TrapKind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_record_is_blamed_for_an_outage_of_the_registry() {
+        let outage = wasmtime::Error::new(RegistryOutage {
+            reason: "no leader".to_owned(),
+        });
+        assert_eq!(kind(&outage.context("wasm backtrace")), TrapKind::Start);
+    }
 
     #[test]
     fn a_backtrace_keeps_only_the_functions_of_the_plugin() {

@@ -162,7 +162,7 @@ impl<'a> Search<'a> {
                 )));
             }
             None => match self.failed_start {
-                Some(trap) => return Err(unavailable(format!("the validator failed to start again: {trap}"))),
+                Some(trap) => return Err(unavailable(format!("the validator cannot run: {trap}"))),
                 None => return Ok(()),
             },
         };

@@ -31,7 +31,7 @@ pub enum ItemError {
 /// Calls the plugin for all items and returns the results in order. `sizes` holds the size of each item.
 ///
 /// # Errors
-/// If an instance does not start, for which no item is to blame.
+/// If an instance does not start or reach the schema registry, for which no item is to blame.
 pub(super) fn in_parts<T>(
     sizes: &[usize],
     answer_bytes: fn(&T) -> usize,

@@ -6,6 +6,7 @@ use wasmtime::error::Error;
 
 use super::HostState;
 use crate::bindings::millstream::plugin::schemas;
+use crate::trap::RegistryOutage;
 
 /// Waiting for the registry does not count as the call's CPU time, so the different inquiries of a call have a bound of their own.
 const INQUIRIES_MAX: usize = 64;
@@ -28,7 +29,9 @@ impl HostState {
                 "one call can ask for at most {INQUIRIES_MAX} different schemas"
             )));
         }
-        let reply = catalog.ask(&inquiry).map_err(Error::msg)?;
+        let reply = catalog
+            .ask(&inquiry)
+            .map_err(|reason| Error::new(RegistryOutage { reason }))?;
         if let (Inquiry::Register { subject, .. }, Ok(_)) = (&inquiry, &reply) {
             let latest = Inquiry::Latest(subject.clone());
             self.call
