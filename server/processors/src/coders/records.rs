@@ -154,25 +154,9 @@ impl Coders {
 
     async fn encode_part(&self, bound: &Bound, drafts: &mut [Draft]) -> Result<(), PluginUnavailable> {
         let mut round = Round::default();
-        let mut growth_bytes: usize = 0;
-
         while let Some(items) = round.take(drafts, |draft| draft.datum(bound)) {
             let answers = self.encode(bound, items).await?;
-            round.settle(bound, drafts, answers, |draft, bytes| {
-                let part = draft.part(bound);
-                growth_bytes += bytes.len().saturating_sub(part.as_ref().map_or(0, Bytes::len));
-                *part = Some(bytes);
-            });
-
-            // No single result is to blame, and a redrive would not bring it back.
-            if growth_bytes > ENCODED_GROWTH_BYTES_MAX {
-                let mebibytes = ENCODED_GROWTH_BYTES_MAX >> 20;
-                return Err(PluginUnavailable {
-                    topic: bound.topic.clone(),
-                    role: bound.role,
-                    reason: format!("it adds over {mebibytes} MiB to a batch; bind one that writes less"),
-                });
-            }
+            round.settle_encoded(bound, drafts, answers)?;
         }
         Ok(())
     }
@@ -284,6 +268,8 @@ struct Round {
     /// The drafts that it has skipped after too many traps.
     skipped: Vec<usize>,
     trapped: usize,
+    /// What encoding has added to the drafts.
+    growth_bytes: usize,
 }
 
 impl Round {
@@ -313,6 +299,32 @@ impl Round {
     fn early_end(&self, decoded_bytes: usize) -> Option<usize> {
         let is_full = decoded_bytes > DECODED_BYTES_MAX || self.trapped >= TRAPPED_MAX;
         self.skipped.first().copied().or(is_full.then_some(self.next))
+    }
+
+    fn settle_encoded(
+        &mut self,
+        bound: &Bound,
+        drafts: &mut [Draft],
+        answers: Vec<Result<Bytes, ItemError>>,
+    ) -> Result<(), PluginUnavailable> {
+        let mut growth_bytes = self.growth_bytes;
+        self.settle(bound, drafts, answers, |draft, bytes| {
+            let part = draft.part(bound);
+            growth_bytes += bytes.len().saturating_sub(part.as_ref().map_or(0, Bytes::len));
+            *part = Some(bytes);
+        });
+        self.growth_bytes = growth_bytes;
+
+        // No single result is to blame, and a redrive would not bring it back.
+        if growth_bytes > ENCODED_GROWTH_BYTES_MAX {
+            let mebibytes = ENCODED_GROWTH_BYTES_MAX >> 20;
+            return Err(PluginUnavailable {
+                topic: bound.topic.clone(),
+                role: bound.role,
+                reason: format!("it adds over {mebibytes} MiB to a batch; bind one that writes less"),
+            });
+        }
+        Ok(())
     }
 
     fn settle<T>(
@@ -369,5 +381,23 @@ mod tests {
             round.settle(&key_serde(), &mut drafts, vec![Err(error); items.len()], |_, ()| {});
             assert_eq!(round.early_end(0), end);
         }
+    }
+
+    #[test]
+    fn a_serde_that_adds_over_256_mebibytes_fails_the_batch_and_no_record() {
+        // All answers share this memory.
+        let answer = Bytes::from(vec![0_u8; (1 << 20) + 1]);
+        let mut drafts: Vec<Draft> = (0..257)
+            .map(|_| Draft::of_parts(Some(Bytes::from("k")), None))
+            .collect();
+        let mut round = Round::default();
+
+        let mut fits = Vec::new();
+        while let Some(answers) = round.take(&mut drafts, |_| Some(Ok(answer.clone()))) {
+            fits.push(round.settle_encoded(&key_serde(), &mut drafts, answers).is_ok());
+        }
+
+        assert_eq!(fits, [true, false]);
+        assert!(drafts.iter().all(|draft| draft.misfit.is_none()));
     }
 }
