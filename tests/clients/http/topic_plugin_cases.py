@@ -19,6 +19,21 @@ ROWS = [{"key": key, "value": {"n": number, "id": 2**60 + 1}} for number, key in
 TOMBSTONE = {"key": "a:1", "value": None}
 # A MessagePack array that lacks its items.
 BROKEN = encoded(b"\x93")
+# Their texts differ, so that a join or a script's state has one of each.
+TYPED_KEYS = ["80331", 10115, "ada", "true", False, '"quoted"', {"id": 7}]
+KEY_TEXTS = ["80331", "10115", "ada", "true", "false", '"quoted"', '{"id":7}']
+ZIPS = [{"key": key, "value": {"zip": key}, "timestamp": 2000} for key in TYPED_KEYS]
+BY_ZIP = {"key": "value.zip"}
+TOTAL = {"aggregate": {"name": "total", "window": {"type": "global"}, "fields": {"seen": "last(key)", "fired": "key"}}}
+REMINDER = """
+import { setTimer, transform } from "millstream";
+export default transform({
+  name: "reminder",
+  stores: ["unused"],
+  transform: (row) => setTimer("event-time", 3000, row.key),
+  onTimer: (timer, output) => output.emit(timer.key, "1"),
+});
+"""
 
 
 def bind(name):
@@ -33,6 +48,23 @@ def coded(rows=(), partitions=1, **configs):
     if rows:
         write(name, rows)
     return name
+
+
+def uncoded(rows=()):
+    name = topic(**KEEPS)
+    if rows:
+        write(name, rows)
+    return name
+
+
+def expect_records(name, keys, expected):
+    """As JSON, because Python takes False for 0."""
+
+    def found():
+        return sorted(json.dumps([row["key"], row["value"]]) for row in read(name)["records"])
+
+    wanted = sorted(json.dumps(pair) for pair in zip(keys, expected, strict=True))
+    until(found, f"{name} has {wanted}", wanted.__eq__)
 
 
 def stored(name):
@@ -52,6 +84,17 @@ def running(pipeline):
         yield name
     finally:
         call("DELETE", f"/api/v1/pipelines/{name}")
+
+
+def store_as_earlier_release(node, processor):
+    key = f"processor/{processor}"
+    *_, stage = (row["value"] for row in read("__millstream_deployments")["records"] if row["key"] == key)
+    del stage["topic_plugins"]
+
+    as_node = librdkafka(node, **{"client.id": "millstream"})
+    as_node.produce("__millstream_deployments", json.dumps(stage | {"version": 0}).encode(), key)
+    assert as_node.flush(TIMEOUT) == 0
+    until(lambda: call("GET", f"/api/v1/processors/{processor}").json, "the stage is old", lambda found: found["version"] == 0)
 
 
 def is_warned(status):
@@ -133,6 +176,97 @@ def a_join_matches_plain_keys_with_decoded_ones_in_other_partitions():
 
 
 @case
+def steps_see_plain_keys_and_a_key_serde_gets_their_types():
+    keyless, decoded = uncoded([row | {"key": None} for row in ZIPS]), coded(ZIPS)
+    script = {"script": "export default ({ key }) => key"}
+    code = "export default ({ key }, state) => state.key = key"
+    with_state = {"script": {"name": "last", "state": True, "expire_after": "1h", "code": code}}
+    dedupe = {"dedupe": {"by": "value.zip", "within": "1h"}}
+    totals = [{"seen": text, "fired": text} for text in KEY_TEXTS]
+
+    for source, steps, expected in (
+        (keyless, [BY_ZIP, {"map": "key"}], KEY_TEXTS),
+        (keyless, [BY_ZIP, dedupe, TOTAL], totals),
+        (decoded, [script], KEY_TEXTS),
+        (decoded, [with_state], KEY_TEXTS),
+    ):
+        output = coded()
+        with running(definition(source, output, *steps)):
+            expect_records(output, TYPED_KEYS, expected)
+
+
+@case
+def the_result_of_a_timer_has_the_type_of_its_key():
+    module = call("POST", "/api/v1/modules", REMINDER.encode(), {"content-type": "text/javascript"}).json["sha256"]
+    source, output = coded([*ZIPS, {"key": "clock", "value": 0, "timestamp": 4000}]), coded()
+
+    with running(definition(source, output, {"wasm": {"name": "remind", "module": module}}, {"filter": "key != 'clock'"})):
+        expect_records(output, TYPED_KEYS, [1] * len(ZIPS))
+
+
+@case
+def topics_without_a_key_serde_have_plain_strings():
+    texts, routed = uncoded(), coded()
+    with running(definition(coded(ZIPS), texts, {"map": 1}, {"route": [{"when": "key == '80331'", "to": routed}]})):
+        expect_records(routed, ["80331"], [1])
+        expect_records(texts, KEY_TEXTS[1:], [1] * 6)
+
+    # The second pipeline has typed keys, because of its `key` step.
+    for has_types in (False, True):
+        output = coded()
+        with running(definition(texts, uncoded(), {"route": [{"when": "true", "to": output}]}, *[BY_ZIP] * has_types)):
+            expect_records(output, KEY_TEXTS[1:], [1] * 6)
+
+    with running(definition(texts, coded(), BY_ZIP)) as name:
+        until(lambda: stored(f"{name}.source-dead-letter"), "the dead letters have the stored keys", stored(texts).__eq__)
+
+
+@case
+def joined_keys_and_their_tombstones_have_the_type_of_the_left_side():
+    rows = [{"key": text, "value": {}, "timestamp": 2000} for text in KEY_TEXTS]
+    for deletes_left in (True, False):
+        left, right, output = coded(ZIPS), uncoded(rows), coded()
+        join = {"join": {"name": "pair", "topic": right, "type": "table-table", "kind": "inner", "as": "other"}}
+        pairs = [{"zip": key, "other": {}} for key in TYPED_KEYS]
+
+        with running(definition(left, output, join)):
+            expect_records(output, TYPED_KEYS, pairs)
+            write(left if deletes_left else right, [row | {"value": None} for row in (ZIPS if deletes_left else rows)])
+            expect_records(output, TYPED_KEYS * 2, pairs + [None] * len(pairs))
+
+
+@case
+def a_pipeline_without_state_gives_types_to_a_key_serde_that_is_bound_later():
+    source, output = uncoded(), uncoded()
+    with running(definition(source, output, BY_ZIP, {"map": "key"})):
+        bind(output)
+        write(source, [row | {"key": None} for row in ZIPS])
+        expect_records(output, TYPED_KEYS, KEY_TEXTS)
+
+
+@case
+def state_without_types_needs_a_replay_for_a_key_that_could_have_either():
+    source, output = uncoded(), uncoded()
+    pipeline = definition(source, output, BY_ZIP, TOTAL, {"map": 1}, guarantee="exactly_once")
+
+    with running(pipeline) as name:
+        path = f"/api/v1/pipelines/{name}"
+        bind(output)
+        write(source, [{"value": {"zip": "ada"}}])
+        expect_records(output, ["ada"], [1])
+
+        write(source, [{"value": {"zip": 10115}}])
+        until(lambda: call("GET", f"{path}/status").text, "the task waits", lambda status: f"replay pipeline {name}" in status)
+        call("PUT", path, pipeline).problem(409, "needs_replay")
+
+        call("PUT", f"{path}?replay=true", pipeline, ok=200)
+        expect_records(output, ["ada", "ada", 10115], [1] * 3)
+
+        call("DELETE", f"/api/v1/topics/{output}/plugins", ok=204)
+        equal(call("PUT", path, pipeline, ok=200).json["action"], "none")
+
+
+@case
 def a_key_serde_is_neither_added_nor_removed_under_state():
     source, plain = topic(**KEEPS), topic(**KEEPS)
     count = {"aggregate": {"name": "count", "window": {"type": "tumbling", "size": "1m"}, "fields": {"n": "count()"}}}
@@ -180,13 +314,8 @@ def a_pipeline_of_an_earlier_release_ignores_plugins_until_it_is_applied_again()
         source, output = topic(), topic()
         pipeline = definition(source, output, {"filter": "true"})
         with running(pipeline) as name:
-            path, key = f"/api/v1/pipelines/{name}", f"processor/{name}.source"
-            *_, stage = (row["value"] for row in read("__millstream_deployments")["records"] if row["key"] == key)
-            del stage["topic_plugins"]
-            as_node = librdkafka(node, **{"client.id": "millstream"})
-            as_node.produce("__millstream_deployments", json.dumps(stage | {"version": 0}).encode(), key)
-            assert as_node.flush(TIMEOUT) == 0
-            until(lambda: call("GET", f"/api/v1/processors/{name}.source").json, "the stage is old", lambda found: found["version"] == 0)
+            path = f"/api/v1/pipelines/{name}"
+            store_as_earlier_release(node, f"{name}.source")
             equal(call("PUT", path, pipeline, ok=200).json["action"], "none")
             settled(name)
 
@@ -199,6 +328,22 @@ def a_pipeline_of_an_earlier_release_ignores_plugins_until_it_is_applied_again()
             write(source, [{"value": 1}])
             assert not is_warned(settled(name))
             equal(values(read(output, AS_BYTES)), [encoded(b"1"), encoded(b"\x01")])
+
+        source, output = coded(), uncoded()
+        pipeline = definition(source, output, TOTAL, {"map": 1})
+        with running(pipeline) as name:
+            path = f"/api/v1/pipelines/{name}"
+            store_as_earlier_release(node, f"{name}.total")
+            [loss] = call("PUT", path + "?dry_run=true", pipeline, ok=200).json["loses_state"]
+            assert f"stored bytes of topic {source}" in loss, loss
+            call("PUT", path, pipeline).problem(409, "needs_replay")
+
+            call("POST", path + "/replay", {}, ok=200)
+            assert is_warned(settled(name))
+
+            equal(call("PUT", path + "?replay=true", pipeline, ok=200).json["action"], "replay")
+            write(source, ROWS[:1])
+            expect_records(output, KEYS[:1], [1])
 
 
 @case
