@@ -93,7 +93,6 @@ impl Job {
         }
         // The module comes last, so that compiling it does not delay the choice of the start offset.
         self.load_tables().await?;
-        self.choose_key_form();
         let (plugin, steps) = self.plugins(&options).await?;
         let finished = self.on_pool(move || restoration.finish_with(plugin, steps)).await?;
         let task = finished.map_err(halt)?;
@@ -193,7 +192,9 @@ impl Job {
         Ok(())
     }
 
-    async fn plugins(&self, options: &TaskOptions) -> Result<(Plugin, StageSteps), Halt> {
+    async fn plugins(&mut self, options: &TaskOptions) -> Result<(Plugin, StageSteps), Halt> {
+        self.choose_key_form();
+
         let modules = self.parts.modules.clone();
         let settings = instance_settings(
             &self.name,
