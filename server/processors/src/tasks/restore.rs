@@ -223,7 +223,9 @@ impl Job {
         Ok(())
     }
 
-    async fn plugins(&self, options: &TaskOptions) -> Result<(Plugin, StageSteps), Halt> {
+    async fn plugins(&mut self, options: &TaskOptions) -> Result<(Plugin, StageSteps), Halt> {
+        self.choose_key_form();
+
         let modules = self.parts.modules.clone();
         let settings = instance_settings(
             &self.name,
@@ -240,9 +242,10 @@ impl Job {
             let (deployment, tables) = (self.deployment.clone(), self.stage.tables.clone());
             let topics = deployment.inputs().chain(deployment.lookup_topics());
             let schemas = topics.map(|it| (it.clone(), self.schemas_of(it))).collect();
-            let check = self.key_serde_check();
-            let made = self
-                .on_pool(move || start_plugins(&deployment, &definition, &modules, &tables, schemas, check, settings));
+            let is_typed = self.stage.has_typed_keys;
+            let made = self.on_pool(move || {
+                start_plugins(&deployment, &definition, &modules, &tables, schemas, is_typed, settings)
+            });
             match made.await? {
                 Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.
