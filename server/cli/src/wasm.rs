@@ -53,7 +53,7 @@ pub(crate) enum Verb {
         output: OutputArgs,
     },
     Deploy(Box<deploy::DeployArgs>),
-    /// List processors or modules.
+    /// List processors, including those that run pipelines, or modules.
     List {
         /// List modules instead of processors.
         #[arg(short, long)]

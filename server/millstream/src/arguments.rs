@@ -92,9 +92,9 @@ pub(crate) enum Verb {
     Log(commands::log::Verb),
     Plan(cli::pipeline::PlanArgs),
     Apply(cli::pipeline::ApplyArgs),
-    /// Monitor, pause, replay and delete pipelines. `apply` creates and changes them.
+    /// Test, monitor, pause, replay and delete pipelines. `apply` creates and changes them.
     Pipeline(cli::pipeline::PipelineArgs),
-    /// Build, deploy and monitor WebAssembly plugins.
+    /// Build and test plugins for pipelines and topics, and manage single processors.
     Wasm(cli::wasm::WasmArgs),
     /// Print a shell completion script.
     Completions {

@@ -21,7 +21,7 @@ const COMPONENT: &str = "build/plugin.wasm";
 /// Build a plugin in Rust, JavaScript, TypeScript, Python or Go, and print the path of the component.
 ///
 /// The build needs cargo, Node with npm, Python or Go. For JavaScript and Python, the first build installs a compiler
-/// inside the project.
+/// inside the project. To run the component, name it as the `module` of a pipeline's step, or pass it to `wasm bind`.
 #[derive(Args, Debug)]
 pub(crate) struct BuildArgs {
     /// Directory that contains the plugin's Cargo.toml, plugin.js, plugin.ts, plugin.py or go.mod.

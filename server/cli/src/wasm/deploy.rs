@@ -53,7 +53,7 @@ const ALLOWANCES: [&str; 13] = [
     "none",
 ];
 
-/// Create or update a processor.
+/// Create or update a single processor, the level below pipelines. For most work, use `millstream apply`.
 ///
 /// Without --window, --join, --table, --rekey or --repartition, the module must be a transform. The topics that the processor writes to are created if they do not exist.
 #[derive(Args, Debug)]

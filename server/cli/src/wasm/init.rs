@@ -16,6 +16,9 @@ pub(super) use project::WIT;
 const NEXT_COMMANDS: &str = "  millstream wasm build --output-file plugin.wasm
   millstream wasm test plugin.wasm test.yaml";
 
+const JOINER_USAGE: &str = "Then deploy it as a single processor, because a pipeline's join takes no module:
+  millstream wasm deploy NAME --module plugin.wasm --input LEFT --join stream-table --with RIGHT --output-topic TOPIC";
+
 /// Create a plugin project that builds and passes its tests.
 ///
 /// The project contains a copy of the SDK, so it needs no clone of Millstream. Existing files are never overwritten.
@@ -48,6 +51,25 @@ enum Kind {
     Serde,
 }
 
+impl Kind {
+    /// How to run the example of this kind on a node, with the parameters that it requires.
+    fn usage(self) -> String {
+        let as_step = "Then add this step to a pipeline, and run `millstream apply` on its file:\n  -";
+        let on_topic = "Then bind it to a topic:\n  millstream wasm bind TOPIC";
+
+        match self {
+            Kind::Transform => format!("{as_step} wasm: {{ module: plugin.wasm, config: {{ text: error }} }}"),
+            Kind::Aggregator => {
+                format!("{as_step} aggregate: {{ module: plugin.wasm, window: {{ type: tumbling, size: 1m }} }}")
+            }
+            Kind::Joiner => JOINER_USAGE.to_owned(),
+            Kind::Validator => format!("{on_topic} --validator plugin.wasm --config fields=id"),
+            Kind::Partitioner => format!("{on_topic} --partitioner plugin.wasm --config keys=acme"),
+            Kind::Serde => format!("{on_topic} --value-serde plugin.wasm"),
+        }
+    }
+}
+
 pub(super) fn run(args: &InitArgs) -> anyhow::Result<()> {
     let folder = &args.folder;
     let files = project::files(args.language, args.kind);
@@ -68,9 +90,10 @@ pub(super) fn run(args: &InitArgs) -> anyhow::Result<()> {
         fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
     }
     tell(&format!(
-        "created {}. In {}, run:\n{NEXT_COMMANDS}",
+        "created {}. In {}, run:\n{NEXT_COMMANDS}\n{}",
         folder.join(args.language.source()).display(),
-        folder.display()
+        folder.display(),
+        args.kind.usage()
     ));
     Ok(())
 }
@@ -95,6 +118,18 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             init(folder.path(), *language).unwrap();
             assert_eq!(Language::of(folder.path()), Some(*language));
+        }
+    }
+
+    #[test]
+    fn the_suggested_steps_are_valid() {
+        for kind in [Kind::Transform, Kind::Aggregator] {
+            let usage = kind.usage();
+            let step = usage.lines().last().unwrap();
+            let text = format!("from: orders\nto: results\nsteps:\n{step}\n");
+
+            let parsed = pipeline::file::Pipeline::parse("example", text.as_bytes());
+            assert_eq!(parsed.err(), None, "{text}");
         }
     }
 

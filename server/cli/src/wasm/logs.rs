@@ -19,10 +19,10 @@ use crate::stop::Stop;
 /// Maximum size of an event, well above that of any log entry.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-/// Print a processor's log.
+/// Print a processor's log, with what its scripts and modules have printed.
 #[derive(Args, Debug)]
 pub(crate) struct LogsArgs {
-    /// Processor name.
+    /// Processor name. Those of a pipeline are PIPELINE.source and PIPELINE.STEP, as `wasm list` shows.
     name: Processor,
     /// Wait for new entries.
     #[arg(short, long)]
