@@ -1,6 +1,6 @@
 """Reads the commands of a manual page and runs them in one shell, as a reader would. Standard library only.
 
-    with Shell(directory, node) as shell, Page("docs/processing/joins.md", shell) as page:
+    with Shell(directory, node) as shell, Page("docs/processing/single-processors.md", shell) as page:
         assert "stock" in page.run("--table")     # the first remaining command that contains this text
 
 Leaving a page's block fails if one of its commands was neither run nor skipped, so a new command needs a test.

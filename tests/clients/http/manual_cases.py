@@ -143,11 +143,19 @@ def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
 
 
 @case
-def the_processor_of_the_page_on_reprocessing_is_replayed_upgraded_and_rolled_back():
+def the_pipeline_of_the_page_on_reprocessing_is_corrected_redriven_and_replayed():
     with reader() as shell, Page("docs/processing/reprocessing.md", shell) as page:
+        page.run_all()
+
+
+@case
+def the_examples_of_single_processors_give_results():
+    with reader() as shell, Page("docs/processing/single-processors.md", shell) as page:
         first_example(page)
         reprocess(page, shell)
-        redrive(page, shell)
+        redrive(shell)
+        route_to_two_outputs(page, shell)
+        deploy_tables_and_joins(page, shell)
 
 
 def reprocess(page, shell):
@@ -169,22 +177,59 @@ def reprocess(page, shell):
     equal(first, deployment("delays")["module"])
 
 
-def redrive(page: Page, shell: Shell) -> None:
+def redrive(shell: Shell) -> None:
     write("departures", [{"key": "SFO", "value": {"delay": "unknown"}}])
     consume(shell, "delays-dead-letter", 1)
-    equal(1, page.json("/redrive")["sent"])
+    equal(1, call("POST", "/api/v1/processors/delays/redrive", {}, ok=200).json["sent"])
     equal([10, 30, 5, "unknown", "unknown"], [value["delay"] for value in values(read("departures"))])
 
 
+def route_to_two_outputs(page, shell):
+    create("logs")
+    page.run("--extra-output")
+    shell.run("printf '%s\\n' 'INFO started' 'ERROR disk full' | millstream topic produce logs --key host")
+
+    equal(["host ERROR disk full"], consume(shell, "errors", 1))
+    equal(["host INFO started"], consume(shell, "other-logs", 1))
+
+
+def deploy_tables_and_joins(page, shell):
+    create("stock-changes", "clicks", "orders", "customers")
+    page.run("--table")
+    write("stock-changes", [{"key": "item-7", "value": count} for count in (5, 4)])
+    equal(["item-7 5", "item-7 4"], consume(shell, "stock", 2))
+    wait_for_json(shell, page.take("/state"), lambda state: [it["value"] for it in state["entries"]] == [4])
+    page.run("--rekey")
+    shell.run("""echo '{"user":"ada"}' | millstream topic produce clicks""")
+    equal(['ada {"user":"ada"}'], consume(shell, "clicks-by-user", 1))
+    write("customers", [{"key": "ada", "value": "London"}])
+    page.run("--join")
+    write("orders", [{"key": "ada", "value": 1}, {"key": "bea", "value": 2}])
+    equal(['ada [1,"London"]', "bea [2,null]"], sorted(consume(shell, "enriched-orders", 2)))
+
+
 @case
-def the_examples_of_windows_transforms_and_validators_need_no_files():
+def a_single_processor_counts_sessions():
     with reader() as shell:
-        for name in ("docs/processing/windows.md", "docs/processing/validators.md"):
+        create("clicks")
+        shell.run(
+            "millstream wasm deploy visits --module window-aggregates --config aggregate=count --guarantee exactly_once"
+            " --input clicks --output-topic visits --window session --gap 30m --grace 1m --emit final"
+        )
+
+        shell.run("seq 2 | millstream topic produce clicks --key ada --timestamp -2h")
+        shell.run("echo 3 | millstream topic produce clicks --key ada")
+        equal(["ada 2"], consume(shell, "visits", 1))
+
+
+@case
+def the_examples_of_windows_joins_and_state_queries_give_results():
+    with reader() as shell:
+        for name in ("docs/processing/windows.md", "docs/processing/joins.md"):
             with Page(name, shell) as page:
-                first_example(page)
+                page.run_all()
+
         with Page("docs/processing/processors.md", shell) as page:
-            first_example(page)
-            equal("INFO started\n", shell.run("millstream topic consume other-logs -n 1"))
             write("clicks", [{"partition": 2, "key": key, "value": "home"} for key in ("bea", "cy")])
             for text, key, absent in (("key=", "ada", "bea"), ("partition=", "bea", "cy")):
                 state = wait_for_json(shell, page.take(text), lambda found: key in keys(found))
@@ -192,20 +237,13 @@ def the_examples_of_windows_transforms_and_validators_need_no_files():
 
 
 @case
-def the_examples_of_tables_and_joins_give_results():
-    with reader() as shell, Page("docs/processing/joins.md", shell) as page:
-        create("stock-changes", "clicks", "orders", "customers")
-        page.run("--table")
-        write("stock-changes", [{"key": "item-7", "value": count} for count in (5, 4)])
-        equal(["item-7 5", "item-7 4"], consume(shell, "stock", 2))
-        wait_for_json(shell, page.take("/state"), lambda state: [it["value"] for it in state["entries"]] == [4])
-        page.run("--rekey")
-        shell.run("""echo '{"user":"ada"}' | millstream topic produce clicks""")
-        equal(['ada {"user":"ada"}'], consume(shell, "clicks-by-user", 1))
-        write("customers", [{"key": "ada", "value": "London"}])
-        page.run("--join")
-        write("orders", [{"key": "ada", "value": 1}, {"key": "bea", "value": 2}])
-        equal(['ada [1,"London"]', "bea [2,null]"], sorted(consume(shell, "enriched-orders", 2)))
+def the_examples_of_validators_serdes_and_partitioners_need_no_files():
+    with reader() as shell:
+        for name in ("docs/processing/validators.md", "docs/processing/topic-plugins.md"):
+            with Page(name, shell) as page:
+                first_example(page)
+
+        equal(["gaZhbW91bnQM"], values(read("events", "?value_format=base64")))
 
 
 @case
@@ -386,6 +424,19 @@ def the_examples_of_the_schema_registry_print_what_their_page_shows():
             assert printed.endswith(shown) and code == ("error: " in shown), f"{last} exits with {code}:\n{printed}"
             if "registered version 2" in shown:
                 copy_schemas(shell.node)
+
+        count_orders_in_a_single_processor(shell)
+
+
+def count_orders_in_a_single_processor(shell: Shell) -> None:
+    shell.run("""echo '"long"' | millstream schema register order-counts-value - --type avro""")
+    shell.run(
+        "millstream wasm deploy order-counts --module window-aggregates --config aggregate=count --config rekey_field=item"
+        " --input orders --input-format schema --from earliest --window global --emit update"
+        " --output-topic order-counts --output-subject order-counts-value"
+    )
+
+    equal("tea 1\nmilk 1\n", shell.run("millstream topic consume order-counts --schema -n 2 -f '%k %v\\n'"))
 
 
 def copy_schemas(source: server.Millstream) -> None:
