@@ -125,6 +125,8 @@ impl Job {
         {
             return Err(halt);
         }
+
+        self.choose_key_form();
         let (plugin, steps) = self.plugins(&options).await?;
         let finished = self.on_pool(move || restoration.finish_with(plugin, steps)).await?;
         finished.map_err(halt)

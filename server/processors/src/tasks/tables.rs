@@ -198,13 +198,13 @@ impl Table {
 impl LookupTable for Table {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.get(self.serdes.unquoted(key).as_deref().unwrap_or(key))
+        entries.get(key)
     }
 
     fn flaw(&self, key: &[u8]) -> Option<String> {
         self.serdes.value.as_ref()?;
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        let latest = entries.latest(self.serdes.unquoted(key).as_deref().unwrap_or(key))?;
+        let latest = entries.latest(key)?;
         latest.flaw.as_deref().map(str::to_owned)
     }
 }
