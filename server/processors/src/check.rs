@@ -162,7 +162,11 @@ pub(crate) fn instance_settings(
 
 /// Never 0. It is short, so that the changelog does not give away a secret setting.
 fn settings_hash(deployment: &Deployment) -> u64 {
-    let settings = (&deployment.config, deployment.operation.time.without_unit());
+    let mut config = deployment.config.clone();
+    // Code that only moves to another line builds the same state.
+    config.remove(LINES_ABOVE);
+
+    let settings = (&config, deployment.operation.time.without_unit());
     u64::from(crc32c(&encode_value(&settings)) & 0xffff) + 1
 }
 
@@ -564,5 +568,18 @@ mod tests {
             );
             assert_eq!(verdict("b", change), "fine");
         }
+    }
+
+    #[test]
+    fn the_line_of_a_steps_code_is_no_setting_of_its_state() {
+        let hash = |name: &str, value: &str| {
+            let stored = br#"{"version":1,"input":"in","from":"earliest","output":"out","paused":false}"#;
+            let mut deployment: Deployment = plugin::deployment::decode_value(stored).unwrap();
+            deployment.config.insert(name.to_owned(), value.to_owned());
+            settings_hash(&deployment)
+        };
+
+        assert_eq!(hash(LINES_ABOVE, "7"), hash(LINES_ABOVE, "8"));
+        assert_ne!(hash("limit", "7"), hash("limit", "8"));
     }
 }
