@@ -196,6 +196,16 @@ def steps_see_plain_keys_and_a_key_serde_gets_their_types():
 
 
 @case
+def a_state_query_finds_a_typed_key_by_its_text():
+    output = coded()
+    with running(definition(coded(ZIPS), output, TOTAL)) as name:
+        expect_records(output, TYPED_KEYS, [{"seen": text, "fired": text} for text in KEY_TEXTS])
+
+        for key, count in (("80331", 1), ("10115", 1), ("80332", 0)):
+            equal(len(call("GET", f"/api/v1/processors/{name}.total/state?key={key}", ok=200).json["entries"]), count)
+
+
+@case
 def the_result_of_a_timer_has_the_type_of_its_key():
     module = call("POST", "/api/v1/modules", REMINDER.encode(), {"content-type": "text/javascript"}).json["sha256"]
     source, output = coded([*ZIPS, {"key": "clock", "value": 0, "timestamp": 4000}]), coded()

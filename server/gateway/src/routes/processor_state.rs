@@ -13,7 +13,7 @@ use model::{PartitionIndex, Timestamp};
 use plugin::builtin::partition_for_key;
 use plugin::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
-use plugin::{ProcessorName, Window};
+use plugin::{ProcessorName, Window, typed_keys};
 use security::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -214,15 +214,41 @@ async fn ask(
     if let Some(target) = target.filter(|_| gateway.node_id.is_some_and(|own| own != task.broker)) {
         return forward(gateway, caller, task, &target).await;
     }
+
     let store = query.store.clone();
-    let page = gateway.plugins.query(name, task.partition, query).await;
+    let for_string = with_string_key(gateway, name, &query);
+    let mut page = gateway.plugins.query(name, task.partition, query).await;
+    if let Some(query) = for_string
+        && page.as_ref().is_ok_and(is_empty)
+    {
+        page = gateway.plugins.query(name, task.partition, query).await;
+    }
+
     let page = page.map_err(|error| match error {
         QueryError::Invalid(reason) => Problem::invalid(reason),
         QueryError::Unavailable(reason) => unavailable(task, reason),
     })?;
     Ok(Answer {
-        is_empty: page.entries.is_empty() && page.next.is_none(),
+        is_empty: is_empty(&page),
         response: Json(ProcessorStore::show(store, task.partition, &page)).into_response(),
+    })
+}
+
+fn is_empty(page: &StatePage) -> bool {
+    page.entries.is_empty() && page.next.is_none()
+}
+
+/// Among [typed keys](typed_keys), a query for the key `42` also means the string `"42"`.
+fn with_string_key(gateway: &Gateway, name: &ProcessorName, query: &StateQuery) -> Option<StateQuery> {
+    let string = typed_keys::quoted(&query.keys.start)?;
+    let deployment = gateway.plugins.processor(name)?.deployment;
+    if !deployment.stage.as_ref()?.stores_typed_keys || query.keys != KeyRange::only(&query.keys.start) {
+        return None;
+    }
+
+    Some(StateQuery {
+        keys: KeyRange::only(&string),
+        ..query.clone()
     })
 }
 
