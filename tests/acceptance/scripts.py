@@ -138,6 +138,33 @@ def lines_in_errors(folder):
     ]
     yield run(folder, module(folder, FAILING), steps)
 
+    # The same file as `code` in a pipeline. Outside one, a plugin gets only the settings that it declares.
+    code = FAILING.replace("name:", "parameters: { script_lines_above: {} }, name:")
+    steps = [rejects({"value": "own"}, "at check (script.js:13)")]
+    yield run(folder, module(folder, code), steps, config={"script_lines_above": "10"})
+
+
+def rows_of_a_file(folder):
+    code = """import { transform } from "millstream"; import { format } from "util";
+        export default transform({ name: "rows", transform: (row, output) => output.emit(null, eval(`${Buffer.from(row.key)}`)) });"""
+    large = '{"id":9007199254740993,"list":[-18446744073709551615]}'
+    results = {
+        "JSON.stringify(row.json())": large,
+        "JSON.stringify(row.json(), (name, item) => item)": large,
+        "JSON.stringify(row.json(), ['id'], 1)": '{\n "id": 9007199254740993\n}',
+        "JSON.stringify(row.json().id, (name, item) => typeof item)": '"bigint"',
+    }
+    steps = [gives({"key": key, "value": large}, result) for key, result in results.items()]
+    steps.append(rejects({"key": "row.json().id / 2", "value": large}, "Number(value) rounds it"))
+
+    shown = {
+        "throw format(row)": "Row { key: 'throw format(row)', value: 'é', headers: [ [ 'a', 'b' ] ], timestamp: ",
+        "throw format(Object.assign(Error('no', { cause: 1 }), { code: 2 }))": " { code: 2, cause: 1 }",
+        "const a = []; a.push(a); throw format(a)": "[ [Circular] ]",
+    }
+    steps += [rejects({"key": key, "value": "é", "headers": {"a": "b"}}, text) for key, text in shown.items()]
+    yield in_any_batches(folder, module(folder, code), steps)
+
 
 def globals_as_in_node(folder):
     expressions = (ROOT / "tests/cases/programs/expressions.txt").read_text().splitlines()
@@ -240,7 +267,7 @@ def work_on_first_use(folder):
 def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
-    checks += [accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
+    checks += [rows_of_a_file, accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
 
     with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:
         for check in checks:

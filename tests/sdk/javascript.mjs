@@ -1,9 +1,10 @@
 #!/usr/bin/env node
-// Tests the parts of the JavaScript SDK that need no host: the stored form of accumulators, and Intl against Node's own.
+// Tests the parts of the JavaScript SDK that need no host: the stored form of accumulators, long numbers, and Intl against Node's.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { hasLongNumber } from "../../plugins/sdk/javascript/json.js";
 import { collator } from "../../plugins/sdk/javascript/runtime/intl/collation.js";
 import { dateFormat } from "../../plugins/sdk/javascript/runtime/intl/dates.js";
 import { LAYOUTS } from "../../plugins/sdk/javascript/runtime/intl/layouts.js";
@@ -157,5 +158,12 @@ test("texts are ordered as in Node", SAME_LOCALE_DATA, () => {
 
     const expected = new Intl.Collator(locale, options).compare(...texts);
     assert.equal(collator("", locale, options).compare(...texts), expected, JSON.stringify([texts, options]));
+  }
+});
+
+test("a long number is found at any position, and only within the value", () => {
+  for (let round = 0; round < ROUNDS; round++) {
+    const text = several(() => "x".repeat(below(20)) + "90071992547409.93".slice(below(6))).join(",");
+    assert.equal(hasLongNumber(Buffer.from(`11${text}11`), 2, text.length), /[\d.]{16}/.test(text), text);
   }
 });

@@ -15,6 +15,7 @@ const KEPT_STACKS_MAX = 64;
 const EXCERPT_LENGTH_MAX = 120;
 const SEARCHED_LINES_MAX = 16;
 const NOT_DESTRUCTURED = "Cannot convert undefined or null to object";
+const BIGINT_ADVICE = "a JSON integer beyond 2^53 is a BigInt; Number(value) rounds it";
 const FRAME = /^ {4}at (.*) \(([^()]+):(\d+):(\d+)\)$/;
 
 /** @type {Locator} */
@@ -50,6 +51,7 @@ export function report(error, frames = framesOf(error)) {
   // QuickJS does not say what it has tried to call.
   const text = textOf(error);
   if (text === "TypeError: not a function" && frames.length > 0) lines.unshift(`    in ${frames[0].code}`);
+  if (/^TypeError: cannot convert bigint to number/i.test(text)) lines.unshift(`    ${BIGINT_ADVICE}`);
 
   return [text, ...lines].join("\n").toWellFormed();
 }

@@ -6,8 +6,29 @@ const { parse, stringify, rawJSON } = /** @type {any} */ (JSON);
 const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
 /** A double holds any number of up to 15 digits. */
 const LONG_NUMBER = /\d[\d.]{16}/;
+/** 2^53 has as many. */
+const LARGE_INTEGER_DIGITS = 16;
+const IS_DIGIT_OR_POINT = Array.from({ length: 256 }, (_, byte) => /[\d.]/.test(String.fromCharCode(byte)));
 
 /** @typedef {Map<string, string>} Digits The text of numbers, by their field's name and their rounded value. */
+
+/**
+ * Whether JSON has so many digits and points in a row that `JSON.parse` may lose some.
+ *
+ * Such a run cannot lie between two bytes that are 16 apart, so most are skipped. That is several times faster than a
+ * regular expression or a look at the parsed value.
+ * @type {(bytes: Uint8Array, start: number, length: number) => boolean}
+ */
+export function hasLongNumber(bytes, start, length) {
+  const end = start + length;
+  for (let at = start + LARGE_INTEGER_DIGITS - 1; at < end; at += LARGE_INTEGER_DIGITS) {
+    const before = at - LARGE_INTEGER_DIGITS;
+    while (IS_DIGIT_OR_POINT[bytes[at]]) {
+      if (--at === before) return true;
+    }
+  }
+  return false;
+}
 
 /**
  * An integer beyond 2^53 becomes a BigInt.
@@ -44,7 +65,7 @@ export function roundedNumbers(json) {
 }
 
 /**
- * Unlike JSON.stringify, this writes a BigInt as its digits, a Set or a typed array as an array, and a Map as an object.
+ * Writes a BigInt as its digits, a Set or a typed array as an array, and a Map as an object.
  * @param {unknown} value
  * @param {Digits} [digits]
  * @returns {string}
@@ -64,6 +85,41 @@ export function toJson(value, digits) {
   });
   if (text === undefined) throw new TypeError(`expected a JSON value, got ${typeof value}`);
   return text;
+}
+
+/**
+ * Replaces `JSON.stringify`, so that it can write whatever `row.json()` returns. It differs only where the original
+ * throws. A lasting `BigInt.prototype.toJSON` would hide each BigInt from a replacer that has its own way to write it.
+ * @type {(value: unknown, replacer?: any, space?: string | number) => string}
+ */
+export function stringifyWithBigInt(value, replacer, space) {
+  if (typeof replacer === "function") return stringify(value, followedByDigits(replacer), space);
+
+  try {
+    return stringify(value, replacer, space);
+  } catch (error) {
+    if (!(error instanceof TypeError) || "toJSON" in BigInt.prototype) throw error;
+  }
+
+  try {
+    Object.assign(BigInt.prototype, { toJSON: digitsOfThis });
+    return stringify(value, replacer, space);
+  } finally {
+    Reflect.deleteProperty(BigInt.prototype, "toJSON");
+  }
+}
+
+/** @type {(replacer: Function) => (this: unknown, name: string, item: unknown) => unknown} */
+function followedByDigits(replacer) {
+  return function (name, item) {
+    const replaced = replacer.call(this, name, item);
+    return typeof replaced === "bigint" ? rawJSON(String(replaced)) : replaced;
+  };
+}
+
+/** @this {bigint} */
+function digitsOfThis() {
+  return rawJSON(String(this));
 }
 
 /**

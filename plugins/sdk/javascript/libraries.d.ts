@@ -9,7 +9,6 @@ declare module "events";
 declare module "fflate";
 declare module "moment-timezone";
 declare module "node:*";
-declare module "object-inspect";
 declare module "path-browserify";
 
 declare const Buffer: any;

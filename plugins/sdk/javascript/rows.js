@@ -1,6 +1,7 @@
 // Row access to a columnar batch. A row reads a column only when it is asked for it.
 
 import { imported } from "./host.js";
+import { hasLongNumber, parseJson } from "./json.js";
 import { toBytes, toText } from "./text.js";
 
 /** @import { Bytes } from "./text.js" */
@@ -83,11 +84,14 @@ export class Row {
     return toText(value);
   }
 
-  /** The parsed value. Throws if it is null or not JSON. */
+  /** The parsed value, in which an integer beyond 2^53 is a BigInt. Throws if it is null or not JSON. */
   json() {
     const text = this.text();
+    const { arena, spans } = this.batch;
+    const at = 4 * this.index + 2;
+
     try {
-      return JSON.parse(text);
+      return hasLongNumber(arena, spans[at], spans[at + 1]) ? parseJson(text) : JSON.parse(text);
     } catch (cause) {
       throw new Error(`the value is not JSON: ${/** @type {Error} */ (cause).message}`, { cause });
     }

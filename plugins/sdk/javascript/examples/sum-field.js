@@ -6,6 +6,7 @@ export default aggregator({
   parameters: { field: { doc: "The field to sum.", default: "amount" } },
   read(row) {
     const amount = row.json()?.[config.field];
+    if (typeof amount === "bigint") return Number(amount);
     if (typeof amount !== "number") throw new Error(`the field ${config.field} is not a number`);
     return amount;
   },

@@ -4,7 +4,7 @@
 //   {"file":"script","step":{"state":true,"expire_after_ms":null}}    the code of a pipeline's `script` step
 
 import { framesOf, locateWith, report } from "../errors.js";
-import { config } from "../host.js";
+import { imports } from "../host.js";
 import { asPlugin } from "../plugin.js";
 import { toText } from "../text.js";
 import { Script, ScriptError } from "./script.js";
@@ -27,8 +27,8 @@ export function load(program) {
       const found = script.locate(...reported);
       if (!found) return undefined;
 
-      // A running step knows its line in the pipeline's file, but not its indentation.
-      const linesAbove = header.step && config.script_lines_above;
+      // Running code knows its line in a pipeline's file, but not its indentation. A plugin does not declare this setting.
+      const linesAbove = imports.context?.config("script_lines_above");
       return linesAbove ? { file, line: found.line + Number(linesAbove), code: found.code } : { file, ...found };
     });
 

@@ -5,7 +5,7 @@
 
 import { framesOf, report } from "../errors.js";
 import { Store, cancelTimer, config, imported, setTimer } from "../host.js";
-import { parseJson, roundedNumbers, toJson } from "../json.js";
+import { hasLongNumber, parseJson, roundedNumbers, toJson } from "../json.js";
 import { Arena, Batch, NULL, slice } from "../rows.js";
 import { lossyText } from "../runtime/buffer.js";
 import { fromStored, toStored } from "../stored.js";
@@ -81,10 +81,11 @@ function process(batch, handler, states) {
         continue;
       }
 
+      const isLong = hasLongNumber(arena, spans[4 * row + 2], spans[4 * row + 3]);
       /** @type {unknown} */
       let value = text;
       try {
-        if (typeof text === "string") value = parseJson(text);
+        if (typeof text === "string") value = isLong ? parseJson(text) : JSON.parse(text);
       } catch (error) {
         if (!(error instanceof SyntaxError)) throw error;
       }
@@ -94,7 +95,8 @@ function process(batch, handler, states) {
       const entry = states?.read(slice(arena, spans, 4 * row), streamTime);
 
       const returned = handler(record, entry?.state);
-      const values = returned === undefined ? undefined : encodeAll(returned, value === text ? undefined : roundedNumbers(text));
+      const values =
+        returned === undefined ? undefined : encodeAll(returned, isLong && value !== text ? roundedNumbers(text) : undefined);
       if (record.key !== key || record.headers !== headers || record.timestamp_ms !== time) {
         throw new TypeError("a script can change only the value of a record; a `key` step sets the key");
       }

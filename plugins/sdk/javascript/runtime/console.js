@@ -1,9 +1,7 @@
 // The console, which writes to the plugin's log.
 
-import objectInspect from "object-inspect";
-
-import { report } from "../errors.js";
 import { imports, log, missed } from "../host.js";
+import { inspect } from "./inspect.js";
 
 /** @typedef {Parameters<typeof log>[0]} Level */
 
@@ -79,13 +77,6 @@ export function format(...values) {
     return values.length > 0 ? PLACEHOLDERS[placeholder](values.shift()) : placeholder;
   });
   return [start, ...values.map(shown)].join(" ");
-}
-
-/** @type {(value: unknown) => string} */
-export function inspect(value) {
-  if (value instanceof Error) return report(value);
-  if (value instanceof Date) return value.toJSON() ?? String(value);
-  return objectInspect(value);
 }
 
 /** @param {unknown} value */

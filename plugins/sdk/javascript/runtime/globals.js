@@ -11,11 +11,13 @@ import path from "path-browserify";
 
 import { unavailable } from "../errors.js";
 import * as millstream from "../index.js";
+import { stringifyWithBigInt } from "../json.js";
 import { Buffer } from "./buffer.js";
-import { console, format, inspect, streamTo } from "./console.js";
+import { console, format, streamTo } from "./console.js";
 import * as crypto from "./crypto.js";
 import { installDate } from "./date.js";
 import { TextDecoder, TextEncoder } from "./encoding.js";
+import { inspect } from "./inspect.js";
 import { installIntl } from "./intl.js";
 import { random } from "./random.js";
 import * as zlib from "./zlib.js";
@@ -77,6 +79,7 @@ for (const name of ["setTimeout", "setInterval", "setImmediate", "queueMicrotask
 }
 
 Object.assign(Error, { stackTraceLimit: STACK_FRAMES_MAX });
+JSON.stringify = stringifyWithBigInt;
 Math.random = random;
 installDate();
 installIntl();
