@@ -27,7 +27,10 @@ def module(folder, code, step=None):
         path.write_bytes(code.encode())
         return path
 
-    header = {"file": "script", "step": step}
+    return interpreted(folder, {"file": "script", "step": step}, code)
+
+
+def interpreted(folder, header, code):
     program = f"{json.dumps(header)}\n{code}".encode()
 
     path = folder / "script.wasm"
