@@ -84,6 +84,14 @@ def handle(_):
     numbers = [random.random(), own.random(), str(uuid.uuid4()), secrets.token_hex()]
     return [numbers, seeded.random(), datetime.datetime.now().timestamp(), dict(os.environ)]
 """
+EARLY_CHANCE = """
+import pathlib
+assert os.path.isdir("data") and open("data/a.txt").read() == "é"
+assert (pathlib.Path(__file__).parent / "data/a.txt").read_text() == pathlib.Path("data/a.txt").resolve().read_text()
+early = [random.random(), own.random(), str(uuid.uuid4()), secrets.token_hex()]
+def handle(value, late=handle):
+    return [early, *late(value)[1:]]
+"""
 LATE_SERDE = """
 import millstream
 class Late(millstream.Serde):
@@ -349,6 +357,9 @@ def cases(project, node):
     yield "a serde", lambda: serde(project, node)
     yield "late imports on a topic", lambda: late_imports_on_a_topic(project, node)
     yield "windows across kill -9", lambda: windows(project, node)
+
+    early = {"program.py": CHANCE + EARLY_CHANCE, "data/a.txt": "é"}
+    yield "top-level random numbers beside a file", lambda: chance_and_logs(project, node, "early", early)
     yield "no edit changed the interpreter", lambda: same(len(project.interpreters), 1)
 
     reading = "assert open('a.txt').read() == open(os.path.dirname(__file__) + '/a.txt').read() == 'é'"

@@ -129,7 +129,7 @@ def in_project(files, script):
 import pathlib, sys
 sys.path.append({str(SDK)!r})
 from millstream import errors, project, storage
-project.START_SECONDS_MAX = {0 if "slow.py" in files else 3600}
+project.START_SECONDS_MAX = {-1 if "slow.py" in files else 3600}
 try:
     found = project.examine(pathlib.Path.cwd())
 except Exception as error:
@@ -228,6 +228,11 @@ class Accumulators(unittest.TestCase):
         expected = {"1": ["a", "b"], '[1,"x"]': {"item": "1.50"}, "2024-01-02": [None, "YQ==", 1, {"item": []}]}
         self.assertEqual(json.loads(plain_json.dumps(value)), expected)
 
+    def test_keys_with_the_same_text_give_pairs(self):
+        for key, name in [(1, "1"), (-1e30, "-1e+30"), (None, "null"), (True, "true"), ((1,), "[1]")]:
+            self.assertEqual(json.loads(plain_json.dumps([{key: 2, name: 3}])), [[[json.loads(name), 2], [name, 3]]])
+        self.assertEqual(plain_json.dumps({True: 2, Colour.RED: 3}), b'{"true":2,"1":3}')
+
 
 class Projects(unittest.TestCase):
     def test_imports_decide_what_is_included(self):
@@ -253,6 +258,40 @@ class Projects(unittest.TestCase):
             },
         }.items():
             self.assertRegex(in_project(files, "print(found.snapshot_reason)"), f"^{reason}")
+
+    def test_slow_code_with_varying_values_runs_in_each_instance(self):
+        imports = "import datetime, random, time, uuid\n"
+        for call in ["uuid.uuid4()", "random.randint(1, 6)", "datetime.datetime.now()", "time.strftime('%Y')"]:
+            files = {"plugin.py": "import slow", "slow.py": imports + call}
+            found = in_project(files, "print(found.snapshot_reason, found.varying_use)")
+            self.assertIn(f"None `{call}` (slow.py:2)", found)
+
+        fixed = "import logging; logging.warning(time.gmtime(0)); random.Random(); random.seed(1); random.random()"
+        found = in_project({"plugin.py": "import slow", "slow.py": imports + fixed}, "print(found.snapshot_reason)")
+        self.assertRegex(found, "^takes")
+
+    def test_varying_values_beside_files_are_never_frozen(self):
+        def examined(reading, text=""):
+            files = {"plugin.py": f"import os, secrets\n{reading}\nID = secrets.token_hex()", "data/a": text}
+            return in_project(files, "print(found.snapshot_reason, *found.program.data)")
+
+        self.assertEqual(examined("open('data/a', 'rb')"), "None data/a")
+        self.assertRegex(examined("os.listdir('data')"), r"^FrozenValueError: .*token_hex.*plugin.py:3.*reads data")
+        self.assertRegex(examined("open('data/a')", "a" * (2 << 20)), "^FrozenValueError: .*more than 1 MiB")
+
+    def test_a_library_whose_files_do_not_fit_is_named(self):
+        script = """
+import os, atlas
+from millstream import files, libraries
+libraries.COMPRESSED_BYTES_MAX = 0
+assert "atlas" in libraries._pack_installed_packages()
+path = os.path.abspath("atlas/map")
+assert files.exists(path) and files.read(path) == b"roads"
+os.remove(path)
+files.read(path)
+"""
+        found = in_project({"plugin.py": "", "atlas/__init__.py": "", "atlas/map": "roads"}, script)
+        self.assertRegex(found, "RuntimeError: the module lacks .*atlas/map, because .* too large$")
 
     def test_errors_have_only_the_frames_of_the_project(self):
         files = {"plugin.py": "import rules\nrules.read()", "rules.py": "import json\ndef read():\n    json.loads('')"}

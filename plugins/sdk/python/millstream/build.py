@@ -18,7 +18,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from . import errors, project
-from .snapshot import FAILURES_FILE, RECIPE_FILE, Recipe
+from .libraries import COMPRESSED_BYTES_MAX, Gaps
+from .snapshot import GAPS_FILE, RECIPE_FILE, Recipe
 
 _SDK = Path(__file__).parent.parent
 _BUILD = Path("build")
@@ -28,13 +29,14 @@ _SECTION_NAME = b"millstream-program"
 @dataclass(frozen=True)
 class _Interpreter:
     component: bytes
-    # The error of each library that it could not import.
-    failures: dict[str, str]
+    gaps: Gaps
 
 
 def main() -> int | str:
     try:
         found = project.examine(Path.cwd())
+    except project.FrozenValueError as error:
+        return str(error)
     except (Exception, SystemExit) as error:
         return errors.describe(error)
 
@@ -45,8 +47,15 @@ def main() -> int | str:
         return error.returncode
 
     for name in found.required:
-        if name in interpreter.failures:
-            return f"{name} cannot be imported in WebAssembly: {interpreter.failures[name]}"
+        if name in interpreter.gaps.failures:
+            return f"{name} cannot be imported in WebAssembly: {interpreter.gaps.failures[name]}"
+
+    for name in interpreter.gaps.too_large:
+        print(
+            f"warning: the data files of {name} are left out, because libraries can have only "
+            f"{COMPRESSED_BYTES_MAX >> 20} MiB of them, compressed; a call that needs one fails",
+            file=sys.stderr,
+        )
 
     program = b"" if found.snapshot_reason else found.program.to_text().encode()
     (_BUILD / "plugin.wasm").write_bytes(_with_program(interpreter.component, program))
@@ -54,6 +63,13 @@ def main() -> int | str:
 
 
 def _interpreter(found: project.Project) -> _Interpreter:
+    if found.varying_use:
+        print(
+            f"{found.varying_use}, so each instance runs all top-level code; "
+            "if that takes more than a second, move the call to the plugin's __init__",
+            file=sys.stderr,
+        )
+
     if found.snapshot_reason is None:
         return _kept_interpreter(Recipe(found.libraries, None))
 
@@ -67,16 +83,16 @@ def _interpreter(found: project.Project) -> _Interpreter:
 
 def _kept_interpreter(recipe: Recipe) -> _Interpreter:
     path = _BUILD / f"interpreter-{_fingerprint(recipe)}.wasm"
-    failures = path.with_suffix(".json")
-    if path.exists() and failures.exists():
-        return _Interpreter(path.read_bytes(), json.loads(failures.read_text()))
+    gaps = path.with_suffix(".json")
+    if path.exists() and gaps.exists():
+        return _Interpreter(path.read_bytes(), Gaps(**json.loads(gaps.read_text())))
 
     print("building the interpreter, which is kept until the imported libraries change", file=sys.stderr)
     interpreter = _new_interpreter(recipe)
     for outdated in _BUILD.glob("interpreter-*"):
         outdated.unlink()
 
-    failures.write_text(json.dumps(interpreter.failures))
+    gaps.write_text(json.dumps(asdict(interpreter.gaps)))
     unfinished = path.with_suffix(".part")
     unfinished.write_bytes(interpreter.component)
     unfinished.replace(path)
@@ -111,7 +127,7 @@ def _new_interpreter(recipe: Recipe) -> _Interpreter:
 
         # This variable makes the packages of requirements.txt available to the plugin.
         subprocess.run(command, env=os.environ | {"VIRTUAL_ENV": sys.prefix}, check=True)
-        return _Interpreter(output.read_bytes(), json.loads(Path(folder, Path(FAILURES_FILE).name).read_text()))
+        return _Interpreter(output.read_bytes(), Gaps(**json.loads(Path(folder, Path(GAPS_FILE).name).read_text())))
 
 
 def _with_program(interpreter: bytes, program: bytes) -> bytes:

@@ -1,6 +1,7 @@
 """The files that a module carries in its memory, and importing from them. They stand in for a file system."""
 
 import importlib.util
+import io
 import zlib
 from collections.abc import Sequence
 from functools import cached_property
@@ -9,16 +10,33 @@ from types import CodeType
 
 # The project's source, by absolute path.
 sources: dict[str, str] = {}
-# The files of libraries, by absolute path.
+# The files of libraries and the project's data, by absolute path.
 compressed: dict[str, bytes] = {}
+# The files of libraries that did not fit.
+omitted: set[str] = set()
 
 
 def exists(path: str) -> bool:
-    return path in sources or path in compressed
+    return path in sources or path in compressed or path in omitted
+
+
+def is_folder(path: str) -> bool:
+    prefix = f"{path}/"
+    return any(file.startswith(prefix) for paths in (sources, compressed) for file in paths)
 
 
 def read(path: str) -> bytes:
-    return sources[path].encode() if path in sources else zlib.decompress(compressed[path])
+    if path in sources:
+        return sources[path].encode()
+    if path in compressed:
+        return zlib.decompress(compressed[path])
+
+    # The real file is there during the build. After an OSError, a library might go on without its data.
+    try:
+        with io.FileIO(path) as file:
+            return file.readall()
+    except OSError:
+        raise RuntimeError(f"the module lacks {path}, because the files of that library are too large") from None
 
 
 class Finder:

@@ -12,6 +12,7 @@ import re
 import sys
 import zlib
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from . import errors, files, imports
@@ -47,12 +48,21 @@ _UNUSED_SUFFIXES = (".pyc", ".pyi", ".so", ".c", ".h")
 _ZONES_FOLDER = "/usr/share/zoneinfo"
 
 
+@dataclass(frozen=True)
+class Gaps:
+    """What an interpreter lacks."""
+
+    # The error of each named module that cannot be imported.
+    failures: dict[str, str]
+    # The packages whose files do not fit.
+    too_large: list[str]
+
+
 def is_always_included(name: str) -> bool:
     return name in STANDARD or imports.top_level(name) in ("encodings", "millstream", "tzdata")
 
 
-def include(names: list[str]) -> dict[str, str]:
-    """Returns the error of each named module that cannot be imported."""
+def include(names: list[str]) -> Gaps:
     os.environ["PYTHONTZPATH"] = _ZONES_FOLDER
     if imports.attempt("tzdata"):
         _pack(Path(sys.modules["tzdata"].__path__[0], "zoneinfo"), _ZONES_FOLDER)
@@ -69,8 +79,7 @@ def include(names: list[str]) -> dict[str, str]:
             failures[name] = errors.describe(error)
 
     _follow_late_imports()
-    _pack_installed_packages()
-    return failures
+    return Gaps(failures, _pack_installed_packages())
 
 
 def _follow_late_imports() -> None:
@@ -96,29 +105,39 @@ def _late_imports(importer: str) -> list[str]:
     return names
 
 
-def _pack_installed_packages() -> None:
-    """Keeps their data files, and the modules that they may import by a computed name."""
+def _pack_installed_packages() -> list[str]:
+    """Keeps their data files, and the modules that they may import by a computed name. Returns those that do not fit."""
+    too_large = []
     for name in sorted(sys.modules.keys() - sys.stdlib_module_names):
         if "." not in name and not name.startswith(("componentize_py", "millstream", "wit_world")):
             for folder in getattr(sys.modules[name], "__path__", ()):
-                _pack(Path(folder), folder)
+                if not _pack(Path(folder), folder):
+                    too_large.append(name)
+    return too_large
 
 
-def _pack(folder: Path, destination: str) -> None:
+def _pack(folder: Path, destination: str) -> bool:
     """Leaves out a folder that does not fit. A library with only some of its files could give wrong results."""
     imported = {getattr(module, "__file__", None) for module in list(sys.modules.values())}
     distinct = {contents: contents for contents in files.compressed.values()}
     room = COMPRESSED_BYTES_MAX - sum(map(len, distinct))
 
-    packed = {}
-    for path in folder.rglob("*"):
-        if path.suffix in _UNUSED_SUFFIXES or str(path) in imported or not path.is_file():
-            continue
+    paths = {
+        f"{destination}/{path.relative_to(folder)}": path
+        for path in folder.rglob("*")
+        if path.suffix not in _UNUSED_SUFFIXES and str(path) not in imported and path.is_file()
+    }
 
+    packed = {}
+    for name, path in paths.items():
         contents = zlib.compress(path.read_bytes())
-        packed[f"{destination}/{path.relative_to(folder)}"] = distinct.setdefault(contents, contents)
-        room -= len(contents)
+        if contents not in distinct:
+            room -= len(contents)
         if room < 0:
-            return
+            files.omitted.update(paths)
+            return False
+
+        packed[name] = distinct.setdefault(contents, contents)
 
     files.compressed.update(packed)
+    return True

@@ -1,5 +1,6 @@
 """A project's own source, as the build hands it to the interpreter."""
 
+import base64
 import importlib
 import json
 import re
@@ -21,6 +22,8 @@ class Program:
     # The modules among them that an import statement names.
     modules: list[str]
     time_formats: list[str]
+    # The files that the top-level code reads in each instance, compressed and in Base64.
+    data: dict[str, str]
 
     @staticmethod
     def from_text(text: str) -> "Program":
@@ -34,6 +37,8 @@ class Program:
         for path, text in self.sources.items():
             errors.own_files[f"{folder}/{path}"] = path
             files.sources[f"{folder}/{path}"] = text
+        for path, encoded in self.data.items():
+            files.compressed[f"{folder}/{path}"] = base64.b64decode(encoded)
 
         # The project's statistics.py hides the standard one, although that is already imported.
         names = {path.partition("/")[0].removesuffix(".py") for path in self.sources}

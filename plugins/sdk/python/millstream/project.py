@@ -1,6 +1,7 @@
 """Examines a project on the build machine: its source, its libraries, and what its top-level code does."""
 
 import ast
+import base64
 import gc
 import importlib.util
 import os
@@ -8,17 +9,24 @@ import re
 import sys
 import sysconfig
 import time
-from dataclasses import dataclass
+import zlib
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from . import imports, libraries
+from . import imports, libraries, varying
 from .program import Program
 
 # Top-level code that takes more CPU time here is too slow to repeat whenever an instance starts.
 START_SECONDS_MAX = 0.04
 # As many as `strptime` keeps.
 TIME_FORMATS_MAX = 5
+# For the files that a program carries, all together. Each instance reads them while it starts.
+DATA_BYTES_MAX = 1 << 20
+
+
+class FrozenValueError(Exception):
+    """Top-level code can run only during the build, and makes a value that has to differ between instances."""
 
 
 @dataclass(frozen=True)
@@ -30,12 +38,14 @@ class Project:
     required: list[str]
     # Why the program has to run during the build.
     snapshot_reason: str | None
+    # The code because of which it runs in each instance, although it is slow or reads files.
+    varying_use: str | None = None
 
 
 def examine(folder: Path) -> Project:
     """Runs the project's top-level code in this process, and raises what that raises."""
     source = _Source(folder)
-    program = Program(source.texts, sorted(source.own_modules), source.time_formats())
+    program = Program(source.texts, sorted(source.own_modules), source.time_formats(), {})
 
     # As in an instance, the libraries are there first, and have not seen the project.
     sys.path[:] = [entry for entry in sys.path if Path(entry).resolve() != folder]
@@ -53,7 +63,26 @@ def examine(folder: Path) -> Project:
     # These were imported by a computed name.
     wanted |= {name for name in set(sys.modules) - known if not source.is_own(name)}
     wanted = {name for name in wanted if not libraries.is_always_included(name)}
-    return Project(program, sorted(wanted), sorted(wanted & required), watch.snapshot_reason)
+    found = Project(program, sorted(wanted), sorted(wanted & required), watch.snapshot_reason)
+    return _without_frozen_values(found, folder, watch) if found.snapshot_reason else found
+
+
+def _without_frozen_values(found: Project, folder: Path, watch: "_Watch") -> Project:
+    use = varying.first_use(folder, found.program, libraries.STANDARD + found.libraries)
+    if use is None:
+        return found
+
+    if watch.unrepeatable:
+        raise FrozenValueError(
+            f"{use}, and all instances would share the result: the top-level code {watch.unrepeatable}, "
+            "so it can run only during the build; move that call to the plugin's __init__"
+        )
+
+    data = {
+        path.relative_to(folder).as_posix(): base64.b64encode(zlib.compress(path.read_bytes())).decode()
+        for path in watch.data_sizes
+    }
+    return replace(found, program=replace(found.program, data=data), snapshot_reason=None, varying_use=use)
 
 
 class _Source:
@@ -143,13 +172,16 @@ def _module_name(path: Path) -> str:
 
 
 class _Watch:
-    """Notices code that an instance could not repeat."""
+    """Notices code that an instance should not repeat, or cannot."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._packages = Path(sysconfig.get_path("purelib"))
         self._is_active = False
         self.snapshot_reason: str | None = None
+        # What no instance can do, even if the program carries the files in `data_sizes`.
+        self.unrepeatable: str | None = None
+        self.data_sizes: dict[Path, int] = {}
         sys.addaudithook(self._on_event)
 
     def __enter__(self) -> "_Watch":
@@ -176,8 +208,20 @@ class _Watch:
             return
 
         path = Path(os.path.abspath(os.fsdecode(arguments[0] or ".")))
+        # `os.open` has no mode.
+        is_plain_read = event == "open" and arguments[1] == "r"
+
         if path.is_relative_to(self._packages):
             if path.suffix != ".py" and not {"__pycache__", "tzdata"} & set(path.parts):
-                self.snapshot_reason = f"reads {path.relative_to(self._packages)}"
+                self._note(path.relative_to(self._packages), is_plain_read and path.parent.suffix != ".dist-info")
         elif path.is_relative_to(self._folder):
-            self.snapshot_reason = f"reads {path.relative_to(self._folder)}"
+            self._note(path.relative_to(self._folder), is_plain_read and path.suffix not in (".py", ".pyc"))
+            if path.is_file():
+                self.data_sizes[path] = path.stat().st_size
+            if sum(self.data_sizes.values()) > DATA_BYTES_MAX:
+                self.unrepeatable = f"reads more than {DATA_BYTES_MAX >> 20} MiB of files"
+
+    def _note(self, path: Path, is_repeatable: bool) -> None:
+        self.snapshot_reason = f"reads {path}"
+        if not is_repeatable:
+            self.unrepeatable = self.snapshot_reason

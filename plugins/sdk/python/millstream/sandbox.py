@@ -15,6 +15,7 @@ from importlib.machinery import SourceFileLoader
 from typing import Any, NoReturn
 
 from . import files
+from .program import PROJECT_FOLDER
 
 _real_open = io.open
 _real_stat = os.stat
@@ -44,7 +45,7 @@ def _packed_path(file: Any) -> str | None:
     if isinstance(file, int):
         return None
 
-    path = os.path.normpath(os.fsdecode(file))
+    path = os.path.abspath(os.fsdecode(file))
     return path if files.exists(path) else None
 
 
@@ -72,10 +73,16 @@ def _open(
 
 def _stat(path: Any, **options: Any) -> os.stat_result:
     packed = _packed_path(path)
-    if packed is None:
-        return _real_stat(path, **options)
+    if packed is not None:
+        return os.stat_result((stat.S_IFREG | 0o444, 0, 0, 1, 0, 0, len(files.read(packed)), 0, 0, 0))
 
-    return os.stat_result((stat.S_IFREG | 0o444, 0, 0, 1, 0, 0, len(files.read(packed)), 0, 0, 0))
+    try:
+        return _real_stat(path, **options)
+    except FileNotFoundError:
+        folder = os.path.abspath(os.fsdecode(path))
+        if not (folder.startswith(f"{PROJECT_FOLDER}/") and files.is_folder(folder)):
+            raise
+        return os.stat_result((stat.S_IFDIR | 0o555, 0, 0, 1, 0, 0, 0, 0, 0, 0))
 
 
 def _get_data(_loader: SourceFileLoader, path: str) -> Any:

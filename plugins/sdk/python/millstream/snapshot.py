@@ -5,7 +5,7 @@ import json
 import os
 import random
 import sys
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -14,8 +14,8 @@ from . import libraries, plugins, printing, sandbox
 from .program import PROJECT_FOLDER, Program
 
 RECIPE_FILE = "/1/recipe.json"
-# The answer to the build: why libraries could not be imported.
-FAILURES_FILE = "/1/failures.json"
+# The answer to the build.
+GAPS_FILE = "/1/gaps.json"
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,9 @@ class Snapshot:
         printing.install()
         with _Generators() as self.generators:
             sys.path.remove(PROJECT_FOLDER)
-            Path(FAILURES_FILE).write_text(json.dumps(libraries.include(recipe.libraries)))
+            Path(GAPS_FILE).write_text(json.dumps(asdict(libraries.include(recipe.libraries))))
+
+            os.chdir(PROJECT_FOLDER)
             if recipe.program is not None:
                 self._run(Program.from_text(recipe.program))
 
@@ -51,8 +53,6 @@ class Snapshot:
 
     def _run(self, program: Program) -> None:
         sys.path.insert(0, PROJECT_FOLDER)
-        os.chdir(PROJECT_FOLDER)
-
         self.plugin = program.start()
         program.warm_up()
 

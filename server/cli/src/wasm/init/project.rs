@@ -161,14 +161,15 @@ fn sdk(language: Language) -> Files {
             "runtime/console.js", "runtime/crypto.js", "runtime/date.js", "runtime/encoding.js", "runtime/globals.js",
             "runtime/intl.js", "runtime/intl/collation.js", "runtime/intl/data.json", "runtime/intl/dates.js",
             "runtime/intl/layouts.js", "runtime/intl/locales.js", "runtime/intl/numbers.js", "runtime/intl/zones.js",
-            "runtime/random.js", "runtime/snapshot.js", "runtime/zlib.js", "stored.js", "text.js"
+            "runtime/inspect.js", "runtime/random.js", "runtime/snapshot.js", "runtime/zlib.js", "stored.js", "text.js"
         ),
         Language::Python => sdk!("python":
             "millstream/__init__.py", "millstream/build.py", "millstream/definitions.py", "millstream/errors.py",
             "millstream/exports.py", "millstream/files.py", "millstream/host.py", "millstream/imports.py",
             "millstream/libraries.py", "millstream/output.py", "millstream/plain_json.py", "millstream/plugins.py",
             "millstream/printing.py", "millstream/program.py", "millstream/project.py", "millstream/rows.py",
-            "millstream/sandbox.py", "millstream/snapshot.py", "millstream/storage.py", "millstream/py.typed"
+            "millstream/sandbox.py", "millstream/snapshot.py", "millstream/storage.py", "millstream/varying.py",
+            "millstream/py.typed"
         ),
         Language::Go => sdk!("go":
             "go.mod", "abi.go", "aggregator.go", "call.go", "host.go", "joiner.go", "output.go", "partitioner.go",
