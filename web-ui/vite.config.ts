@@ -19,7 +19,8 @@ export default defineConfig({
         // that they stay cached across upgrades.
         codeSplitting: {
           groups: [
-            { name: "libraries", test: /node_modules\/(?!uplot)/ },
+            // Those of the charts and of the editor load on demand.
+            { name: "libraries", test: /node_modules\/(?!uplot|@codemirror|@lezer|@marijn|crelt|style-mod|w3c-keyname)/ },
             { name: "shared", test: /web-ui\/src\/(parts\/|json\/|\w+\/(queries|search)\.ts|units\.ts)/ },
           ],
         },

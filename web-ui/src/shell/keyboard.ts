@@ -16,7 +16,7 @@ export const KEYS: [keys: string, what: string][] = [
 ];
 
 function isTyping(target: EventTarget | null): boolean {
-  return target instanceof HTMLElement && target.closest("input:not([type=radio], [type=checkbox]), select, textarea") !== null;
+  return target instanceof HTMLElement && target.closest("input:not([type=radio], [type=checkbox]), select, textarea, [data-editor]") !== null;
 }
 
 export function useKeyboard(onHelp: () => void): void {

@@ -1,0 +1,56 @@
+// Chooses CodeMirror's parts and keys.
+import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, selectedCompletion } from "@codemirror/autocomplete";
+import { defaultKeymap, history, historyKeymap, indentWithTab, insertNewlineAndIndent } from "@codemirror/commands";
+import { bracketMatching, indentOnInput, syntaxHighlighting } from "@codemirror/language";
+import { lintGutter } from "@codemirror/lint";
+import { EditorState, type Extension, Prec } from "@codemirror/state";
+import { EditorView, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
+import { classHighlighter } from "@lezer/highlight";
+import type { CodeEditorProps } from "./CodeEditor";
+import { LANGUAGES } from "./languages";
+
+const KEYS_OF_TABBING = new Set(["Tab", "Shift", "Control", "Alt", "Meta"]);
+
+export function extensionsFor(language: CodeEditorProps["language"], readOnly: boolean): Extension {
+  const viewing = [LANGUAGES[language], syntaxHighlighting(classHighlighter), lineNumbers(), highlightSpecialChars(), EditorView.lineWrapping];
+  if (readOnly) return [viewing, EditorState.readOnly.of(true), EditorView.editable.of(false)];
+
+  return [
+    viewing,
+    lintGutter(),
+    history(),
+    indentOnInput(),
+    bracketMatching(),
+    closeBrackets(),
+    tabbing,
+    Prec.highest(keymap.of([{ key: "Enter", run: newLineAfterWholeWord }])),
+    autocompletion({ icons: false, filterStrict: true, interactionDelay: 0 }),
+    keymap.of([
+      ...closeBracketsKeymap,
+      ...defaultKeymap,
+      ...historyKeymap,
+      { key: "Tab", run: acceptCompletion },
+      indentWithTab,
+      // Esc is the way out of the text, so it must not close a dialog around it.
+      { key: "Escape", run: () => true },
+    ]),
+  ];
+}
+
+/** Tab indents only after a click or a key, so that somebody who tabs through the page gets past the text. */
+const tabbing = EditorView.domEventObservers({
+  keydown({ key }, view) {
+    if (!KEYS_OF_TABBING.has(key)) view.setTabFocusMode(key === "Escape");
+  },
+  mousedown: (_, view) => view.setTabFocusMode(false),
+  blur: (_, view) => view.setTabFocusMode(true),
+});
+
+/** Accepting a suggestion that is already typed would swallow the key. */
+function newLineAfterWholeWord(view: EditorView): boolean {
+  const suggestion = selectedCompletion(view.state);
+  if (suggestion === null || suggestion.apply !== undefined) return false;
+
+  const before = view.state.sliceDoc(0, view.state.selection.main.head);
+  return before.endsWith(suggestion.label) && insertNewlineAndIndent(view);
+}
