@@ -66,6 +66,11 @@ const configs = createRoute({
   validateSearch: configsSearch,
   component: lazyRouteComponent(() => import("./topics/ConfigsPage"), "ConfigsPage"),
 });
+const plugins = createRoute({
+  getParentRoute: () => topic,
+  path: "/plugins",
+  component: lazyRouteComponent(() => import("./topics/plugins/PluginsPage"), "PluginsPage"),
+});
 const subjects = createRoute({
   getParentRoute: () => root,
   path: "/schemas",
@@ -260,7 +265,7 @@ export const router = createRouter({
   routeTree: root.addChildren([
     overview,
     topics,
-    topic.addChildren([topicIndex, messages, partitions, usage, configs]),
+    topic.addChildren([topicIndex, messages, partitions, usage, configs, plugins]),
     subjects,
     newSchema,
     subject,

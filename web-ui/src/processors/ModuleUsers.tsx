@@ -17,7 +17,7 @@ export function ModuleUsers({ module }: { module: Module }) {
       </NameList>{" "}
       <NameList names={topics}>
         {(topic) => (
-          <Link to="/topics/$topic/configs" params={{ topic }}>
+          <Link to="/topics/$topic/plugins" params={{ topic }}>
             topic {topic}
           </Link>
         )}

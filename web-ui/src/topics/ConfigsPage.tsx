@@ -9,7 +9,6 @@ import { Marked } from "../parts/Mark";
 import { Empty, QueryState } from "../parts/Notice";
 import { type Column, Rows, sortRows } from "../parts/Rows";
 import { withCode } from "../parts/Todo";
-import { TopicPlugins } from "../processors/TopicPlugins";
 import { ConfigEditor } from "./ConfigEditor";
 import { type Config, isOverride, readableValue } from "./configs";
 import { DeleteTopic } from "./DeleteTopic";
@@ -32,7 +31,6 @@ export function ConfigsPage() {
   const { topic } = route.useParams();
   return (
     <>
-      <TopicPlugins topic={topic} />
       <Keys topic={topic} />
       <DeleteTopic topic={topic} />
     </>

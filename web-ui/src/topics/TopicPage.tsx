@@ -19,6 +19,7 @@ const TABS = [
   { name: "Messages", to: "/topics/$topic/messages" },
   { name: "Partitions", to: "/topics/$topic/partitions" },
   { name: "Usage", to: "/topics/$topic/usage" },
+  { name: "Plugins", to: "/topics/$topic/plugins" },
   { name: "Configuration", to: "/topics/$topic/configs" },
 ] as const;
 
@@ -57,7 +58,7 @@ export function TopicPage() {
             Counts and message lists are incomplete, and reading all partitions at once can fail.
           </UnavailableNotice>
           <nav className="tabs" aria-label="Topic tabs">
-            {TABS.filter(({ name }) => hasConfigs || name !== "Configuration").map(({ name, to }) => (
+            {TABS.filter(({ name }) => hasConfigs || (name !== "Plugins" && name !== "Configuration")).map(({ name, to }) => (
               <Link key={name} to={to} params={{ topic }} activeOptions={{ includeSearch: false }}>
                 {name}
               </Link>

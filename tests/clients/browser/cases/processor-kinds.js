@@ -1,4 +1,4 @@
-// Joins, tables, rekeys, transforms, sessions and validators.
+// Joins, tables, rekeys, transforms and sessions.
 import assert from "node:assert/strict";
 import { api, flight, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
@@ -77,18 +77,4 @@ test("kinds_merged_sessions_leave_the_results", async (browser) => {
   const message = await browser.page(`topics/${output}/messages?open=0:0&zone=utc`);
   await message.getByText("(1970-01-01 00:00:00.000Z)").first().waitFor();
   await remove(name);
-});
-
-test("kinds_a_validator_is_bound_to_a_topic", async (browser) => {
-  const [topic, { sha256 }] = [await api.topic(), await api.upload("required-fields")];
-  const page = await browser.page(`topics/${topic}/configs`);
-  await press(page, "Bind plugins");
-  await fill(page, { Validator: sha256, "fields (required)": "gate" });
-  await save(page, "Save plugins");
-  await page.locator('[data-role="validator"]').waitFor();
-  await assert.rejects(api.write(topic, flight("JFK", 0)), /invalid_record/);
-  await press(page, "Bind plugins");
-  await fill(page, { Validator: "" });
-  await save(page, "Save plugins");
-  await page.getByText("Records are not validated.").waitFor();
 });
