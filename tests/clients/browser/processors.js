@@ -11,10 +11,11 @@ export async function deploy(name, spec) {
   return JSON.parse(await api.call("PUT", `/api/v1/processors/${name}`, body));
 }
 
-/** Fills the dialog's controls by label, in order. */
+/** Fills the dialog's controls by label, in order. It unfolds "More settings" for a control in there. */
 export async function fill(page, values) {
   for (const [label, value] of Object.entries(values)) {
     const control = page.getByRole("dialog").getByLabel(label, { exact: true });
+    if (await control.evaluate((element) => element.closest("details")?.open === false)) await page.getByText("More settings").click();
     if (await control.evaluate(({ localName }) => localName === "select")) await control.selectOption(value);
     else await control.fill(value);
   }

@@ -70,9 +70,10 @@ export function JsonField(properties: TextFieldProps) {
   return <TextField {...properties} suggestions={[...(fields?.keys() ?? [])]} />;
 }
 
-export function useInputFields({ input, inputFormat }: Draft): Map<string, string> | undefined {
+export function useInputFields({ input, inputFormat, topicPlugins }: Draft): Map<string, string> | undefined {
   const exists = useQuery(topicsQuery()).data?.topics.some(({ name }) => name === input) ?? false;
-  return useQuery({ ...topicFieldsQuery(input, inputFormat), enabled: exists }).data;
+  const plainFormat = topicPlugins === "true" ? "auto" : "text";
+  return useQuery({ ...topicFieldsQuery(input, inputFormat === "schema" ? "schema" : plainFormat), enabled: exists }).data;
 }
 
 interface SelectFieldProps<Name extends keyof Choices> extends FormProps {

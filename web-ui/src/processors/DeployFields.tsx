@@ -1,16 +1,19 @@
 // The groups of fields in the deploy form.
 import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
+import { formatDuration, formatExactBytes } from "../format";
 import { Field } from "../parts/Field";
 import { NameList } from "../parts/Links";
 import { ProblemNotice } from "../parts/Notice";
 import { TimeInput } from "../parts/TimeInput";
 import { fetchSubjects, useRegistry } from "../schemas/queries";
+import "../styles/deploy.css";
 import { DurationField, type FormProps, JsonField, SelectField, TextField, TopicField, useInputFields } from "./DeployControls";
 import { applies, emitModes, type FieldName, joinKinds } from "./draft";
 import { kindOf } from "./kinds";
 import { ModuleOptions, ParameterFields } from "./Parameters";
 import { modulesQuery } from "./queries";
-import { serverName } from "./spec";
+import { CALL_TIME_MS_DEFAULT, isSet, MEMORY_BYTES_DEFAULT, serverName } from "./spec";
 
 const TIME_ZONES = [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])];
 const CREATED = "Created if it does not exist";
@@ -33,25 +36,17 @@ export function NewProcessorFields({ form }: FormProps) {
           }}
         />
         <ModuleSelect form={form} />
-      </div>
-      <div className="form">
         <TopicField form={form} field="input" label="Input topic" />
-        <StartFields form={form} />
-        <InputFormat form={form} />
-        <OutputFields form={form} />
+        <TopicField form={form} field="output" label="Output topic" hint={CREATED} />
       </div>
-      {form.draft.kind !== "transform" && (
+      {form.draft.kind !== "transform" && form.draft.kind !== "table" && (
         <div className="form">
           <WindowFields form={form} />
           <JoinFields form={form} />
-          <DurationField form={form} field="history" label="History" placeholder="none" hint="Order the table by event time, and keep this much of its past" />
-          <DurationField form={form} field="grace" label="Grace period" placeholder="0" hint="How long to wait for late records" />
           <EmitFields form={form} />
-          <JsonField form={form} field="countBy" label="Count by" hint="Write the changes in the number of keys for each value of this JSON field" />
           <KeyField form={form} />
         </div>
       )}
-      <TimeFields form={form} />
     </>
   );
 }
@@ -71,13 +66,73 @@ export function EditableFields({ form }: FormProps) {
       <div className="form">
         <ModuleSelect form={form} isWhole />
         <KeyField form={form} />
-        {/* The other kinds have values in their state. */}
-        {(form.draft.kind === "transform" || form.draft.kind === "rekey") && <InputFormat form={form} />}
-        <OutputFields form={form} />
+        <TopicField form={form} field="output" label="Output topic" hint={CREATED} />
         <UpdateInterval form={form} />
       </div>
-      <TimeFields form={form} />
     </>
+  );
+}
+
+/** The fields under "More settings" that an edit can change. */
+const FOLDED: FieldName[] = [
+  "inputFormat",
+  "topicPlugins",
+  "outputSubject",
+  "extraOutputs",
+  "lateTopic",
+  "guarantee",
+  "callTime",
+  "memory",
+  "time",
+  "idleAfter",
+  "maxFuture",
+  "allow",
+];
+
+/** The fields that have a default. They start folded unless one is set. */
+export function MoreSettings({ form, isNew }: FormProps & { isNew: boolean }) {
+  const { draft } = form;
+  const [startsOpen] = useState(() => FOLDED.some((field) => isSet(draft, field)));
+
+  return (
+    <details open={startsOpen}>
+      <summary>More settings</summary>
+      {isNew && (
+        <div className="form">
+          <StartFields form={form} />
+          <DurationField form={form} field="history" label="History" placeholder="none" hint="Order the table by event time, and keep this much of its past" />
+          <DurationField form={form} field="grace" label="Grace period" placeholder="0" hint="How long to wait for late records" />
+          <JsonField form={form} field="countBy" label="Count by" hint="Write the changes in the number of keys for each value of this JSON field" />
+        </div>
+      )}
+      <div className="form">
+        {/* The other kinds have values in their state. */}
+        {(isNew || draft.kind === "transform" || draft.kind === "rekey") && <InputFormat form={form} />}
+        <TopicPluginsField form={form} />
+        <OutputFields form={form} />
+        <DurationField form={form} field="callTime" label="Call time" placeholder={formatDuration(CALL_TIME_MS_DEFAULT)} hint="The CPU time of one call into the module" />
+        <TextField form={form} field="memory" label="Memory" placeholder={formatExactBytes(MEMORY_BYTES_DEFAULT)} hint="The module's memory in each task" />
+      </div>
+      <TimeFields form={form} />
+    </details>
+  );
+}
+
+function TopicPluginsField({ form }: FormProps) {
+  const wasChosen = typeof form.draft.kept?.topic_plugins === "boolean";
+
+  return (
+    <SelectField
+      form={form}
+      field="topicPlugins"
+      label="Topic plugins"
+      options={{
+        unset: ["ignore, with a warning", "The status warns if a topic has a serde or a partitioner"],
+        true: ["apply", "The topics' serdes and partitioners apply, as in a pipeline"],
+        false: ["ignore", "The processor reads and writes the stored bytes"],
+      }}
+      allowed={wasChosen ? ["true", "false"] : undefined}
+    />
   );
 }
 
@@ -166,7 +221,6 @@ function OutputSchemaFields({ form }: FormProps) {
 function OutputFields({ form }: FormProps) {
   return (
     <>
-      <TopicField form={form} field="output" label="Output topic" hint={CREATED} />
       <OutputSchemaFields form={form} />
       <TextField form={form} field="extraOutputs" label="Extra outputs" placeholder="none" hint="The module's outputs 1, 2 and so on, separated by commas" />
       <TopicField form={form} field="lateTopic" label="Late topic" placeholder="none" hint="Without it, late records are counted and dropped" />

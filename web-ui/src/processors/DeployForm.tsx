@@ -6,7 +6,7 @@ import { api, responseBody } from "../api/client";
 import { ProblemError } from "../api/problem";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { ProblemNotice } from "../parts/Notice";
-import { EditableFields, ModuleParameters, NewProcessorFields } from "./DeployFields";
+import { EditableFields, ModuleParameters, MoreSettings, NewProcessorFields } from "./DeployFields";
 import { changed, type Draft, draftOf, newDraft } from "./draft";
 import { type Module, modulesQuery, type Processor, processorStatsQuery, type Spec } from "./queries";
 import { type Errors, specOf } from "./spec";
@@ -38,9 +38,12 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
     },
     onError: (error) => setErrors(errorsOf(error, element.current)),
   });
-  // On a phone, the invalid field can be far above the button.
+  // The invalid field can be folded away or, on a phone, far above the button.
   useEffect(() => {
-    if (errors.size > 0) element.current?.querySelector<HTMLElement>("[aria-invalid]")?.focus();
+    if (errors.size === 0) return;
+
+    element.current?.querySelector("details:has([aria-invalid])")?.setAttribute("open", "");
+    element.current?.querySelector<HTMLElement>("[aria-invalid]")?.focus();
   }, [errors]);
   const submit = (event: FormEvent) => {
     event.preventDefault();
@@ -62,6 +65,7 @@ export function DeployForm({ module, current, onClose }: DeployFormProps) {
       <form ref={element} className="deploy" onSubmit={submit} noValidate>
         {isNew ? <NewProcessorFields form={form} /> : <EditableFields form={form} />}
         <ModuleParameters form={form} />
+        <MoreSettings form={form} isNew={isNew} />
         <TestBench draft={draft} onErrors={showTestErrors} errorsOf={(error) => errorsOf(error, element.current)} />
         {deploying.isError && errors.size === 0 && (
           <ProblemNotice error={deploying.error} title="Could not deploy the processor" />

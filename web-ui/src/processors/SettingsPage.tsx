@@ -81,6 +81,7 @@ function TopicFacts({ processor }: { processor: Processor }) {
       </Fact>
       <Fact name="Right side">{link(processor.join?.with)}</Fact>
       <Fact name="Input format">{!processor.pipeline && processor.input_format}</Fact>
+      <Fact name="Topic plugins">{processor.topic_plugins ? "applied" : "ignored"}</Fact>
       <Fact name="Output">{link(processor.output)}</Fact>
       {processor.output_subject !== undefined && (
         <Fact name="Output subject">
@@ -116,6 +117,8 @@ function OperationFacts({ processor }: { processor: Processor }) {
       <Fact name="Stores">{stores.join(", ")}</Fact>
       <Fact name="Memory for state">{stores.length > 0 && `${formatBytes(processor.cache_bytes)} per task`}</Fact>
       <Fact name="Module">{module && <ModuleLink digest={module} />}</Fact>
+      <Fact name="Call time">{processor.call_time_ms && formatDuration(processor.call_time_ms)}</Fact>
+      <Fact name="Memory of the module">{processor.memory_bytes && formatBytes(processor.memory_bytes)}</Fact>
     </>
   );
 }

@@ -3,6 +3,7 @@ import { Link } from "@tanstack/react-router";
 import { type RefObject, useId, useLayoutEffect, useMemo, useRef, useState } from "react";
 import { formatRate } from "../format";
 import { TopicLink } from "../parts/Links";
+import "../styles/topology.css";
 import { drawingOf, NODE_HEIGHT } from "./drawing";
 import { type GraphNode, type Pipeline, pipelinesOf, type Role } from "./graph";
 import type { ProcessorStats } from "./queries";

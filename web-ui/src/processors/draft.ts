@@ -1,6 +1,6 @@
 // The state of the deploy form, and which of its fields apply to each kind of processor.
 import type { Schemas } from "../api/client";
-import { formatDuration } from "../format";
+import { formatDuration, formatExactBytes } from "../format";
 import { fieldOfTime, parseMillis } from "../time";
 import type { Parameter } from "./fields";
 import { type Kind, kindOf } from "./kinds";
@@ -37,6 +37,8 @@ const TEXTS = {
   maxFuture: "",
   /** What is intended and therefore no fault, separated by commas or spaces. */
   allow: "",
+  callTime: "",
+  memory: "",
 };
 
 export type TextName = keyof typeof TEXTS;
@@ -54,6 +56,7 @@ export interface Choices {
   joinKind: Schemas["JoinKind"];
   time: "record" | "field" | "append" | "processing";
   guarantee: Schemas["ProcessorGuarantee"];
+  topicPlugins: "unset" | "true" | "false";
 }
 
 export type FieldName = TextName | keyof Choices | "module";
@@ -64,6 +67,8 @@ export interface Draft extends Record<TextName, string>, Choices {
   config: Config;
   /** The schema that encodes the results of the deployed processor. */
   pinned?: { subject: string; id: number };
+  /** What the deployed processor keeps if a request omits it. */
+  kept?: Pick<Processor, "call_time_ms" | "memory_bytes" | "topic_plugins">;
 }
 
 export function newDraft(module: Module | undefined): Draft {
@@ -83,6 +88,7 @@ export function newDraft(module: Module | undefined): Draft {
     joinKind: "inner",
     time: "record",
     guarantee: "exactly_once",
+    topicPlugins: "unset",
     config: {},
   };
 }
@@ -131,6 +137,10 @@ export function draftOf(module: Module | undefined, processor: Processor): Draft
     idleAfter: durationText(processor.idle_after_ms),
     maxFuture: processor.max_future_ms === null ? "none" : formatDuration(processor.max_future_ms),
     allow: processor.allow?.join(", ") ?? "",
+    callTime: durationText(processor.call_time_ms),
+    memory: processor.memory_bytes === undefined ? "" : formatExactBytes(processor.memory_bytes),
+    topicPlugins: `${processor.topic_plugins ?? "unset"}`,
+    kept: processor,
     config,
   };
 }
@@ -153,6 +163,8 @@ const CONDITIONS: Partial<Record<FieldName, (draft: Draft) => boolean>> = {
   fromValue: ({ from }) => from === "offset" || from === "time",
   outputSchema: ({ outputSubject, pinned }) => outputSubject === pinned?.subject,
   extraOutputs: ({ module }) => module !== undefined,
+  callTime: ({ module }) => module !== undefined,
+  memory: ({ module }) => module !== undefined,
   lateTopic: ({ kind }) => kind !== "transform" && kind !== "rekey",
   windowType: ({ kind }) => kind === "aggregate",
   size: (draft) => hasWindow(draft, "tumbling", "hopping", "sliding"),

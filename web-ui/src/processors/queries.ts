@@ -99,12 +99,11 @@ export function redrive(name: string, count: number, skipsRightSide: boolean): P
   return responseBody(api.POST("/api/v1/processors/{name}/redrive", { params: { path: { name } }, body }));
 }
 
-/** The JSON fields of a topic's latest records. Reading them as text bypasses a serde, as a processor does. */
-export function topicFieldsQuery(topic: string, inputFormat: Schemas["ProcessorInputFormat"]) {
+/** The JSON fields of a topic's latest records. Reading them as text bypasses a serde. */
+export function topicFieldsQuery(topic: string, format: "schema" | "auto" | "text") {
   return queryOptions({
-    queryKey: ["topic-fields", topic, inputFormat],
+    queryKey: ["topic-fields", topic, format],
     queryFn: async ({ signal }) => {
-      const format = inputFormat === "schema" ? "schema" : "text";
       const { rows } = await fetchSearchStep({ topic, order: "newest", limit: SAMPLE_RECORDS, format }, signal);
       return sampleFields(rows.map(({ value }) => value.text));
     },

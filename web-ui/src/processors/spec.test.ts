@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { changed, type Draft, draftOf, newDraft } from "./draft";
 import type { Module, Processor, Spec } from "./queries";
-import { specOf } from "./spec";
+import { isSet, specOf } from "./spec";
 
 const module = { sha256: "abc", world: "window-aggregator", parameters: [{ name: "aggregate", required: true }] } as Module;
 const draft: Draft = { ...newDraft(module), name: "p", input: "in", output: "out", size: "1h 30m", config: { aggregate: "sum" } };
@@ -24,6 +24,8 @@ it.each<[Partial<Draft>, string]>([
   [{ kind: "table", history: "1" }, "table.history_ms"],
   [{ time: "field" }, "time"],
   [{ idleAfter: "0" }, "idle_after_ms"],
+  [{ callTime: "0" }, "call_time_ms"],
+  [{ memory: "256" }, "memory_bytes"],
 ])("%j is an error at %s", (part, field) => {
   expect([...specOf({ ...draft, ...part }).errors.keys()]).toEqual([field]);
 });
@@ -43,6 +45,8 @@ it.each<[Processor["kind"], Partial<Spec>]>([
   ["aggregate", { ...aggregate, window: { type: "session", size_ms: 0, gap_ms: 0, grace_ms: 9 }, time: "processing" }],
   ["aggregate", { ...aggregate, window: { type: "calendar", size_ms: 0, unit: "month", time_zone: "Asia/Tokyo", grace_ms: 1 } }],
   ["aggregate", { ...aggregate, window: { type: "global", size_ms: 0, grace_ms: 0 } }],
+  ["transform", { module: "abc", config: { aggregate: "sum" }, call_time_ms: 1500, memory_bytes: 100_000_001, topic_plugins: true }],
+  ["table", { table: {}, topic_plugins: false }],
   ["join", { join: { type: "stream-table", with: "r", kind: "left", history_ms: 9, grace_ms: 5 } }],
   ["join", { join: { type: "stream-stream", with: "r", kind: "outer", before_ms: 0, after_ms: 2, grace_ms: 3 } }],
   ["join", { join: { type: "table-table", with: "r", kind: "outer" } }],
@@ -63,6 +67,19 @@ it.each<[Partial<Draft>, Spec["output_subject"]]>([
 ])("editing a processor with an output subject by %j sends the subject %s", (part, sent) => {
   const deployed = { ...specOf(draft).spec, name: "p", kind: "aggregate", output_subject: "out-value", output_schema_id: 7 } as Processor;
   expect(specOf({ ...draftOf(module, deployed), ...part }).spec.output_subject).toBe(sent);
+});
+
+it("a cleared limit returns to the default", () => {
+  const deployed = { ...specOf(draft).spec, name: "p", kind: "aggregate", call_time_ms: 2000, memory_bytes: 1 << 30 } as Processor;
+  const { spec } = specOf({ ...draftOf(module, deployed), callTime: "", memory: "" });
+
+  expect(spec).toMatchObject({ call_time_ms: 100, memory_bytes: 64 << 20 });
+});
+
+it("the future limit counts as set only if it is not the default", () => {
+  const limits = ["", "70 s", "1 min", "none"];
+
+  expect(limits.map((maxFuture) => isSet({ ...draft, grace: "10s", maxFuture }, "maxFuture"))).toEqual([false, false, true, true]);
 });
 
 it("fields of another kind are not sent", () => {

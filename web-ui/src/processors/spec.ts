@@ -1,7 +1,7 @@
 // Converts the deploy form to a request. The server validates the request again.
 import { requestTime, timeOfField } from "../time";
-import { parseDuration } from "../units";
-import { applies, type Config, type Draft, type FieldName, type TextName } from "./draft";
+import { parseDuration, parseSize } from "../units";
+import { applies, type Config, type Draft, type FieldName, newDraft, type TextName } from "./draft";
 import type { Parameter } from "./fields";
 import type { Spec } from "./queries";
 
@@ -10,6 +10,10 @@ import type { Spec } from "./queries";
  * processor would otherwise keep its old one.
  */
 const CLOCK_SKEW_MS = 60_000;
+
+/** The limits of a module that sets none, as on the server. */
+export const CALL_TIME_MS_DEFAULT = 100;
+export const MEMORY_BYTES_DEFAULT = 64 * 1024 * 1024;
 
 /** Error messages, keyed by the field names that the server's problem documents use. */
 export type Errors = Map<string, string>;
@@ -49,6 +53,9 @@ const FIELD_NAMES: Record<Exclude<FieldName, "grace" | "history">, string> = {
   maxFuture: "max_future_ms",
   allow: "allow",
   guarantee: "guarantee",
+  callTime: "call_time_ms",
+  memory: "memory_bytes",
+  topicPlugins: "topic_plugins",
 };
 
 /** The server's name for a control of the form. */
@@ -82,9 +89,29 @@ export function specOf(draft: Draft): { spec: Spec; errors: Errors } {
     max_future_ms: hasNoLimit ? null : (read.optionalDuration("maxFuture") ?? (grace ?? 0) + CLOCK_SKEW_MS),
     allow: (draft.allow.match(/[^\s,]+/g) ?? []) as Spec["allow"],
     guarantee: draft.guarantee,
+    ...limitsOf(draft, read),
+    topic_plugins: draft.topicPlugins === "unset" ? undefined : draft.topicPlugins === "true",
     config: withoutEmpty(draft.config),
   };
   return { spec, errors: read.errors };
+}
+
+/** An omitted limit would stay, so one that was cleared is sent as the default. */
+function limitsOf({ module, kept }: Draft, read: Reader): Partial<Spec> {
+  if (module === undefined) return {};
+
+  return {
+    call_time_ms: read.optionalDuration("callTime", 1) ?? (kept?.call_time_ms === undefined ? undefined : CALL_TIME_MS_DEFAULT),
+    memory_bytes: read.optionalSize("memory") ?? (kept?.memory_bytes === undefined ? undefined : MEMORY_BYTES_DEFAULT),
+  };
+}
+
+/** Whether a field has another value than a new processor gets from the form. */
+export function isSet(draft: Draft, field: FieldName): boolean {
+  if (!applies(draft, field) || draft[field] === newDraft(draft.module)[field]) return false;
+  if (field !== "maxFuture") return true;
+
+  return parseDuration(draft.maxFuture) !== (parseDuration(draft.grace) ?? 0) + CLOCK_SKEW_MS;
 }
 
 export function startOf({ from, fromValue }: Draft): string {
@@ -163,6 +190,14 @@ class Reader {
 
   optionalDuration(field: TextName, min = 0): number | undefined {
     return this.draft[field].trim() === "" ? undefined : this.duration(field, min);
+  }
+
+  optionalSize(field: TextName): number | undefined {
+    if (this.draft[field].trim() === "") return undefined;
+
+    const bytes = parseSize(this.draft[field]);
+    if (bytes === null) this.fail(field, "Enter a size with a unit, such as 256 MiB");
+    return bytes ?? undefined;
   }
 }
 
