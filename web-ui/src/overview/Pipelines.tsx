@@ -13,7 +13,7 @@ const ROWS_MAX = 8;
 export function Pipelines() {
   const query = useQuery(pipelinesQuery);
   const pipelines = query.data?.pipelines ?? [];
-  if (pipelines.length === 0) return null;
+  if (pipelines.length === 0) return query.isSuccess && <NoPipelines />;
 
   const states = pipelines.map(({ state }) => state);
   const more = pipelines.length > ROWS_MAX && (
@@ -28,4 +28,14 @@ export function Pipelines() {
       <PipelineRows pipelines={pipelines} rowsMax={ROWS_MAX} />
     </Section>
   );
+}
+
+function NoPipelines() {
+  const start = (
+    <Link to="/pipelines/-/new" className="button">
+      Create a pipeline
+    </Link>
+  );
+
+  return <Section title="No pipelines yet" summary="A pipeline filters, counts or joins topics." actions={start} />;
 }

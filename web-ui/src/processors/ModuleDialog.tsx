@@ -1,5 +1,6 @@
-// The details of a module, and the button that deletes it.
+// The details of a module, and the buttons that use or delete it.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { Fragment } from "react";
 import { MODULES } from "../access/identity";
 import { Needs } from "../access/Needs";
@@ -7,7 +8,9 @@ import { api, responseBody } from "../api/client";
 import { formatBytes } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice } from "../parts/Notice";
+import { isDeployable } from "./kinds";
 import { ModuleUsers } from "./ModuleUsers";
+import { pipelineText } from "./pipelineText";
 import { type Module, modulesQuery } from "./queries";
 
 export function ModuleDialog({ module, onClose }: { module: Module; onClose: () => void }) {
@@ -49,6 +52,7 @@ export function ModuleDialog({ module, onClose }: { module: Module; onClose: () 
           </Fragment>
         ))}
       </dl>
+      {!isDeployable(module) && <Note>To use this module, choose it on a topic's Plugins tab.</Note>}
       {isUsed && <Note>A module cannot be deleted while it is used.</Note>}
       {deleting.isError && <ProblemNotice error={deleting.error} title="Could not delete the module" />}
       <DialogButtons>
@@ -57,6 +61,11 @@ export function ModuleDialog({ module, onClose }: { module: Module; onClose: () 
             Delete module
           </button>
         </Needs>
+        {isDeployable(module) && (
+          <Link to="/pipelines/-/new" search={{ text: pipelineText(module) }} className="button primary">
+            Use in a pipeline
+          </Link>
+        )}
       </DialogButtons>
     </Dialog>
   );

@@ -10,6 +10,7 @@ import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { isDeployable } from "./kinds";
 import { ModuleUsers } from "./ModuleUsers";
+import { pipelineText } from "./pipelineText";
 import { type Module, modulesQuery, uploadModule } from "./queries";
 
 const COLUMNS: Column<Module>[] = [
@@ -18,7 +19,7 @@ const COLUMNS: Column<Module>[] = [
   { header: "Description", className: "full wrap", cell: ({ doc }) => doc },
   { header: "Used by", className: "w20 under", before: "Used by", cell: (module) => <ModuleUsers module={module} /> },
   { header: "Size", className: "num wide nowrap", cell: ({ size }) => formatBytes(size) },
-  { header: "Deploy", headerContent: null, className: "num fit", cell: deployCell },
+  { header: "Use", headerContent: null, className: "num fit", cell: actionsCell },
 ];
 
 export function Modules() {
@@ -49,7 +50,7 @@ export function Modules() {
     <div className="modules" data-drop="module" data-over={isOver}>
       <Section
         title="Modules"
-        summary="WebAssembly components and JavaScript files for processors and topics. Drop a file on this page to upload it."
+        summary="A module is a step of a pipeline, or a topic's plugin. Drop a .js or .wasm file on this page to upload it."
         actions={picker}
       >
         {uploading.isPending && <Note>Uploading and compiling…</Note>}
@@ -62,8 +63,8 @@ export function Modules() {
         <QueryState query={query} what="modules" />
         {modules?.length === 0 && (
           <Empty>
-            No modules yet. To add a built-in example, run <code>millstream wasm upload window-aggregates</code>. To build your own,
-            run <code>millstream wasm build</code> in a plugin's directory.
+            No modules yet. JavaScript needs no upload: write it in a pipeline, or on a topic's Plugins tab. For other languages,
+            run <code>millstream wasm init</code>. For a built-in example, run <code>millstream wasm upload window-aggregates</code>.
           </Empty>
         )}
         {modules !== undefined && modules.length > 0 && (
@@ -91,11 +92,17 @@ function nameCell({ name, version, sha256 }: Module) {
   );
 }
 
-function deployCell(module: Module) {
+function actionsCell(module: Module) {
   if (!isDeployable(module)) return null;
+
   return (
-    <Link from="/processors" search={(before) => ({ ...before, deploy: module.sha256 })} resetScroll={false}>
-      Deploy
-    </Link>
+    <span className="module-actions">
+      <Link to="/pipelines/-/new" search={{ text: pipelineText(module) }}>
+        Use in a pipeline
+      </Link>
+      <Link from="/processors" search={(before) => ({ ...before, deploy: module.sha256 })} resetScroll={false}>
+        Deploy
+      </Link>
+    </span>
   );
 }

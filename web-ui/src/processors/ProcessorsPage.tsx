@@ -3,14 +3,13 @@ import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
 import { Needs } from "../access/Needs";
-import { type Schemas, serverUrl } from "../api/client";
+import type { Schemas } from "../api/client";
 import { formatCount, formatRate, formatSpan } from "../format";
 import { Choice, Find } from "../parts/Controls";
-import { shellWord, Starts } from "../parts/Copy";
 import { PageHead } from "../parts/Head";
 import { NameList, TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
-import { Empty, QueryState } from "../parts/Notice";
+import { Empty, Note, QueryState } from "../parts/Notice";
 import { Spark } from "../parts/Quantities";
 import type { Column } from "../parts/Rows";
 import { withCode } from "../parts/Todo";
@@ -54,11 +53,12 @@ export function ProcessorsPage() {
           </>
         )}
         <Needs right="Alter" on={ofTopic()}>
-          <button type="button" className="button primary" onClick={() => change({ deploy: "new" })}>
+          <button type="button" className="button" onClick={() => change({ deploy: "new" })}>
             Deploy a processor
           </button>
         </Needs>
       </PageHead>
+      <LowerLevel />
       <QueryState query={query} what="processors" />
       {data !== undefined && (
         <ProcessorList list={data} search={search} onClear={() => change({ filter: undefined })} />
@@ -70,17 +70,16 @@ export function ProcessorsPage() {
   );
 }
 
-function FirstProcessor() {
-  const start = {
-    title: "Deploy a processor",
-    text: "A processor transforms, aggregates or joins topics. Upload a module below and deploy it, or use the command line.",
-    command: [
-      `millstream wasm deploy my-processor --http ${shellWord(serverUrl("/").replace(/\/$/, ""))}`,
-      "--module window-aggregates --config aggregate=count --input TOPIC --output-topic my-results",
-      "--from earliest --window tumbling --size 1m --emit update --guarantee exactly_once",
-    ].join(" \\\n  "),
-  };
-  return <Starts starts={[start]} />;
+function LowerLevel() {
+  const start = (
+    <Needs right="Alter" on={ofTopic()}>
+      <Link to="/pipelines/-/new" className="button primary">
+        Create a pipeline
+      </Link>
+    </Needs>
+  );
+
+  return <Note action={start}>Processors are the lower level: a pipeline runs as one or more of them. Start with a pipeline, whose steps can be scripts and modules.</Note>;
 }
 
 interface ProcessorListProps {
@@ -90,7 +89,7 @@ interface ProcessorListProps {
 }
 
 function ProcessorList({ list, search: { filter = "", view }, onClear }: ProcessorListProps) {
-  if (list.processors.length === 0) return <FirstProcessor />;
+  if (list.processors.length === 0) return null;
   const found = list.processors.filter(({ processor }) => processor.name.toLowerCase().includes(filter.toLowerCase()));
   if (found.length === 0) return <Empty onClear={onClear}>No processors match.</Empty>;
   if (view === "topology") return <Topology processors={list.processors} wanted={found} />;

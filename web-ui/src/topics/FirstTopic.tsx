@@ -28,7 +28,7 @@ export function FirstTopic() {
       ].join("\n"),
     },
     { title: "Connect a Kafka client", text: "Use this setting in your producer.", command: `bootstrap.servers=${useBootstrap()}` },
-    { title: "Run the demo", text: "Stop this node first. The demo starts one with live data, a pipeline and two processors.", command: "millstream demo" },
+    { title: "Run the demo", text: "Stop this node first. The demo starts one with live data, a pipeline and plugins.", command: "millstream demo" },
     {
       title: "Create an empty topic",
       text: "Choose its partitions and retention.",

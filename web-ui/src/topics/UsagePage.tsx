@@ -1,6 +1,8 @@
 // The Usage tab of a topic: its groups and processors, and its throughput and size over time.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
+import { ofTopic } from "../access/identity";
+import { Needs } from "../access/Needs";
 import type { Schemas } from "../api/client";
 import { useBootstrap } from "../brokers/queries";
 import { formatBytes, formatCount } from "../format";
@@ -71,14 +73,11 @@ export function UsagePage() {
   const history = useQuery({ ...topicHistoryQuery(topic, search.range), placeholderData: keepPreviousData });
   const { groups = [], queues = [], processors = [], complete } = usage.data ?? {};
   const page = pageOf(sortRows(groups, ({ lag }) => lag, true), GROUPS_PER_PAGE, search.page);
-  const command = `millstream topic consume --bootstrap ${shellWord(useBootstrap())} --group my-group -- ${shellWord(topic)}`;
   return (
     <>
       <QueryState query={usage} what="the groups and processors" />
       {complete === false && <Note tone="warn">{INCOMPLETE_TEXT}</Note>}
-      {complete === true && groups.length + queues.length + processors.length === 0 && (
-        <Starts starts={[{ title: "No group or processor uses this topic", text: "This command reads it as a group.", command }]} />
-      )}
+      {complete === true && groups.length + queues.length + processors.length === 0 && <FirstReader topic={topic} />}
       {groups.length > 0 && <Rows label="Groups" columns={GROUP_COLUMNS} rows={page.rows} rowKey={({ group }) => group} />}
       <Pager page={page} onPage={(number) => change({ page: number })} />
       {queues.length > 0 && <Rows label="Queues" columns={QUEUE_COLUMNS} rows={queues} rowKey={({ group }) => group} />}
@@ -91,6 +90,26 @@ export function UsagePage() {
       {history.data !== undefined && <Size history={history.data} />}
     </>
   );
+}
+
+function FirstReader({ topic }: { topic: string }) {
+  const command = `millstream topic consume --bootstrap ${shellWord(useBootstrap())} --group my-group -- ${shellWord(topic)}`;
+  const text = `from: "${topic}"\nsteps:\n  - script: |\n      export default (record) => record.value;\nto: "${topic}-results"\n`;
+
+  const consume = { title: "No group or pipeline uses this topic", text: "This command reads it as a group.", command };
+  const process = {
+    title: "Process it with a pipeline",
+    text: "The editor shows this topic's records after each step.",
+    action: (
+      <Needs right="Alter" on={ofTopic()}>
+        <Link to="/pipelines/-/new" search={{ text }} className="button">
+          Create a pipeline
+        </Link>
+      </Needs>
+    ),
+  };
+
+  return <Starts starts={[consume, process]} />;
 }
 
 function Size({ history: { topic, axis, size_bytes: values } }: { history: Schemas["TopicHistory"] }) {

@@ -1,4 +1,4 @@
-// Processors and modules: deploying, watching results, repairing rejected records and binding plugins.
+// Processors and modules: deploying, watching results and repairing rejected records.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -7,6 +7,7 @@ import { BINARY } from "../consumer.js";
 import { api, flight, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
 import { withCluster } from "../nodes.js";
+import { fill } from "../processors.js";
 
 const HOUR_MS = 3_600_000;
 const LONG = "x".repeat(180);
@@ -183,36 +184,7 @@ journey("a_processor_shows_late_future_and_keyless_records", async ({ open }) =>
   await remove(name);
 });
 
-journey("plugins_are_bound_to_a_topic_and_their_module_names_it", async ({ open }) => {
-  const topic = await api.topic(8);
-  const [serde, partitioner] = [await api.upload("json-binary-serde"), await api.upload("key-partitioner")];
-  const page = await open(`topics/${topic}/configs`);
-  const dialog = page.getByRole("dialog");
-  await press(page, "Bind plugins");
-  await dialog.getByLabel("Value serde").selectOption(serde.sha256);
-  await dialog.getByLabel("Partitioner").selectOption(partitioner.sha256);
-  await dialog.getByLabel("separator").fill(":");
-  await check(page, "bind-plugins", dialog);
-  await save(page, "Save plugins");
-  await page.locator('[data-role="value_serde"]').waitFor();
-  const written = JSON.parse(await api.write(topic, ...[1, 2, 3, 4].map((n) => `{"key":"customer:${n}","value":1}`)));
-  assert.equal(
-    new Set(written.offsets.map(({ partition }) => partition)).size,
-    1,
-    "only the part before the separator is hashed",
-  );
-
-  await page.getByRole("link", { name: "key-partitioner" }).click();
-  await check(page, "module", dialog.getByRole("link", { name: topic }));
-  assert.ok(await dialog.getByRole("button", { name: "Delete module" }).isDisabled());
-  await follow(dialog, `topic ${topic}`);
-  await press(page, "Bind plugins");
-  for (const label of ["Value serde", "Partitioner"]) await dialog.getByLabel(label).selectOption("none");
-  await save(page, "Save plugins");
-  await page.getByText("No serde or partitioner is bound.").waitFor();
-});
-
-journey("empty_group_and_processor_lists_offer_commands_that_work", ({ open, browser }) =>
+journey("empty_group_and_processor_lists_offer_next_steps", ({ open, browser }) =>
   withCluster(1, async ({ base }) => {
     browser.base = base;
     const node = new Api(base);
@@ -226,10 +198,11 @@ journey("empty_group_and_processor_lists_offer_commands_that_work", ({ open, bro
     await page.reload();
     await page.locator('[data-group="my-group"][data-lag="0"]').waitFor();
     await page.goto(`${base}/ui/processors`);
-    await checkLayout(page, "empty-processors", command);
-    run((await command.textContent()).replace("TOPIC", "flights"));
-    await page.reload();
-    await page.locator('[data-processor="my-processor"]').waitFor();
+    await checkLayout(page, "empty-processors", page.getByText("No modules yet"));
+    await follow(page, "Create a pipeline");
+    await page.waitForURL("**/ui/pipelines/-/new");
+    await follow(page, "Overview");
+    await checkLayout(page, "no-pipelines", page.getByRole("region", { name: "No pipelines yet" }).getByRole("link"));
     await page.close();
   }),
 );
@@ -252,6 +225,55 @@ test("an_unused_module_is_uploaded_and_deleted", async (browser) => {
   await follow(page.locator(`[data-module="${sha256}"]`), "key-partitioner");
   await save(page, "Delete module");
   await assert.rejects(get(`modules/${sha256}`), /404/);
+});
+
+test("an_uploaded_script_and_other_modules_are_offered_as_steps", async (browser) => {
+  const code = 'import { transform } from "millstream"; export default transform({ name: "drop-all", transform() {} });';
+  await api.call("POST", "/api/v1/modules", code, { "content-type": "text/javascript" });
+  await api.upload("delay-statistics");
+  await api.upload("json-pairs");
+  const input = await api.topic();
+  const right = await api.topic();
+
+  const page = await browser.page("processors");
+  await page.getByLabel("Upload a module").setInputFiles({ name: "drop.js", mimeType: "text/javascript", buffer: Buffer.from(code) });
+  await page.getByText("Uploaded drop-all").waitFor();
+
+  for (const name of ["drop-all", "delay-statistics", "json-pairs"]) {
+    await page.goto(`${api.base}/ui/processors`);
+    await follow(page.locator("[data-module]", { hasText: name }), "Use in a pipeline");
+    await page.waitForURL(/pipelines/);
+    await page.goto(page.url().replace("orders", input).replace("customers", right));
+    await page.locator('[data-preview="current"]').waitFor();
+    assert.deepEqual(await page.locator("[data-error]").allTextContents(), [], name);
+  }
+});
+
+journey("the_processor_form_starts_short_and_keeps_the_limits", async ({ open }) => {
+  const name = unique("limited");
+  const { sha256 } = await api.upload("split-words");
+  const page = await open(`processors?deploy=${sha256}`);
+  const form = page.getByRole("dialog");
+
+  await fill(page, { "Processor name": name, "Input topic": await api.topic(), "Output topic": `${name}-out` });
+  await check(page, "deploy-short", form);
+  assert.equal(await form.locator('[name]:not([name^="config."]):visible').count(), 5);
+
+  await fill(page, { "Call time": "250ms", Memory: "1 KiB", "Topic plugins": "true" });
+  await form.getByText("More settings").click();
+  await press(form, "Deploy processor");
+  await check(page, "deploy-more", form.locator('[name="memory_bytes"][aria-invalid]:focus'));
+  await fill(page, { Memory: "96 MiB" });
+  await save(page, "Deploy processor");
+  const deployed = await get(`processors/${name}`);
+  assert.deepEqual([deployed.call_time_ms, deployed.memory_bytes, deployed.topic_plugins], [250, 96 << 20, true]);
+
+  await press(page, "Edit");
+  await form.getByLabel("Call time").fill("");
+  await save(page, "Save changes");
+  const edited = await get(`processors/${name}`);
+  assert.deepEqual([edited.call_time_ms, edited.memory_bytes, edited.topic_plugins], [100, 96 << 20, true]);
+  await remove(name);
 });
 
 test("the_processor_form_refuses_a_taken_name_and_shows_server_errors", async (browser) => {
