@@ -97,15 +97,8 @@ export function MoreSettings({ form, isNew }: FormProps & { isNew: boolean }) {
   return (
     <details open={startsOpen}>
       <summary>More settings</summary>
-      {isNew && (
-        <div className="form">
-          <StartFields form={form} />
-          <DurationField form={form} field="history" label="History" placeholder="none" hint="Order the table by event time, and keep this much of its past" />
-          <DurationField form={form} field="grace" label="Grace period" placeholder="0" hint="How long to wait for late records" />
-          <JsonField form={form} field="countBy" label="Count by" hint="Write the changes in the number of keys for each value of this JSON field" />
-        </div>
-      )}
       <div className="form">
+        {isNew && <InitialFields form={form} />}
         {/* The other kinds have values in their state. */}
         {(isNew || draft.kind === "transform" || draft.kind === "rekey") && <InputFormat form={form} />}
         <TopicPluginsField form={form} />
@@ -115,6 +108,18 @@ export function MoreSettings({ form, isNew }: FormProps & { isNew: boolean }) {
       </div>
       <TimeFields form={form} />
     </details>
+  );
+}
+
+/** The optional fields that an edit cannot change. */
+function InitialFields({ form }: FormProps) {
+  return (
+    <>
+      <StartFields form={form} />
+      <DurationField form={form} field="history" label="History" placeholder="none" hint="Order the table by event time, and keep this much of its past" />
+      <DurationField form={form} field="grace" label="Grace period" placeholder="0" hint="How long to wait for late records" />
+      <JsonField form={form} field="countBy" label="Count by" hint="Write the changes in the number of keys for each value of this JSON field" />
+    </>
   );
 }
 
@@ -190,7 +195,7 @@ function InputFormat({ form }: FormProps) {
       form={form}
       field="inputFormat"
       label="Input format"
-      options={{ bytes: ["bytes", "Values are read as they are stored"], schema: ["schema", "Values with a registered schema are read as JSON"] }}
+      options={{ bytes: ["bytes", "Values are read without a schema"], schema: ["schema", "Values with a registered schema are read as JSON"] }}
     />
   );
 }

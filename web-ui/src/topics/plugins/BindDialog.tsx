@@ -8,7 +8,7 @@ import { Note, ProblemNotice } from "../../parts/Notice";
 import type { Module } from "../../processors/queries";
 import { Reason } from "../../processors/Reason";
 import { recordCount, topicQuery } from "../queries";
-import { changesRole, type Draft, hasScript, isEmpty, parametersOf, requestOf } from "./draft";
+import { changesRole, type Draft, emptySecrets, hasScript, isEmpty, requestOf } from "./draft";
 import { bind, type Outcome, type TestedRecord, trialQuery } from "./requests";
 import { ROLES } from "./roles";
 
@@ -69,13 +69,12 @@ function Consequences({ topic, draft, bound, modules }: Change) {
   const hasRecords = detail === undefined || recordCount(detail) > 0;
   const losesSerde = ROLES.some(({ name, world }) => world === "serde" && draft[name].kind === "none" && bound[name].kind !== "none");
   const movesKeys = detail?.partitions.length !== 1 && (changesRole(draft, bound, "partitioner") || changesRole(draft, bound, "key_serde"));
-  const emptySecrets = parametersOf(draft, modules).filter(({ name, secret }) => secret && !draft.config[name]);
 
   return (
     <>
       {hasRecords && losesSerde && <Note tone="warn">Records that the serde has encoded will no longer be decoded. Readers get their stored bytes.</Note>}
       {hasRecords && movesKeys && <Note tone="warn">New records of a key may go to another partition than its stored ones, so their order is lost.</Note>}
-      {emptySecrets.map(({ name }) => (
+      {emptySecrets(draft, modules).map((name) => (
         <Note key={name} tone="warn">
           The secret <code>{name}</code> is empty. A stored value is not kept.
         </Note>

@@ -12,7 +12,7 @@ import { useSettled } from "../../parts/settled";
 import { type Module, modulesQuery, topicPluginsQuery } from "../../processors/queries";
 import "../../styles/plugins.css";
 import { BindDialog } from "./BindDialog";
-import { type Draft, draftOf, hasScript, isEmpty, isSame, requestOf, type TrialRequest, withChoice } from "./draft";
+import { type Draft, draftOf, emptySecrets, hasScript, isEmpty, isSame, requestOf, type TrialRequest, withChoice } from "./draft";
 import { trialQuery } from "./requests";
 import { RoleField } from "./RoleField";
 import { ROLES } from "./roles";
@@ -80,6 +80,11 @@ function PluginsForm({ topic, bound, modules }: { topic: string; bound: Draft; m
         {isChanged && edit !== undefined && !isSame(edit.base, bound) && proposed === undefined && (
           <Note tone="warn">The topic's plugins have changed since you began. Binding yours undoes that change.</Note>
         )}
+        {emptySecrets(draft, modules).map((name) => (
+          <Note key={name}>
+            The test runs without the secret <code>{name}</code> until you enter it, so it can fail where a bound plugin works.
+          </Note>
+        ))}
         {roles.map((role) => (
           <RoleField
             key={role.name}

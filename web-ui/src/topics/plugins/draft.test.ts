@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { Module } from "../../processors/queries";
-import { draftOf, isSame, parametersOf, requestOf, withChoice } from "./draft";
+import { draftOf, emptySecrets, isSame, parametersOf, requestOf, withChoice } from "./draft";
 
 const modules = [
   { sha256: "serde", parameters: [{ name: "format" }, { name: "token", secret: true }] },
@@ -23,6 +23,11 @@ it("an edited script is sent as code and keeps its parameters", () => {
 
 it("a script that was set aside is no change", () => {
   expect(isSame(withChoice(bound, "validator", { kind: "none", code: "typed" }, modules), bound)).toBe(true);
+});
+
+it("a secret is reported until it is entered", () => {
+  expect(emptySecrets({ ...bound, config: {} }, modules)).toEqual(["token"]);
+  expect(emptySecrets(bound, modules)).toEqual([]);
 });
 
 it("every value has one field, and a shared secret stays secret", () => {

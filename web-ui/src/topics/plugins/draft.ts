@@ -71,6 +71,11 @@ export function parametersOf(draft: Draft, modules: Module[]): Parameter[] {
   return [...declared, ...added.map((name) => ({ name, doc: "", required: false, secret: false }))];
 }
 
+/** The API returns no secrets, and neither a test nor a new binding uses the stored ones. */
+export function emptySecrets(draft: Draft, modules: Module[]): string[] {
+  return declaredParameters(draft, modules).flatMap(({ name, secret }) => (secret && !draft.config[name] ? name : []));
+}
+
 export function requestOf(draft: Draft): TrialRequest {
   if (isEmpty(draft)) return {};
 
