@@ -12,6 +12,8 @@ export default defineConfig({
     target: "es2023",
     // The Content Security Policy forbids data: URLs for scripts and styles.
     assetsInlineLimit: 0,
+    // The editor is the largest file, and loads on demand.
+    chunkSizeWarningLimit: 550,
     modulePreload: { polyfill: false },
     rolldownOptions: {
       output: {

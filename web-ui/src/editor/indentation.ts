@@ -11,10 +11,13 @@ export function pipelineIndentation(context: IndentContext, at: number): number 
   const line = context.state.doc.lineAt(at);
   const isNewLine = context.simulatedBreak === at;
   const end = isNewLine ? at : line.from + line.text.search(/\S|$/);
-  const { path, value, column } = placeAfter(context.state.sliceDoc(0, end));
+  const before = context.state.sliceDoc(0, end);
+  // An empty line goes with the text above it.
+  const isEmpty = line.text.trim() === "";
+  const { path, value, column } = placeAfter(isEmpty ? before.trimEnd() : before);
 
   if (isCode(path) && value !== null && /^[|>].*\n/.test(value)) {
-    const code = value.slice(value.indexOf("\n") + 1) + (isNewLine ? "\n" : "");
+    const code = value.slice(value.indexOf("\n") + 1) + (isNewLine || isEmpty ? "\n" : "");
     const margin = /^( *)\S/m.exec(code)?.[1]?.length ?? column + context.unit;
     return Math.max(margin, scriptIndentation(code, context.textAfterPos(end)));
   }
@@ -23,9 +26,10 @@ export function pipelineIndentation(context: IndentContext, at: number): number 
   if (!isNewLine) return null;
 
   const opensBlock = value !== null && /^([|>][+-]?)? *$/.test(value);
-  if (!opensBlock) return null;
+  if (opensBlock) return Math.max(column, context.lineIndent(at, -1)) + context.unit;
 
-  return Math.max(column, context.lineIndent(at, -1)) + context.unit;
+  // A step has one key, so the next step follows. A route has a second key.
+  return path.at(-1) === "when" ? column : null;
 }
 
 /** The code is parsed alone, because YAML ends a block before the empty line that is to be indented. */

@@ -23,7 +23,7 @@ export const LANGUAGES = {
   ],
 };
 
-function nestedScript({ name, node, from }: SyntaxNodeRef, input: Input): NestedParse | null {
+function nestedScript({ name, node }: SyntaxNodeRef, input: Input): NestedParse | null {
   if (name !== "BlockLiteralContent" && name !== "Literal") return null;
 
   // The key is checked first, because finding the path reads all text above.
@@ -31,5 +31,5 @@ function nestedScript({ name, node, from }: SyntaxNodeRef, input: Input): Nested
   const key = pair?.getChild("Key");
   if (!key || !["script", "code"].includes(input.read(key.from, key.to))) return null;
 
-  return isCode(placeAfter(input.read(0, from)).path) ? { parser: javascriptLanguage.parser } : null;
+  return isCode(placeAfter(`${input.read(0, key.to)}:`).path) ? { parser: javascriptLanguage.parser } : null;
 }

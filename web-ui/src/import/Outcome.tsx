@@ -29,7 +29,7 @@ export function Imported({ topic, report, found, options, isInOrder }: ImportedP
       <div className="controls">
         <ShowMessages topic={topic} />
         {options.time !== undefined && isInOrder && (
-          <Link className="button primary" to="/pipelines/-/new" search={dailyTotals(topic, found, options)}>
+          <Link className="button primary" to="/pipelines/-/new" search={{ topic, ...dailyTotals(topic, found, options) }}>
             Chart daily totals
           </Link>
         )}

@@ -3,7 +3,7 @@ import { useEffect, useState } from "react";
 
 const TYPING_PAUSE_MS = 400;
 
-export function useSettled(value: string): string {
+export function useSettled<Value extends string | boolean>(value: Value): Value {
   const [settled, setSettled] = useState(value);
   useEffect(() => {
     const timer = setTimeout(() => setSettled(value), TYPING_PAUSE_MS);

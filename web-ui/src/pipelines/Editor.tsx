@@ -1,20 +1,24 @@
 // Edits a pipeline's text, checks it while it is typed, and leads to its plan.
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useBlocker } from "@tanstack/react-router";
-import { type FormEvent, type ReactNode, useRef, useState } from "react";
+import { type FormEvent, type ReactNode, type RefObject, useRef, useState } from "react";
+import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
+import type { Position } from "../editor/marks";
 import { formatQuantity } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Section } from "../parts/Head";
-import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { useSettled } from "../parts/settled";
 import { withCode } from "../parts/Todo";
 import { Reason } from "../processors/Reason";
-import { applyEdit, CodeArea } from "./CodeArea";
-import { type Edit, offsetOf, replaceLine } from "./editing";
 import { titleOf } from "./flow";
 import { PlanDialog } from "./PlanDialog";
+import { rejectionMarks } from "./rejections";
 import { type Draft, type Preview, previewQuery, putPipeline, type TextError, textErrorsOf } from "./requests";
 import { Samples } from "./Samples";
+import { useVocabulary } from "./vocabulary";
+
+const SCRIPT = /\bexport\s+default\b/;
 
 interface EditorProps {
   /** Empty while a new pipeline has no valid name. */
@@ -29,9 +33,18 @@ interface EditorProps {
 
 export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
   const [text, setText] = useState(saved);
-  const area = useRef<HTMLTextAreaElement>(null);
+  const editor = useRef<EditorHandle>(null);
   const checking = useQuery(previewQuery({ name: useSettled(name), text: useSettled(text), modules }));
   const preview = checking.data?.preview;
+
+  // Half-typed code has errors most of the time, and its author still needs the records.
+  const [valid, setValid] = useState<typeof checking.data>();
+  if (preview?.errors.length === 0 && valid !== checking.data) setValid(checking.data);
+  const vocabulary = useVocabulary(text, valid?.preview);
+
+  const isFirstScript = SCRIPT.test(text) && !SCRIPT.test(valid?.text ?? "");
+  const isCompiling = useSettled(checking.isFetching) && checking.isFetching && isFirstScript;
+
   const planning = useMutation({ mutationFn: (draft: Draft) => putPipeline(draft, { dry_run: true }) });
   // Typing goes on during requests. Their answers count only for the text that they were given.
   const isChecked = checking.data?.text === text;
@@ -43,9 +56,6 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
     setText(next);
     planning.reset();
   };
-  const edit = (wanted: Edit) => {
-    if (area.current !== null) applyEdit(area.current, wanted);
-  };
   const submit = (event: FormEvent) => {
     event.preventDefault();
     if (!planning.isPending) planning.mutate({ name, text, modules });
@@ -55,10 +65,19 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
       <div className="split even" data-preview={isChecked ? "current" : "stale"}>
         <form className="draft" onSubmit={submit}>
           {children}
-          <CodeArea ref={area} label="Text" text={text} errors={areErrorsCurrent ? errors : []} onChange={change} />
+          <CodeEditor
+            ref={editor}
+            language="pipeline"
+            label="Text"
+            value={text}
+            errors={areErrorsCurrent ? errors : []}
+            warnings={isChecked ? preview?.steps.flatMap(rejectionMarks) : []}
+            vocabulary={vocabulary}
+            onChange={change}
+          />
           <div aria-live="polite">
-            <Errors errors={errors} text={areErrorsCurrent ? text : null} onEdit={edit} />
-            <RejectingSteps steps={preview?.steps ?? []} text={isChecked ? text : null} onEdit={edit} />
+            <Errors errors={errors} isCurrent={areErrorsCurrent} editor={editor} />
+            <RejectingSteps steps={preview?.steps ?? []} isCurrent={isChecked} editor={editor} />
           </div>
           {isPlanned && planning.isError && refusals.length === 0 && (
             <ProblemNotice error={planning.error} title="Could not plan the pipeline" />
@@ -72,7 +91,11 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
         </form>
         <Section title="Preview" summary="The latest input records after each step. Nothing is written.">
           <QueryState query={checking} what="the preview" />
-          {preview !== undefined && <Samples preview={preview} />}
+          {isCompiling && <Note>Starting the script. For its first one, a node compiles the JavaScript interpreter, which takes some seconds.</Note>}
+          {preview !== undefined && preview.errors.length > 0 && (
+            <Empty>{valid === undefined ? "Records appear when the text has no errors." : "This preview is of the last text without errors."}</Empty>
+          )}
+          {valid !== undefined && <Samples preview={valid.preview} />}
         </Section>
       </div>
       {isPlanned && planning.isSuccess && (
@@ -84,22 +107,22 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
 }
 
 interface NotesProps {
-  /** Null if the text has changed since the notes were made. They then stay listed, so that the page does not jump. */
-  text: string | null;
-  onEdit: (edit: Edit) => void;
+  /** False if the text has changed since the notes were made. They then stay listed, so that the page does not jump. */
+  isCurrent: boolean;
+  editor: RefObject<EditorHandle | null>;
 }
 
-function Errors({ errors, text, onEdit }: NotesProps & { errors: TextError[] }) {
+function Errors({ errors, isCurrent, editor }: NotesProps & { errors: TextError[] }) {
   const noteOf = ({ line, column, message, corrected_line: corrected }: TextError, index: number) => {
     const action = typeof corrected === "string" && (
-      <button type="button" className="button" disabled={text === null} onClick={() => onEdit(replaceLine(text ?? "", line, corrected))}>
+      <button type="button" className="button" disabled={!isCurrent} onClick={() => editor.current?.replaceLine(line, corrected)}>
         Correct line {line}
       </button>
     );
     return (
       <Note key={index} tone="bad" action={action}>
         <p className="wrap" data-error={`${line}:${column}`}>
-          <GoTo line={line} column={column} text={text} onEdit={onEdit} /> {withCode(message)}
+          <GoTo line={line} column={column} isCurrent={isCurrent} editor={editor} /> {withCode(message)}
         </p>
         {typeof corrected === "string" && <pre>{corrected}</pre>}
       </Note>
@@ -108,26 +131,26 @@ function Errors({ errors, text, onEdit }: NotesProps & { errors: TextError[] }) 
   return errors.map(noteOf);
 }
 
-function RejectingSteps({ steps, text, onEdit }: NotesProps & { steps: Preview["steps"] }) {
-  return steps
-    .filter(({ rejected }) => rejected.length > 0)
-    .map((step) => (
+function RejectingSteps({ steps, isCurrent, editor }: NotesProps & { steps: Preview["steps"] }) {
+  return steps.map((step) => {
+    const [first] = rejectionMarks(step);
+    if (first === undefined) return null;
+
+    return (
       <Note key={step.index} tone="warn">
         <p className="wrap" data-rejecting={step.line}>
-          <GoTo line={step.line} text={text} onEdit={onEdit} /> {titleOf(step)} rejects {formatQuantity(step.rejected.length, "record")} of
-          the preview. First reason: <Reason text={step.rejected[0]?.reason} />
+          <GoTo line={first.line} isCurrent={isCurrent} editor={editor} /> {titleOf(step)} rejects{" "}
+          {formatQuantity(step.rejected.length, "record")} of the preview. First reason: <Reason text={first.message} />
         </p>
       </Note>
-    ));
+    );
+  });
 }
 
-function GoTo({ line, column, text, onEdit }: NotesProps & { line: number; column?: number }) {
-  const show = () => {
-    const at = offsetOf(text ?? "", line, column ?? 1);
-    onEdit({ from: at, to: at, insert: "", selection: [at, at] });
-  };
+function GoTo({ line, column, isCurrent, editor }: NotesProps & Position) {
+  const show = () => editor.current?.goTo({ line, column });
   return (
-    <button type="button" className="name result-key" title="Go to this place" disabled={text === null} onClick={show}>
+    <button type="button" className="name result-key" title="Go to this place" disabled={!isCurrent} onClick={show}>
       Line {line}
       {column !== undefined && `, column ${column}`}:
     </button>
@@ -140,10 +163,11 @@ interface Place {
 }
 
 const recipeOf = ({ search }: Place) => ("recipe" in search ? search.recipe : undefined);
+const topicOf = ({ search }: Place) => ("topic" in search ? search.topic : undefined);
 
-/** Another recipe replaces the text. Another time zone does not. */
+/** Another recipe or topic replaces the text. Another time zone does not. */
 function losesText({ current, next }: { current: Place; next: Place }): boolean {
-  return current.pathname !== next.pathname || recipeOf(current) !== recipeOf(next);
+  return current.pathname !== next.pathname || recipeOf(current) !== recipeOf(next) || topicOf(current) !== topicOf(next);
 }
 
 function LeaveGuard({ isChanged }: { isChanged: boolean }) {

@@ -8,8 +8,10 @@ import { PipelineLink } from "../parts/Links";
 import { Note, QueryState } from "../parts/Notice";
 import "../styles/pipelines.css";
 import { Editor } from "./Editor";
+import { fitted } from "./fitting";
 import { RECIPES } from "./recipes";
-import { statusQuery, textQuery } from "./requests";
+import { sampleQuery, statusQuery, textQuery } from "./requests";
+import { useTopicNames } from "./vocabulary";
 
 const newRoute = getRouteApi("/pipelines/-/new");
 const editRoute = getRouteApi("/pipelines/$pipeline/edit");
@@ -19,13 +21,18 @@ const NAME = "[A-Za-z0-9_\\-]+";
 const NO_MODULES = {};
 
 export function NewPipelinePage() {
-  const { recipe: wanted, name: proposedName = "", text } = newRoute.useSearch();
+  const { recipe: wanted, topic, name: proposedName = "", text } = newRoute.useSearch();
   const recipe = RECIPES.find(({ id }) => id === wanted) ?? RECIPES[0];
   const [name, setName] = useState(proposedName);
   const isValid = new RegExp(`^${NAME}$`).test(name);
+
+  const sample = useQuery(sampleQuery(text === undefined ? topic : undefined));
+  const start = text ?? (topic === undefined ? recipe.text : sample.data && fitted(recipe.text, topic, sample.data));
+
   return (
     <>
       <PageHead title="New pipeline" parent={<Link to="/pipelines">Pipelines</Link>} summary={SUMMARY} />
+      <TopicChoice />
       <nav className="controls recipes" aria-label="Recipes">
         <span className="quiet">Start from</span>
         {RECIPES.map(({ id, title }) => (
@@ -40,14 +47,41 @@ export function NewPipelinePage() {
           </Link>
         ))}
       </nav>
-      <Editor key={wanted} name={isValid ? name : ""} saved={text ?? recipe.text} modules={NO_MODULES} isNew>
-        <Field label="Name" hint="Letters, digits, underscore and hyphen">
-          {(control) => (
-            <input {...control} required pattern={NAME} autoComplete="off" value={name} onChange={(event) => setName(event.target.value)} />
-          )}
-        </Field>
-      </Editor>
+      {start === undefined ? (
+        <QueryState query={sample} what="the topic's records" />
+      ) : (
+        <Editor key={start} name={isValid ? name : ""} saved={start} modules={NO_MODULES} isNew>
+          <Field label="Name" hint="Letters, digits, underscore and hyphen">
+            {(control) => (
+              <input {...control} required pattern={NAME} autoComplete="off" value={name} onChange={(event) => setName(event.target.value)} />
+            )}
+          </Field>
+        </Editor>
+      )}
     </>
+  );
+}
+
+function TopicChoice() {
+  const { topic = "" } = newRoute.useSearch();
+  const navigate = newRoute.useNavigate();
+  const names = new Set(["", ...useTopicNames(), topic]);
+  const choose = (chosen: string) => navigate({ search: (before) => ({ ...before, topic: chosen || undefined, text: undefined }), replace: true });
+
+  return (
+    <div className="recipe-topic">
+      <Field label="Fit the recipes to a topic">
+        {(control) => (
+          <select {...control} value={topic} onChange={(event) => void choose(event.target.value)}>
+            {Array.from(names, (name) => (
+              <option key={name} value={name}>
+                {name || "None"}
+              </option>
+            ))}
+          </select>
+        )}
+      </Field>
+    </div>
   );
 }
 

@@ -4,12 +4,12 @@ import { getRouteApi, useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { ofPipeline } from "../access/identity";
 import { Needs } from "../access/Needs";
+import { CodeEditor } from "../editor/CodeEditor";
 import { useAction } from "../parts/ActionDialog";
 import { CopyButton } from "../parts/Copy";
 import { Section } from "../parts/Head";
 import { QueryState } from "../parts/Notice";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
-import { NumberedLines } from "./CodeArea";
 import { control, deletePipeline, textQuery } from "./requests";
 
 const route = getRouteApi("/pipelines/$pipeline/settings");
@@ -35,11 +35,7 @@ export function PipelineSettingsPage() {
     <>
       <Section title="Text" actions={text !== undefined && <CopyButton text={text} label="Copy the text" />}>
         <QueryState query={query} what="the text" />
-        {text !== undefined && (
-          <div className="code">
-            <NumberedLines text={text.trimEnd()} errors={[]} />
-          </div>
-        )}
+        {text !== undefined && <CodeEditor language="pipeline" label="Text" value={text.trimEnd()} errors={[]} readOnly />}
       </Section>
       <Section title="Replay" summary="Discard the state and process the input again." actions={opener("replay", "Replay")}>
         {open === "replay" && <ReplayDialog name={name} onClose={() => setOpen(null)} />}

@@ -1,4 +1,4 @@
-// The records of a preview: the input, and what each step passes on and rejects.
+// The records of a preview: the input, and what each step prints, passes on and rejects.
 import { useState } from "react";
 import { formatCount, formatQuantity } from "../format";
 import { Choice } from "../parts/Controls";
@@ -16,9 +16,8 @@ const LIMITS = [
   ["100", "100 records"],
 ] as const;
 
-export function Samples({ preview: { errors, warnings, input, steps } }: { preview: Preview }) {
+export function Samples({ preview: { warnings, input, steps } }: { preview: Preview }) {
   const [limit, setLimit] = useState<(typeof LIMITS)[number][0]>("3");
-  if (errors.length > 0) return <Empty>Records appear when the text has no errors.</Empty>;
   return (
     <div className="samples">
       {[...new Set(warnings)].map((warning) => (
@@ -31,7 +30,7 @@ export function Samples({ preview: { errors, warnings, input, steps } }: { previ
       ) : (
         <>
           <Choice label="Records shown for each step" value={limit} options={LIMITS} onChange={setLimit} />
-          <Part id="input" title="Input" records={input} rejected={[]} limit={Number(limit)} />
+          <Part id="input" title="Input" records={input} rejected={[]} logs={[]} limit={Number(limit)} />
           {steps.map((step) => (
             <Part
               key={step.index}
@@ -39,6 +38,7 @@ export function Samples({ preview: { errors, warnings, input, steps } }: { previ
               title={`After ${titleOf(step)}, line ${step.line}`}
               records={step.records}
               rejected={step.rejected}
+              logs={step.logs}
               limit={Number(limit)}
             />
           ))}
@@ -53,10 +53,11 @@ interface PartProps {
   title: string;
   records: Sample[];
   rejected: Preview["steps"][number]["rejected"];
+  logs: Preview["steps"][number]["logs"];
   limit: number;
 }
 
-function Part({ id, title, records, rejected, limit }: PartProps) {
+function Part({ id, title, records, rejected, logs, limit }: PartProps) {
   const rejections = rejected.slice(0, limit).map(({ reason, record }, index) => Object.assign(shown(record, index), { reason }));
   return (
     <div data-sample={id} data-records={records.length} data-rejected={rejected.length}>
@@ -65,6 +66,7 @@ function Part({ id, title, records, rejected, limit }: PartProps) {
         <span className="quiet">{formatQuantity(records.length, "record")}</span>
         {rejected.length > 0 && <Marked tone="warn">{formatCount(rejected.length)} rejected</Marked>}
       </div>
+      {logs.length > 0 && <Printed title={title} logs={logs} />}
       {records.length > 0 && (
         <RecordRows label={title} rows={records.slice(0, limit).map(shown)} isWindowed={records.some(({ window }) => window)} />
       )}
@@ -82,6 +84,17 @@ function Part({ id, title, records, rejected, limit }: PartProps) {
           )}
         />
       )}
+    </div>
+  );
+}
+
+function Printed({ title, logs }: Pick<PartProps, "title" | "logs">) {
+  return (
+    <div className="printed" data-printed={logs.length}>
+      <p className="quiet">Printed {formatQuantity(logs.length, "line")}</p>
+      <pre role="group" aria-label={`${title}: printed`} tabIndex={0}>
+        {logs.map(({ level, message }) => (level === "info" ? message : `${level}: ${message}`)).join("\n")}
+      </pre>
     </div>
   );
 }

@@ -1,4 +1,4 @@
-// Texts to start a new pipeline from.
+// Texts to start a new pipeline from. fitting.ts replaces the topic `orders` and the fields `total`, `country` and `customer`.
 
 export interface Recipe {
   id: string;
@@ -114,6 +114,82 @@ steps:
         orders: count()
   - filter: value.orders > 10
 to: order-alerts
+`,
+  },
+  {
+    id: "script",
+    title: "Script",
+    text: `# The result is the new value. Return nothing to drop the record.
+from: orders
+steps:
+  - script: |
+      export default (record) => {
+        const amount = record.value.total;
+        console.log("amount:", amount);
+
+        return { ...record.value, large: amount >= 100 };
+      };
+to: labeled-orders
+`,
+  },
+  {
+    id: "script-state",
+    title: "Script with state",
+    text: `# Each key has its own state, which is at first an empty object.
+from: orders
+steps:
+  - key: value.customer
+  - script:
+      name: change
+      state: true
+      code: |
+        export default (record, state) => {
+          const amount = record.value.total;
+          const change = amount - (state.previous ?? amount);
+          state.previous = amount;
+
+          return { ...record.value, change };
+        };
+to: order-changes
+`,
+  },
+  {
+    id: "aggregator",
+    title: "Aggregator in JavaScript",
+    text: `# Computes a result for each key and day. Try console.log anywhere.
+from: orders
+steps:
+  - key: value.country
+  - aggregate:
+      name: mean
+      window: { type: calendar, unit: day, time_zone: UTC }
+      emit: update
+      code: |
+        import { aggregator } from "millstream";
+
+        export default aggregator({
+          name: "mean",
+          // Takes from a record what fold needs.
+          read: (row) => row.json().total,
+          // A window starts with this.
+          begin: () => ({ count: 0, sum: 0 }),
+          // Adds one record to its window.
+          fold: ({ count, sum }, amount) => {
+            if (amount == null) return { count, sum };
+            return { count: count + 1, sum: sum + amount };
+          },
+          // Combines two parts of a window.
+          merge: (left, right) => ({
+            count: left.count + right.count,
+            sum: left.sum + right.sum,
+          }),
+          // Writes the window's result.
+          fire: (window, { count, sum }, output) => {
+            const result = { mean: sum / count, count };
+            output.emit(window.key, JSON.stringify(result));
+          },
+        });
+to: order-means
 `,
   },
 ];

@@ -3,6 +3,7 @@ import { keepPreviousData, queryOptions } from "@tanstack/react-query";
 import { api, responseBody } from "../api/client";
 import { ProblemError } from "../api/problem";
 import type { paths } from "../api/schema";
+import type { JsonSchema } from "../editor/vocabulary";
 import { jsonError } from "../json/text";
 
 type Answer<Operation> = Operation extends { responses: { 200: { content: { "application/json": infer Body } } } } ? Body : never;
@@ -44,7 +45,7 @@ export function textQuery(name: string) {
     queryKey: ["pipeline", name, "text"],
     queryFn: async ({ signal }) => {
       const request = { params: { path: { name } }, parseAs: "text", signal } as const;
-      // A text area has only line feeds.
+      // The editor has only line feeds.
       return (await responseBody(api.GET("/api/v1/pipelines/{name}", request))).replaceAll(/\r\n?/g, "\n");
     },
     refetchInterval: POLL_MS,
@@ -66,6 +67,24 @@ export function previewQuery({ name, text, modules }: Draft) {
     gcTime: 0,
   });
 }
+
+/** The records that a pipeline would read from the topic. They are read once, because a recipe is made from them. */
+export function sampleQuery(topic: string | undefined) {
+  const body = { text: JSON.stringify({ from: topic, to: topic === "output" ? "results" : "output" }) };
+  return queryOptions({
+    queryKey: ["pipeline-sample", topic],
+    queryFn: async ({ signal }) => (await responseBody(api.POST("/api/v1/pipeline-preview", { body, signal }))).input,
+    enabled: topic !== undefined,
+    staleTime: "static",
+    gcTime: 0,
+  });
+}
+
+export const schemaQuery = queryOptions({
+  queryKey: ["pipeline-schema"],
+  queryFn: async ({ signal }) => (await responseBody(api.GET("/api/v1/pipeline-schema", { signal }))) as JsonSchema,
+  staleTime: Infinity,
+});
 
 export function putPipeline({ name, text, modules }: Draft, options: { dry_run?: boolean; replay?: boolean }): Promise<Plan> {
   const query = { ...options, module: Object.entries(modules).map(([path, digest]) => `${path}=${digest}`) };

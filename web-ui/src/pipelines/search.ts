@@ -20,7 +20,7 @@ export function pipelineSearch(raw: Raw): PipelineSearch {
   return { filter: textOf(raw, "filter"), field: textOf(raw, "field"), read: oneOf(raw, "read", ["all"]) };
 }
 
-/** `name` and `text` fill the editor in place of a recipe. */
-export function editorSearch(raw: Raw): { recipe?: string; name?: string; text?: string } {
-  return { recipe: textOf(raw, "recipe"), name: textOf(raw, "name"), text: textOf(raw, "text") };
+/** The recipe is fitted to `topic`. `name` and `text` fill the editor in place of a recipe. */
+export function editorSearch(raw: Raw): { recipe?: string; topic?: string; name?: string; text?: string } {
+  return { recipe: textOf(raw, "recipe"), topic: textOf(raw, "topic"), name: textOf(raw, "name"), text: textOf(raw, "text") };
 }

@@ -5,13 +5,12 @@ import { type FormEvent, useRef, useState } from "react";
 import { ofSubject } from "../access/identity";
 import { Needs } from "../access/Needs";
 import { isMissing } from "../api/problem";
+import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
 import { Choice } from "../parts/Controls";
 import { Field } from "../parts/Field";
 import { PageHead } from "../parts/Head";
 import { NAMES_WITHOUT_URL } from "../parts/Links";
 import { ProblemNotice, QueryState } from "../parts/Notice";
-import { CodeArea } from "../pipelines/CodeArea";
-import { offsetOf, type Position } from "../pipelines/editing";
 import { fieldFinder } from "./declarations";
 import { FORMATS, readableText } from "./describe";
 import { parseReferences, referencesText } from "./references";
@@ -61,14 +60,12 @@ function Editor({ name, latest }: { name?: string; latest?: Version }) {
   const isComplete = !NAMES_WITHOUT_URL.has(subject) && draft.text.trim() !== "" && references !== null;
   const schema: NewSchema = { schema: draft.text, schemaType: draft.format, references };
   const verdict = useVerdict(isComplete ? { subject, schema } : null);
-  const area = useRef<HTMLTextAreaElement>(null);
+  const editor = useRef<EditorHandle>(null);
   const positionOf = fieldFinder(verdict.isCurrent ? draft.text : "", draft.format);
-  const marks = verdict.check?.reasons.flatMap(({ path }) => positionOf(path) ?? []) ?? [];
-  const show = ({ line, column }: Position) => {
-    const at = offsetOf(draft.text, line, column);
-    area.current?.setSelectionRange(at, at);
-    area.current?.focus();
-  };
+  const marks = (verdict.check?.reasons ?? []).flatMap(({ path, reason }) => {
+    const position = positionOf(path);
+    return position === undefined ? [] : { line: position.line, column: position.column, message: reason };
+  });
   const registering = useMutation({
     mutationFn: async () => ({ subject, version: (await register(subject, schema)).version }),
     onSuccess: (written) => {
@@ -99,7 +96,7 @@ function Editor({ name, latest }: { name?: string; latest?: Version }) {
           <Choice<string> label="Format" value={draft.format} options={FORMATS} onChange={(format) => edit({ format })} />
         </div>
         <SchemaFile onRead={edit} />
-        <CodeArea ref={area} label="Schema" text={draft.text} errors={marks} onChange={(text) => edit({ text })} />
+        <CodeEditor ref={editor} language="text" label="Schema" value={draft.text} errors={marks} onChange={(text) => edit({ text })} />
         <Field
           label="References"
           hint="Other subjects that the schema uses. One per line, for example shop.Address = address:2"
@@ -111,7 +108,7 @@ function Editor({ name, latest }: { name?: string; latest?: Version }) {
         </Field>
       </div>
       <div className="stack verdict">
-        <Verdict {...verdict} positionOf={positionOf} onShow={show} />
+        <Verdict {...verdict} positionOf={positionOf} onShow={(position) => editor.current?.goTo(position)} />
         {registering.isError && <ProblemNotice error={registering.error} title="Could not register the schema" />}
         <div className="controls">
           <Needs right="Write" on={ofSubject(verdict.subject)}>

@@ -6,7 +6,7 @@ import { Marked } from "../parts/Mark";
 import { Note } from "../parts/Notice";
 import { useSettled } from "../parts/settled";
 import { withCode } from "../parts/Todo";
-import type { Position } from "../pipelines/editing";
+import type { Position } from "../editor/marks";
 import { checkSchema, type NewSchema } from "./requests";
 
 interface Candidate {

@@ -1,5 +1,5 @@
 // Finds where the text of a schema declares a field, so that the editor can mark the reasons of a check.
-import type { Position } from "../pipelines/editing";
+import type { Position } from "../editor/marks";
 
 /** A pair of brackets, or a declaration without any. Those with a name make up a field's path. */
 interface Scope {

@@ -1,5 +1,6 @@
 // The editor of pipelines, and the page of a running one.
 import assert from "node:assert/strict";
+import { editorText, pipelineEditor, setText } from "../editor.js";
 import { api, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
 import { range } from "../messages.js";
@@ -7,7 +8,6 @@ import { save, unique } from "../processors.js";
 
 const order = (country, total, timestamp) => JSON.stringify({ value: { country, total }, timestamp });
 const textOf = (name) => api.call("GET", `/api/v1/pipelines/${name}`);
-const textArea = (page) => page.getByRole("textbox", { name: "Text", exact: true });
 
 const revenue = (name, input) => `from: ${input}
 steps:
@@ -47,8 +47,8 @@ journey("pipelines_one_is_written_watched_and_deleted", async ({ open }) => {
   const page = await open("pipelines");
   await follow(page, "Create a pipeline");
   await page.getByLabel("Name", { exact: true }).fill(name);
-  await textArea(page).fill(revenue(name, input).replace("filter: value.total > 0", "filter: !(value.total <= 0)"));
-  await check(page, "pipeline-error", page.locator('[data-line="3"] mark'));
+  await setText(pipelineEditor(page), revenue(name, input).replace("filter: value.total > 0", "filter: !(value.total <= 0)"));
+  await check(page, "pipeline-error", page.locator(".cm-line:nth-child(3) .cm-lintRange-error"));
   await press(page, "Correct line 3");
   await page.locator('[data-sample="0"][data-records="3"][data-rejected="1"]').waitFor();
   await page.locator('form [data-rejecting="3"] code').first().waitFor();
@@ -96,7 +96,7 @@ test("pipelines_an_edit_loses_neither_text_nor_state_without_asking", async (bro
 
   await follow(page, "Edit");
   const edited = text.replace("size: 1m", "size: 5m");
-  await textArea(page).fill(edited);
+  await setText(pipelineEditor(page), edited);
   await follow(page, "Topics");
   await press(page.getByRole("dialog", { name: "Discard your changes?" }), "Cancel");
   await press(page, "Review the plan");
@@ -153,16 +153,16 @@ test("pipelines_a_long_output_is_plotted_whole_on_request", async (browser) => {
 test("pipelines_the_recipes_are_valid_and_the_editor_works_by_keyboard", async (browser) => {
   const [input, table] = [await orders(), await compactedTopic()];
   const page = await browser.page("pipelines/-/new");
-  const area = textArea(page);
+  const area = pipelineEditor(page);
   await area.waitFor();
   const recipes = await page.getByRole("navigation", { name: "Recipes" }).getByRole("link").all();
   assert.ok(recipes.length > 1);
   // The first recipe is open already, so it comes last.
   for (const link of recipes.toReversed()) {
-    const before = await area.inputValue();
+    const before = await area.elementHandle();
     await link.click();
-    await page.waitForFunction((old) => document.querySelector("textarea").value !== old, before);
-    const text = (await area.inputValue()).replace("from: orders", `from: ${input}`).replace("topic: countries", `topic: ${table}`);
+    await page.waitForFunction((old) => !old.isConnected, before);
+    const text = (await editorText(area)).replace("from: orders", `from: ${input}`).replace("topic: countries", `topic: ${table}`);
     const { errors } = JSON.parse(await api.call("POST", "/api/v1/pipeline-preview", JSON.stringify({ text })));
     assert.deepEqual({ text, errors }, { text, errors: [] });
   }
@@ -175,8 +175,8 @@ test("pipelines_the_recipes_are_valid_and_the_editor_works_by_keyboard", async (
   await page.keyboard.press("Tab");
   await page.keyboard.press("Escape");
   await page.keyboard.press("Tab");
-  assert.equal(await area.inputValue(), "steps:\n  - map:\n      a: 1\n      b");
-  assert.ok(await area.evaluate((element) => element !== document.activeElement));
+  assert.equal(await editorText(area), "steps:\n  - map:\n      a: 1\n      b");
+  assert.ok(await area.evaluate((element) => !element.matches(":focus")));
   await follow(page, "Topics");
   await press(page, "Discard changes");
   await page.waitForURL("**/ui/topics");

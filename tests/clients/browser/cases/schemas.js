@@ -1,5 +1,6 @@
 // The schema registry: subjects, versions, and the messages and processors that use them.
 import assert from "node:assert/strict";
+import { setText } from "../editor.js";
 import { api, base, INT64_MAX, row, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
 import { choose, expectRows, payload, storedRecords, writeBytes } from "../messages.js";
@@ -28,11 +29,11 @@ journey("a_schema_gets_a_second_version", async ({ open }) => {
   await follow(page, "New version");
   await page.getByText("Version 1 already has this schema").waitFor();
 
-  await field(page, "Schema").fill(record("Trip", ID, { name: "seats", type: "int" }));
+  await setText(field(page, "Schema"), record("Trip", ID, { name: "seats", type: "int" }));
   await check(page, "schema-refused", page.locator('[data-path="seats"]').getByText(/^Fix: .*default/));
-  assert.equal(await page.locator('[data-line="1"] mark').textContent(), "seats");
+  assert.equal(await page.locator(".cm-lintRange-error").textContent(), "seats");
   assert.ok(await page.getByRole("button", { name: "Register" }).isDisabled());
-  await field(page, "Schema").fill(record("Trip", ID, { name: "seats", type: "int", default: 1 }));
+  await setText(field(page, "Schema"), record("Trip", ID, { name: "seats", type: "int", default: 1 }));
   await press(page, "Register");
   await page.getByLabel("Compare with").selectOption("1");
   await check(page, "schema-diff", page.locator("ins", { hasText: '"seats"' }));

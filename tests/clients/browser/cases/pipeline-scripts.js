@@ -1,0 +1,117 @@
+// JavaScript in the editor of pipelines.
+import assert from "node:assert/strict";
+import { WAIT_MS } from "../browser.js";
+import { editorText, pipelineEditor, setText } from "../editor.js";
+import { api, test } from "../fixtures.js";
+import { check, checkLayout, follow, journey, press } from "../journey.js";
+import { fill, save, unique } from "../processors.js";
+
+/** The node may have to compile the interpreter first. */
+const FIRST_SCRIPT = { timeout: 5 * WAIT_MS };
+
+const READINGS = `date,sensor,degrees
+2024-03-01,roof,9
+2024-03-01,roof,10
+2024-03-01,cellar,4
+2024-03-01,roof,23
+2024-03-02,roof,7
+`;
+
+/** Its mistake is that `sort` compares numbers as text. */
+const MEDIAN = `name: "median",
+          read: (row) => row.json().degrees,
+          begin: () => [],
+          fold: (all, degrees) => [...all, degrees],
+          merge: (left, right) => [...left, ...right],
+          fire: (window, all, output) => {
+            all.sort();
+            const median = all[Math.floor(all.length / 2)];
+            output.emit(window.key, JSON.stringify({ median }));
+          },
+        });`;
+
+const suggestion = (page, name) => page.locator("[data-editor] [aria-selected=true] .cm-completionLabel").getByText(name, { exact: true });
+
+journey("pipelines_a_newcomer_debugs_an_aggregator", async ({ open }) => {
+  const topic = unique("readings");
+  const page = await open("topics?dialog=import");
+  await page.getByLabel("Choose a file").setInputFiles({ name: `${topic}.csv`, mimeType: "text/csv", buffer: Buffer.from(READINGS) });
+  await fill(page, { Time: "date" });
+  await press(page, "Import 5 messages");
+  await follow(page, "Show messages");
+  // Readers see a transaction a moment after its response.
+  await api.call("GET", `/api/v1/topics/${topic}/records?wait=30000`);
+
+  await page.goto(`${api.base}/ui/pipelines/-/new`);
+  await page.getByLabel("Fit the recipes to a topic").selectOption(topic);
+  await follow(page, "Aggregator in JavaScript");
+  await page.getByText("10 records", { exact: true }).click(FIRST_SCRIPT);
+  const result = (value) => page.locator(`[data-sample="1"] [data-value='${JSON.stringify(value)}']`).first();
+  await result({ mean: 14, count: 3 }).waitFor(FIRST_SCRIPT);
+
+  const editor = pipelineEditor(page);
+  const text = (await editorText(editor)).replace(/name: "mean".*/s, `${MEDIAN}\nto: ${topic}-medians`);
+  await setText(editor, text.replace("json().degrees", "json().reading.degrees"));
+  await checkLayout(page, "script-rejecting", editor.locator(".cm-line:has(.cm-lintRange-warning)", { hasText: "reading.degrees" }));
+
+  await setText(editor, text);
+  await result({ median: 23 }).waitFor();
+  await editor.getByText("all.sort();").click();
+  await page.keyboard.press("End");
+  await page.keyboard.type('\nconsole.log(all.join(" < "));');
+  await check(page, "script-printed", page.locator('[data-preview="current"] [data-sample="1"] [data-printed]').getByText("10 < 23 < 9"));
+
+  await setText(editor, text.replace("sort()", "sort((a, b) => a - b)"));
+  await result({ median: 10 }).waitFor();
+  await page.getByLabel("Name", { exact: true }).fill(topic);
+  await press(page, "Review the plan");
+  await save(page, "Apply");
+
+  const medians = page.locator('[data-results][data-windows="3"] [data-field="median"]');
+  for (const median of ["10", "4", "7"]) await medians.getByText(median, { exact: true }).waitFor();
+  await api.call("DELETE", `/api/v1/pipelines/${topic}`);
+});
+
+journey("pipelines_the_editor_suggests_and_indents", async ({ open, browser }) => {
+  const topic = await api.topic();
+  await api.write(topic, '{"value":{"shop":"York","net total":2}}');
+  const other = await api.topic();
+  const schema = browser.context.waitForEvent("response", (response) => response.url().endsWith("/pipeline-schema"));
+  const page = await open(`pipelines/-/new?topic=${topic}`);
+  const editor = pipelineEditor(page);
+  // Suggestions need the list of topics and the schema.
+  await page.getByRole("option", { name: other }).waitFor({ state: "attached" });
+  await (await schema).finished();
+
+  const complete = async (typed, name) => {
+    await page.keyboard.type(typed);
+    await checkLayout(page, `suggestion-${name}`, suggestion(page, name));
+    await suggestion(page, name).click();
+  };
+  await editor.press("ControlOrMeta+a");
+  await page.keyboard.type("# gt ? /\nto: doubled-totals\n");
+  await complete("fr", "from");
+  await complete(topic.slice(0, -1), topic);
+  await complete("\nsteps:\n- scr", "script");
+  await complete("|\nexport default (record) => {\nreturn 2 * record.value.n", "net total");
+
+  const code = ["  - script: |", "      export default (record) => {", '        return 2 * record.value["net total"]', "      }"];
+  assert.deepEqual((await editorText(editor)).split("\n"), ["# gt ? /", "to: doubled-totals", `from: ${topic}`, "steps:", ...code]);
+  await editor.locator(".tok-keyword", { hasText: "return" }).waitFor();
+  await page.locator('[data-sample="0"] [data-value="4"]').waitFor(FIRST_SCRIPT);
+
+  await page.keyboard.type(" + ;");
+  await check(page, "script-error", editor.locator(".cm-lintRange-error", { hasText: ";" }));
+  await page.locator('[data-sample="input"]').waitFor();
+});
+
+test("pipelines_a_slow_script_preview_says_why", async (browser) => {
+  await browser.context.route("**/pipeline-preview", () => {});
+  const page = await browser.page("pipelines/-/new?recipe=script");
+  await checkLayout(page, "script-compiling", page.getByText("compiles the JavaScript interpreter"));
+
+  await pipelineEditor(page).waitFor();
+  await page.getByLabel("Name", { exact: true }).press("Tab");
+  await page.keyboard.press("Tab");
+  await page.locator("button:focus", { hasText: "Review the plan" }).waitFor();
+});

@@ -1,0 +1,29 @@
+// Rewrites a recipe, which is about orders, for the user's topic.
+import { fieldTypes, isPlainName } from "../editor/fields";
+
+const MEASURE = "total";
+/** Sums and groups of these are rarely what a user wants. */
+const ID_OR_TIME = /(^|_)(id|at|ts|ms|date|time|timestamp)$/i;
+
+/** A field of the recipe stays if the sample has it, or has nothing to replace it. */
+export function fitted(recipe: string, topic: string, sample: { value: string | null }[]): string {
+  const types = fieldTypes(sample);
+  // Other characters could end the YAML value around the name.
+  const names = [...types.keys()].filter((name) => /^[\p{L}\p{N}_ ().-]+$/u.test(name));
+
+  const access = (original: string, field: string) => {
+    const candidates = names.filter((name) => types.get(name) === (field === MEASURE ? "number" : "string"));
+    const chosen = candidates.find((name) => !ID_OR_TIME.test(name)) ?? candidates[0];
+    if (types.has(field) || chosen === undefined) return original;
+
+    return isPlainName(chosen) ? `.${chosen}` : `["${chosen}"]`;
+  };
+
+  return recipe
+    .replaceAll(/(?<=value|json\(\))\.(total|country|customer)\b/g, access)
+    .replaceAll(/(?<=^ *(?:from|to): ).*/gm, (name) => topicScalar(name.replace(/orders?/, topic)));
+}
+
+function topicScalar(name: string): string {
+  return /^[a-z]/i.test(name) && !/^(true|false|null)$/i.test(name) ? name : JSON.stringify(name);
+}
