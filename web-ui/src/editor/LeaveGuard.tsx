@@ -8,10 +8,11 @@ interface Place {
 }
 
 const recipeOf = ({ search }: Place) => ("recipe" in search ? search.recipe : undefined);
+const topicOf = ({ search }: Place) => ("topic" in search ? search.topic : undefined);
 
-/** Another recipe replaces the text. Another time zone does not. */
+/** Another recipe or topic replaces the text. Another time zone does not. */
 function losesText({ current, next }: { current: Place; next: Place }): boolean {
-  return current.pathname !== next.pathname || recipeOf(current) !== recipeOf(next);
+  return current.pathname !== next.pathname || recipeOf(current) !== recipeOf(next) || topicOf(current) !== topicOf(next);
 }
 
 export function LeaveGuard({ isChanged }: { isChanged: boolean }) {

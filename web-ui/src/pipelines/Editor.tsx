@@ -1,11 +1,10 @@
 // Edits a pipeline's text, checks it while it is typed, and leads to its plan.
 import { useMutation, useQuery } from "@tanstack/react-query";
-import { useBlocker } from "@tanstack/react-router";
 import { type FormEvent, type ReactNode, type RefObject, useRef, useState } from "react";
 import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
+import { LeaveGuard } from "../editor/LeaveGuard";
 import type { Position } from "../editor/marks";
 import { formatQuantity } from "../format";
-import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Section } from "../parts/Head";
 import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { useSettled } from "../parts/settled";
@@ -154,33 +153,5 @@ function GoTo({ line, column, isCurrent, editor }: NotesProps & Position) {
       Line {line}
       {column !== undefined && `, column ${column}`}:
     </button>
-  );
-}
-
-interface Place {
-  pathname: string;
-  search: object;
-}
-
-const recipeOf = ({ search }: Place) => ("recipe" in search ? search.recipe : undefined);
-const topicOf = ({ search }: Place) => ("topic" in search ? search.topic : undefined);
-
-/** Another recipe or topic replaces the text. Another time zone does not. */
-function losesText({ current, next }: { current: Place; next: Place }): boolean {
-  return current.pathname !== next.pathname || recipeOf(current) !== recipeOf(next) || topicOf(current) !== topicOf(next);
-}
-
-function LeaveGuard({ isChanged }: { isChanged: boolean }) {
-  const blocker = useBlocker({ shouldBlockFn: losesText, disabled: !isChanged, withResolver: true });
-  if (blocker.status !== "blocked") return null;
-  return (
-    <Dialog title="Discard your changes?" onClose={blocker.reset}>
-      <p>The text has changes that are not applied.</p>
-      <DialogButtons>
-        <button type="button" className="button danger" onClick={blocker.proceed}>
-          Discard changes
-        </button>
-      </DialogButtons>
-    </Dialog>
   );
 }

@@ -94,7 +94,6 @@ export function UsagePage() {
 
 function FirstReader({ topic }: { topic: string }) {
   const command = `millstream topic consume --bootstrap ${shellWord(useBootstrap())} --group my-group -- ${shellWord(topic)}`;
-  const text = `from: "${topic}"\nsteps:\n  - script: |\n      export default (record) => record.value;\nto: "${topic}-results"\n`;
 
   const consume = { title: "No group or pipeline uses this topic", text: "This command reads it as a group.", command };
   const process = {
@@ -102,7 +101,7 @@ function FirstReader({ topic }: { topic: string }) {
     text: "The editor shows this topic's records after each step.",
     action: (
       <Needs right="Alter" on={ofTopic()}>
-        <Link to="/pipelines/-/new" search={{ text }} className="button">
+        <Link to="/pipelines/-/new" search={{ topic }} className="button">
           Create a pipeline
         </Link>
       </Needs>

@@ -203,6 +203,9 @@ journey("empty_group_and_processor_lists_offer_next_steps", ({ open, browser }) 
     await page.waitForURL("**/ui/pipelines/-/new");
     await follow(page, "Overview");
     await checkLayout(page, "no-pipelines", page.getByRole("region", { name: "No pipelines yet" }).getByRole("link"));
+    await page.goto(`${base}/ui/topics/${await node.topic(1, "unread")}/usage`);
+    await follow(page, "Create a pipeline");
+    await page.waitForURL("**/ui/pipelines/-/new?topic=unread");
     await page.close();
   }),
 );

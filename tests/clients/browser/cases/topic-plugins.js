@@ -1,5 +1,6 @@
 // The Plugins tab of a topic: choosing or writing plugins, testing them, binding and unbinding.
 import assert from "node:assert/strict";
+import { setText } from "../editor.js";
 import { api, flight, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
 import { save } from "../processors.js";
@@ -11,11 +12,6 @@ const trialOf = (page) => page.locator('[data-trial="current"]');
 async function bind(page) {
   await press(page, "Bind plugins");
   await save(page, "Bind");
-}
-
-async function replaceCode(editor, code) {
-  await editor.press("ControlOrMeta+a");
-  await editor.page().keyboard.insertText(code);
 }
 
 /** A node compiles the interpreter for its first script, which can take longer than a wait in the browser. */
@@ -131,12 +127,12 @@ journey("plugins_are_written_debugged_and_reopened", async ({ open }) => {
   const editor = page.getByRole("textbox", { name: "Code of the partitioner" });
 
   await choose(page, "Partitioner", "script");
-  await replaceCode(editor, FIXED_PARTITIONER.replace("return", "return return"));
+  await setText(editor, FIXED_PARTITIONER.replace("return", "return return"));
   await checkLayout(page, "plugin-error", page.getByRole("alert").getByText("Line 7:", { exact: true }));
   await follow(page, "Usage");
   await save(page, "Cancel");
 
-  await replaceCode(editor, FIXED_PARTITIONER);
+  await setText(editor, FIXED_PARTITIONER);
   await page.getByLabel("New parameter").fill("target");
   await press(page, "Add");
   await page.getByLabel("target").fill("5");
@@ -146,7 +142,7 @@ journey("plugins_are_written_debugged_and_reopened", async ({ open }) => {
 
   await page.reload();
   await checkLayout(page, "plugin-reopened", editor.getByText("choosing among"));
-  await replaceCode(editor, FIXED_PARTITIONER.replace("return", "return 1 +"));
+  await setText(editor, FIXED_PARTITIONER.replace("return", "return 1 +"));
   await bind(page);
   await page.getByText("These plugins are bound.").waitFor();
 

@@ -4,8 +4,8 @@ import { formatCount, formatQuantity } from "../../format";
 import { Choice } from "../../parts/Controls";
 import { Field } from "../../parts/Field";
 import { Section } from "../../parts/Head";
-import { Empty, ProblemNotice } from "../../parts/Notice";
-import { type Draft, isEmpty, type TrialRequest } from "./draft";
+import { Empty, Note, ProblemNotice } from "../../parts/Notice";
+import { type Draft, hasScript, isEmpty, type TrialRequest } from "./draft";
 import type { Outcome } from "./requests";
 import { failuresOf, TestedRows } from "./TestedRows";
 
@@ -50,6 +50,7 @@ export function Trial({ topic, draft, sample, onSample, query, isCurrent }: Tria
       <Choice label="Records to test" value={sample.source} options={SOURCES} onChange={(source) => onSample({ ...sample, source })} />
       {sample.source === "typed" && <TypedRecord draft={draft} sample={sample} onSample={onSample} />}
       <div data-trial={isCurrent ? "current" : "stale"}>
+        {query.isLoading && hasScript(draft) && <Note>For its first script, a node compiles the JavaScript interpreter, which takes some seconds.</Note>}
         {query.isError && <ProblemNotice error={query.error} title="Could not test the plugins" />}
         {query.isSuccess && <Results topic={topic} outcome={query.data} />}
       </div>
