@@ -62,7 +62,7 @@ journey("plugins_are_bound_to_a_topic_and_their_module_names_it", async ({ open 
   const written = JSON.parse(await api.write(topic, ...[1, 2, 3, 4].map((n) => `{"key":"customer:${n}","value":1}`)));
   assert.equal(new Set(written.offsets.map(({ partition }) => partition)).size, 1, "only the part before the separator is hashed");
 
-  await page.getByRole("link", { name: "key-partitioner" }).click();
+  await follow(page.locator('[data-plugin="partitioner"]'), "Show the module");
   await check(page, "module", dialog.getByRole("link", { name: topic }));
   assert.ok(await dialog.getByRole("button", { name: "Delete module" }).isDisabled());
   await follow(dialog, `topic ${topic}`);
@@ -86,6 +86,20 @@ test("plugins_that_lack_a_parameter_are_not_bound", async (browser) => {
   await bind(page);
   await page.locator('[data-role="validator"]').waitFor();
   await assert.rejects(api.write(topic, flight("JFK", 0)), /invalid_record/);
+});
+
+test("plugins_written_in_the_editor_need_the_right_to_upload", async (browser) => {
+  const topic = await api.topic();
+  const user = JSON.parse(await api.call("GET", "/api/v1/whoami"));
+  await browser.context.route(/whoami/, (route) => {
+    const operations = route.request().url().includes(topic) ? ["Read", "Write", "DescribeConfigs", "AlterConfigs"] : [];
+    return route.fulfill({ json: { ...user, has_authorizer: true, super_user: false, operations } });
+  });
+  await loadInterpreter();
+  const page = await browser.page(`topics/${topic}/plugins`);
+
+  await choose(page, "Validator", "script");
+  await page.getByTitle("This needs the right Write on topic __millstream_plugins.").getByText("Bind plugins").waitFor();
 });
 
 journey("plugins_from_all_templates_work_together", async ({ open }) => {

@@ -37,7 +37,7 @@ export function BindDialog({ onBound, onClose, ...change }: BindDialogProps) {
     },
   );
 
-  const trial = useQuery({ ...trialQuery(topic, requestOf(draft)), enabled: !isUnbinding && binding.isIdle });
+  const trial = useQuery({ ...trialQuery(topic, requestOf(draft), "confirming"), enabled: !isUnbinding && binding.isIdle });
   const isTesting = trial.isFetching && binding.isIdle;
   const cannotStart = trial.isSuccess && trial.data.errors.length > 0;
 

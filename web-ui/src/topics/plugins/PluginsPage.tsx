@@ -125,7 +125,7 @@ function useTrial(topic: string, request: TrialRequest) {
   const body = JSON.parse(settled) as TrialRequest;
 
   const enabled = ROLES.some(({ name }) => body[name] !== undefined);
-  const query = useQuery({ ...trialQuery(topic, body), enabled, placeholderData: enabled ? keepPreviousData : undefined });
+  const query = useQuery({ ...trialQuery(topic, body, "editing"), enabled, placeholderData: enabled ? keepPreviousData : undefined });
 
   return { query, isCurrent: settled === wanted && !query.isFetching };
 }

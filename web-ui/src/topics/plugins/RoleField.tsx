@@ -1,10 +1,11 @@
 // Chooses the plugin of one role: none, an uploaded module, or a script in the editor.
 import { useQuery } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { MODULES, useRight } from "../../access/identity";
 import { CodeEditor } from "../../editor/CodeEditor";
 import { Field } from "../../parts/Field";
 import { Note, ProblemNotice } from "../../parts/Notice";
-import { ModuleLink, ModuleOptions } from "../../processors/Parameters";
+import { ModuleOptions } from "../../processors/Parameters";
 import type { Module } from "../../processors/queries";
 import type { Choice } from "./draft";
 import { type Outcome, sourceQuery } from "./requests";
@@ -36,7 +37,10 @@ export function RoleField({ role, choice, modules, errors, onChange }: RoleField
 
   const about = digest && (
     <>
-      <ModuleLink digest={digest} /> {modules.find(({ sha256 }) => sha256 === digest)?.doc}
+      {modules.find(({ sha256 }) => sha256 === digest)?.doc || role.purpose}{" "}
+      <Link to="/processors" search={{ module: digest }}>
+        Show the module
+      </Link>
     </>
   );
 

@@ -7,8 +7,8 @@ import { Marked } from "../../parts/Mark";
 import { type Column, Rows } from "../../parts/Rows";
 import type { TestedRecord } from "./requests";
 
-const SHOWN_BYTES_MAX = 12;
 const SHOWN_CHARS_MAX = 400;
+const STORED_CHARS_MAX = 36;
 
 export function TestedRows({ topic, records }: { topic: string; records: TestedRecord[] }) {
   const columns: Column<TestedRecord>[] = [
@@ -68,23 +68,22 @@ function Part({ part }: { part: TestedRecord["key"] }) {
   const bytes = bytesOfBase64(part.stored);
   const storedText = readableText(bytes);
   const text = part.decoded ?? storedText;
+  const stored = storedText ?? hexDigits(bytes.subarray(0, STORED_CHARS_MAX));
 
   return (
     <>
-      {text !== null && (
-        <code className="wrap">
-          {text.slice(0, SHOWN_CHARS_MAX)}
-          {text.length > SHOWN_CHARS_MAX && "…"}
-        </code>
-      )}
-      {(text === null || text !== storedText) && (
-        <p className="quiet mono">
-          {formatBytes(bytes.length)}: {hexDigits(bytes.subarray(0, SHOWN_BYTES_MAX))}
-          {bytes.length > SHOWN_BYTES_MAX && "…"}
+      {text !== null && <code className="wrap">{shortened(text, SHOWN_CHARS_MAX)}</code>}
+      {text !== stored && (
+        <p className="quiet mono wrap">
+          {formatBytes(bytes.length)}: {shortened(stored, STORED_CHARS_MAX)}
         </p>
       )}
     </>
   );
+}
+
+function shortened(text: string, lengthMax: number): string {
+  return text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
 }
 
 /** Null if the bytes are not UTF-8, or have control characters other than white space. */

@@ -10,9 +10,10 @@ import { ROLES } from "./roles";
 export type Outcome = Schemas["TopicPluginTest"];
 export type TestedRecord = Schemas["TestedRecord"];
 
-export function trialQuery(topic: string, body: TrialRequest) {
+/** A confirmation has a test of its own, which the page behind it does not repeat. */
+export function trialQuery(topic: string, body: TrialRequest, purpose: "editing" | "confirming") {
   return queryOptions({
-    queryKey: ["plugin-trial", topic, body],
+    queryKey: ["plugin-trial", topic, purpose, body],
     queryFn: ({ signal }) => responseBody(api.POST("/api/v1/topics/{topic}/plugins/test", { params: { path: { topic } }, body, signal })),
     // Each pause in typing makes another key.
     gcTime: 0,
