@@ -1,6 +1,9 @@
 // Finds the lines of a pipeline's text that rejected the records of a preview.
 import type { TextMark } from "../editor/marks";
 
+/** A frame that also has a column counts the lines of a module or of a string, and not those of the text. */
+const FRAME = /^ +at .*\bscript:(\d+)\)?$/m;
+
 interface RejectingStep {
   line: number;
   rejected: { reason: string }[];
@@ -11,7 +14,7 @@ export function rejectionMarks(step: RejectingStep): TextMark[] {
   const marks = new Map<number, TextMark>();
 
   for (const { reason } of step.rejected) {
-    const line = Number(/^line (\d+): /.exec(reason)?.[1] ?? step.line);
+    const line = Number(FRAME.exec(reason)?.[1] ?? step.line);
     if (!marks.has(line)) marks.set(line, { line, message: reason });
   }
   return [...marks.values()];

@@ -18,7 +18,16 @@ const READINGS = `date,sensor,degrees
 `;
 
 /** Its mistake is that `sort` compares numbers as text. */
-const MEDIAN = `name: "median",
+const medianPipeline = (topic) => `from: ${topic}
+steps:
+  - key: value.sensor
+  - aggregate:
+      window: { type: calendar, unit: day }
+      code: |
+        import { aggregator } from "millstream";
+
+        export default aggregator({
+          name: "median",
           read: (row) => row.json().degrees,
           begin: () => [],
           fold: (all, degrees) => [...all, degrees],
@@ -28,7 +37,9 @@ const MEDIAN = `name: "median",
             const median = all[Math.floor(all.length / 2)];
             output.emit(window.key, JSON.stringify({ median }));
           },
-        });`;
+        });
+to: ${topic}-medians
+`;
 
 const suggestion = (page, name) => page.locator("[data-editor] [aria-selected=true] .cm-completionLabel").getByText(name, { exact: true });
 
@@ -44,13 +55,16 @@ journey("pipelines_a_newcomer_debugs_an_aggregator", async ({ open }) => {
 
   await page.goto(`${api.base}/ui/pipelines/-/new`);
   await page.getByLabel("Fit the recipes to a topic").selectOption(topic);
+  const editor = pipelineEditor(page);
+  await editor.getByText(`from: ${topic}`).waitFor();
   await follow(page, "Aggregator in JavaScript");
+  await editor.getByText("name: mean").waitFor();
+
   await page.getByText("10 records", { exact: true }).click(FIRST_SCRIPT);
   const result = (value) => page.locator(`[data-sample="1"] [data-value='${JSON.stringify(value)}']`).first();
-  await result({ mean: 14, count: 3 }).waitFor(FIRST_SCRIPT);
+  await result({ mean: 14, count: 3 }).waitFor();
 
-  const editor = pipelineEditor(page);
-  const text = (await editorText(editor)).replace(/name: "mean".*/s, `${MEDIAN}\nto: ${topic}-medians`);
+  const text = medianPipeline(topic);
   await setText(editor, text.replace("json().degrees", "json().reading.degrees"));
   await checkLayout(page, "script-rejecting", editor.locator(".cm-line:has(.cm-lintRange-warning)", { hasText: "reading.degrees" }));
 
