@@ -12,6 +12,8 @@ export default defineConfig({
     target: "es2023",
     // The Content Security Policy forbids data: URLs for scripts and styles.
     assetsInlineLimit: 0,
+    // The editor is the largest file, and loads on demand.
+    chunkSizeWarningLimit: 550,
     modulePreload: { polyfill: false },
     rolldownOptions: {
       output: {
@@ -19,7 +21,8 @@ export default defineConfig({
         // that they stay cached across upgrades.
         codeSplitting: {
           groups: [
-            { name: "libraries", test: /node_modules\/(?!uplot)/ },
+            // Those of the charts and of the editor load on demand.
+            { name: "libraries", test: /node_modules\/(?!uplot|@codemirror|@lezer|@marijn|crelt|style-mod|w3c-keyname)/ },
             { name: "shared", test: /web-ui\/src\/(parts\/|json\/|\w+\/(queries|search)\.ts|units\.ts)/ },
           ],
         },
