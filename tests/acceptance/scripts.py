@@ -290,7 +290,6 @@ def first_use_after_an_endless_loop(folder):
 def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
-    checks += [accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
     checks += [first_use_after_an_endless_loop, storage_after_each_record]
     checks += [rows_of_a_file, accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
 

@@ -512,6 +512,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/modules/{sha256}/source": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a script's source
+         * @description Returns the text of a module that was uploaded as a JavaScript file. It needs the right to upload modules.
+         */
+        get: operations["read_module_source"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/pipeline-plan": {
         parameters: {
             query?: never;
@@ -989,7 +1009,7 @@ export interface paths {
         /**
          * Read a processor's state
          * @description Returns the open windows, the table or the stored records of one task, as they are now. That can be ahead of the last
-         *     commit. Any broker answers. The task must be running or paused.
+         *     commit. Any broker answers. A task that has failed or is backing off shows its last commit.
          */
         get: operations["read_processor_state"];
         put?: never;
@@ -1589,6 +1609,28 @@ export interface paths {
         post?: never;
         /** Unbind a topic's plugins */
         delete: operations["unbind_topic_plugins"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/topics/{topic}/plugins/test": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Test plugins on a topic
+         * @description Encodes the given records, or reads the latest stored ones. It then decodes, partitions and validates each. Nothing is bound or
+         *     stored. A plugin with mistakes is answered with 200 too. A node runs one test at a time. After 10 seconds or 16 MiB of output, each
+         *     remaining step has an error that begins with `not tested`.
+         */
+        post: operations["test_topic_plugins"];
+        delete?: never;
         options?: never;
         head?: never;
         patch?: never;
@@ -3472,6 +3514,10 @@ export interface components {
             /** @description Whether the value is omitted from responses. */
             secret: boolean;
         };
+        /** @description The text of a JavaScript file. */
+        ModuleSource: {
+            code: string;
+        };
         /** @description The processors that run a module, and the topics that it is bound to. */
         ModuleUsers: {
             processors: string[];
@@ -4017,6 +4063,13 @@ export interface components {
             /** Format: int32 */
             partitions: number;
         };
+        /** @description A plugin, with exactly one of these fields. */
+        PluginChoice: {
+            /** @description The text of a JavaScript file. It needs the right to upload modules. */
+            code?: string | null;
+            /** @description The SHA-256 of an uploaded module. */
+            module?: string | null;
+        };
         /** @description The mean of each step of a time axis, to three significant digits. Null where nothing was recorded. */
         Points: (number | null)[];
         /** @description A stored record and its topic. */
@@ -4082,6 +4135,11 @@ export interface components {
             index: number;
             kind: string;
             line: number;
+            /**
+             * @description What the step has printed, in order. After 1,000 lines or 128 KiB, a last line says how many there were. A step at which the
+             *     preview stops has its lines, but no records. A step with a hidden secret has only a notice.
+             */
+            logs: components["schemas"]["TestLogLine"][];
             name: string | null;
             /** @description What goes on to the next step. */
             records: components["schemas"]["PreviewRecord"][];
@@ -5526,6 +5584,34 @@ export interface components {
             /** @description The topic that would receive the record. Null for a late record without a late topic. */
             topic: string | null;
         };
+        /** @description A key or a value that is not null. */
+        TestedPart: {
+            /** @description The JSON text that the serde makes of them. Null without a serde. */
+            decoded: string | null;
+            error: string | null;
+            /** @description The stored bytes in base64. Null if encoding has failed. */
+            stored: string | null;
+        };
+        /** @description A record after the plugins. One that cannot be encoded reaches neither the partitioner nor the validator. */
+        TestedRecord: {
+            /**
+             * Format: int32
+             * @description Null if no partitioner has made a choice.
+             */
+            chosen_partition: number | null;
+            key: components["schemas"]["TestedPart"] | null;
+            /** Format: int64 */
+            offset: number | null;
+            /**
+             * Format: int32
+             * @description Where the record is stored. Null for a record of the request.
+             */
+            partition: number | null;
+            partitioner_error: string | null;
+            /** @description Why the validator has not accepted the record. */
+            rejection: string | null;
+            value: components["schemas"]["TestedPart"] | null;
+        };
         /** @description The times of a history's points. The last point contains the latest sample. */
         TimeAxis: {
             /** Format: int64 */
@@ -5611,6 +5697,36 @@ export interface components {
             sampled_at: number;
             size_bytes: components["schemas"]["Points"];
             topic: components["schemas"]["TopicStats"];
+        };
+        /** @description Why a plugin does not load or start. */
+        TopicPluginError: {
+            column: number | null;
+            /** @description The line in the script, from 1. */
+            line: number | null;
+            message: string;
+            /** @description The plugin's field in the request. */
+            role: string;
+        };
+        /** @description What the plugins would do with some records. */
+        TopicPluginTest: {
+            /** @description If there are any, `records` is empty. */
+            errors: components["schemas"]["TopicPluginError"][];
+            /** @description The last 200 lines that the plugins have printed. */
+            logs: components["schemas"]["TestLogLine"][];
+            records: components["schemas"]["TestedRecord"][];
+        };
+        /** @description The plugins to try. Those that the topic has now take no part. */
+        TopicPluginTestRequest: {
+            /** @description Configuration shared by the plugins. The stored one is not used. */
+            config?: {
+                [key: string]: string;
+            } | null;
+            key_serde?: components["schemas"]["PluginChoice"] | null;
+            partitioner?: components["schemas"]["PluginChoice"] | null;
+            /** @description Each is treated as a write. A key or value with a serde is JSON text. Without any, the latest 20 stored records are read. */
+            records?: components["schemas"]["PreviewInput"][];
+            validator?: components["schemas"]["PluginChoice"] | null;
+            value_serde?: components["schemas"]["PluginChoice"] | null;
         };
         /** @description A plugin that is bound to the topic. */
         TopicPluginUse: {
@@ -7053,6 +7169,47 @@ export interface operations {
             };
             /** @description The module is in use; `detail` lists the processors and topics */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_module_source: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The SHA-256 of the module's bytes */
+                sha256: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The source */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ModuleSource"];
+                };
+            };
+            /** @description The module does not exist, or is not a JavaScript file */
+            404: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -9710,6 +9867,51 @@ export interface operations {
                 };
             };
             /** @description The state of a reader depends on the key serde */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    test_topic_plugins: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The topic's name */
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["TopicPluginTestRequest"];
+            };
+        };
+        responses: {
+            /** @description The mistakes, or the records */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TopicPluginTest"];
+                };
+            };
+            /** @description The request is invalid; see `field` */
             422: {
                 headers: {
                     [name: string]: unknown;
