@@ -162,6 +162,22 @@ def kinds(report, project):
     report.case("tsc knows the SDK's types", [] if len(found) == 1 and "jsno" in found[0] else [str(found)], 1)
 
 
+def large_integers(report, project):
+    text = 'import { transform } from "millstream";\n'
+    text += 'export default transform({ name: "copy", transform: (row, output) => output.emit(null, String(row.json())) });'
+    manifest = json.loads((project / "package.json").read_text())
+
+    for name, expected in (("a new project", "9007199254740993"), ("a project of release 0.3.0", "9007199254740992")):
+        steps = [
+            {"send": [{"value": "9007199254740993"}], "expect": [{"value": expected}]},
+            {"send": [{"value": "{"}], "rejected": ["the value is not JSON"]},
+        ]
+        report.case(f"a large integer in {name}", run(project, build_text(project, text), steps), 2)
+
+        manifest.pop("millstream", None)
+        (project / "package.json").write_text(json.dumps(manifest))
+
+
 def type_errors(project):
     ended = subprocess.run(["node_modules/.bin/tsc"], cwd=project, capture_output=True, text=True)
     return (ended.stdout + ended.stderr).splitlines()
@@ -175,7 +191,7 @@ def main():
         succeed("init", project, "--language", "typescript")
         subprocess.run(["npm", "install", "--silent", "--no-audit", *PACKAGES], cwd=project, check=True)
 
-        for check in (compare_with_node, errors, top_level, kinds):
+        for check in (compare_with_node, errors, top_level, kinds, large_integers):
             check(report, project)
     return report.close()
 

@@ -1,6 +1,6 @@
 // Compiles plugin.ts or plugin.js in the current directory to build/plugin.wasm. `millstream wasm build` runs this.
 
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { bundle } from "./compiler/bundle.js";
@@ -14,10 +14,14 @@ try {
   const files = ["plugin.ts", "plugin.js"].filter(existsSync);
   if (files.length !== 1) throw new Error("the project needs either plugin.js or plugin.ts");
 
+  // `trim` also removes a byte order mark.
+  const manifest = JSON.parse(readFileSync("package.json", "utf8").trim());
+
   const { code, lines } = await bundle(files[0]);
   const loader = `
-    import { snapshot } from "./runtime/snapshot.js";
+    import { roundLargeIntegers, snapshot } from "./runtime/snapshot.js";
     import bundle from "./bundle.js";
+    ${manifest.millstream?.bigint ? "" : "roundLargeIntegers();"}
     const load = await snapshot(bundle, ${JSON.stringify(lines)}).catch((text) => {
       throw Object.assign(new Error(text), { stack: "" });
     });`;

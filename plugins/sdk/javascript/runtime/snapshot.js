@@ -5,6 +5,7 @@
 import { locateWith, report, unavailable } from "../errors.js";
 import { missed } from "../host.js";
 import { asPlugin } from "../plugin.js";
+import { Row } from "../rows.js";
 import { findClassesWith } from "../stored.js";
 import { getBuiltinModule } from "./globals.js";
 
@@ -42,6 +43,20 @@ export async function snapshot(bundle, lines) {
     const again = { builtIn };
     bundle(again);
     return pluginOf(again);
+  };
+}
+
+/** Source for the SDK of release 0.3.0 may calculate with any number of `row.json()`, and a BigInt would throw there. */
+export function roundLargeIntegers() {
+  const exact = Row.prototype.json;
+
+  Row.prototype.json = function json() {
+    try {
+      return JSON.parse(this.text());
+    } catch {
+      // It fails too, with the SDK's own message.
+      return exact.call(this);
+    }
   };
 }
 

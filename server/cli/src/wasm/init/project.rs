@@ -80,6 +80,7 @@ wit-parser = "0.262.0"
 const JAVASCRIPT_MANIFEST: &str = r#"{
   "private": true,
   "type": "module",
+  "millstream": { "bigint": true },
   "dependencies": { "millstream": "file:sdk" },
   "devDependencies": { "@types/node": "20.19.43", "typescript": "5.9.3" }
 }
