@@ -25,12 +25,14 @@ export function Samples({ preview: { warnings, input, steps } }: { preview: Prev
           <span className="wrap">{withCode(warning)}</span>
         </Note>
       ))}
+      {/* Below the records of earlier steps, these would be out of sight of the code. */}
+      {steps.map((step) => step.logs.length > 0 && <Printed key={step.index} step={step} />)}
       {input.length === 0 ? (
         <Empty>The input has no records to try the steps on. Produce some, and they appear here.</Empty>
       ) : (
         <>
           <Choice label="Records shown for each step" value={limit} options={LIMITS} onChange={setLimit} />
-          <Part id="input" title="Input" records={input} rejected={[]} logs={[]} limit={Number(limit)} />
+          <Part id="input" title="Input" records={input} rejected={[]} limit={Number(limit)} />
           {steps.map((step) => (
             <Part
               key={step.index}
@@ -38,7 +40,6 @@ export function Samples({ preview: { warnings, input, steps } }: { preview: Prev
               title={`After ${titleOf(step)}, line ${step.line}`}
               records={step.records}
               rejected={step.rejected}
-              logs={step.logs}
               limit={Number(limit)}
             />
           ))}
@@ -53,11 +54,10 @@ interface PartProps {
   title: string;
   records: Sample[];
   rejected: Preview["steps"][number]["rejected"];
-  logs: Preview["steps"][number]["logs"];
   limit: number;
 }
 
-function Part({ id, title, records, rejected, logs, limit }: PartProps) {
+function Part({ id, title, records, rejected, limit }: PartProps) {
   const rejections = rejected.slice(0, limit).map(({ reason, record }, index) => Object.assign(shown(record, index), { reason }));
   return (
     <div data-sample={id} data-records={records.length} data-rejected={rejected.length}>
@@ -66,7 +66,6 @@ function Part({ id, title, records, rejected, logs, limit }: PartProps) {
         <span className="quiet">{formatQuantity(records.length, "record")}</span>
         {rejected.length > 0 && <Marked tone="warn">{formatCount(rejected.length)} rejected</Marked>}
       </div>
-      {logs.length > 0 && <Printed title={title} logs={logs} />}
       {records.length > 0 && (
         <RecordRows label={title} rows={records.slice(0, limit).map(shown)} isWindowed={records.some(({ window }) => window)} />
       )}
@@ -88,12 +87,14 @@ function Part({ id, title, records, rejected, logs, limit }: PartProps) {
   );
 }
 
-function Printed({ title, logs }: Pick<PartProps, "title" | "logs">) {
+function Printed({ step }: { step: Preview["steps"][number] }) {
+  const title = `Printed by ${titleOf(step)}, line ${step.line}`;
+
   return (
-    <div className="printed" data-printed={logs.length}>
-      <p className="quiet">Printed {formatQuantity(logs.length, "line")}</p>
-      <pre role="group" aria-label={`${title}: printed`} tabIndex={0}>
-        {logs.map(({ level, message }) => (level === "info" ? message : `${level}: ${message}`)).join("\n")}
+    <div className="printed" data-printed={step.index}>
+      <h3 className="wrap">{title}</h3>
+      <pre role="group" aria-label={title} tabIndex={0}>
+        {step.logs.map(({ level, message }) => (level === "info" ? message : `${level}: ${message}`)).join("\n")}
       </pre>
     </div>
   );

@@ -73,7 +73,7 @@ journey("pipelines_a_newcomer_debugs_an_aggregator", async ({ open }) => {
   await editor.getByText("all.sort();").click();
   await page.keyboard.press("End");
   await page.keyboard.type('\nconsole.log(all.join(" < "));');
-  await check(page, "script-printed", page.locator('[data-preview="current"] [data-sample="1"] [data-printed]').getByText("10 < 23 < 9"));
+  await check(page, "script-printed", page.locator('[data-preview="current"] [data-printed="1"]').getByText("10 < 23 < 9"));
 
   await setText(editor, text.replace("sort()", "sort((a, b) => a - b)"));
   await result({ median: 10 }).waitFor();
