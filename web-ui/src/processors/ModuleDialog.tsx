@@ -10,7 +10,7 @@ import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice } from "../parts/Notice";
 import { isDeployable } from "./kinds";
 import { ModuleUsers } from "./ModuleUsers";
-import { pipelineText } from "./pipelineText";
+import { canBeStep, pipelineText } from "./pipelineText";
 import { type Module, modulesQuery } from "./queries";
 
 export function ModuleDialog({ module, onClose }: { module: Module; onClose: () => void }) {
@@ -61,7 +61,7 @@ export function ModuleDialog({ module, onClose }: { module: Module; onClose: () 
             Delete module
           </button>
         </Needs>
-        {isDeployable(module) && (
+        {canBeStep(module) && (
           <Link to="/pipelines/-/new" search={{ text: pipelineText(module) }} className="button primary">
             Use in a pipeline
           </Link>

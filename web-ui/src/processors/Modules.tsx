@@ -10,7 +10,7 @@ import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { isDeployable } from "./kinds";
 import { ModuleUsers } from "./ModuleUsers";
-import { pipelineText } from "./pipelineText";
+import { canBeStep, pipelineText } from "./pipelineText";
 import { type Module, modulesQuery, uploadModule } from "./queries";
 
 const COLUMNS: Column<Module>[] = [
@@ -97,9 +97,11 @@ function actionsCell(module: Module) {
 
   return (
     <span className="module-actions">
-      <Link to="/pipelines/-/new" search={{ text: pipelineText(module) }}>
-        Use in a pipeline
-      </Link>
+      {canBeStep(module) && (
+        <Link to="/pipelines/-/new" search={{ text: pipelineText(module) }}>
+          Use in a pipeline
+        </Link>
+      )}
       <Link from="/processors" search={(before) => ({ ...before, deploy: module.sha256 })} resetScroll={false}>
         Deploy
       </Link>

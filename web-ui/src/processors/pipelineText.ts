@@ -2,32 +2,28 @@
 import { kindOf } from "./kinds";
 import type { Module } from "./queries";
 
+/** A pipeline's join takes no module, so a joiner runs only as a processor. */
+export function canBeStep(module: Module): boolean {
+  const kind = kindOf(module);
+  return kind === "transform" || kind === "aggregate";
+}
+
 export function pipelineText(module: Module): string {
   const required = module.parameters.filter((parameter) => parameter.required && (parameter.default ?? null) === null);
   const config = required.map(({ name, doc }) => `        ${JSON.stringify(name)}: "" # ${oneLine(doc)}`);
+  const head = kindOf(module) === "aggregate" ? ["  - aggregate:", "      window: { type: tumbling, size: 1m }"] : ["  - wasm:"];
 
   return [
     "# Replace the topics with your own.",
     "from: orders",
     "steps:",
-    ...stepHead(module),
+    ...head,
     `      # ${oneLine(`${module.name} ${module.version}`)}`,
     `      module: "${module.sha256}"`,
     ...(config.length > 0 ? ["      config:", ...config] : []),
     "to: results",
     "",
   ].join("\n");
-}
-
-function stepHead(module: Module): string[] {
-  switch (kindOf(module)) {
-    case "aggregate":
-      return ["  - aggregate:", "      window: { type: tumbling, size: 1m }"];
-    case "join":
-      return ["  - join:", "      topic: customers"];
-    default:
-      return ["  - wasm:"];
-  }
 }
 
 /** A line break would end the comment. */

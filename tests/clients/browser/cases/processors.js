@@ -236,17 +236,18 @@ test("an_uploaded_script_and_other_modules_are_offered_as_steps", async (browser
   await api.upload("delay-statistics");
   await api.upload("json-pairs");
   const input = await api.topic();
-  const right = await api.topic();
 
   const page = await browser.page("processors");
   await page.getByLabel("Upload a module").setInputFiles({ name: "drop.js", mimeType: "text/javascript", buffer: Buffer.from(code) });
   await page.getByText("Uploaded drop-all").waitFor();
+  const joinerActions = page.locator("[data-module]", { hasText: "json-pairs" }).locator(".module-actions");
+  assert.equal(await joinerActions.textContent(), "Deploy", "a pipeline's join takes no module");
 
-  for (const name of ["drop-all", "delay-statistics", "json-pairs"]) {
+  for (const name of ["drop-all", "delay-statistics"]) {
     await page.goto(`${api.base}/ui/processors`);
     await follow(page.locator("[data-module]", { hasText: name }), "Use in a pipeline");
     await page.waitForURL(/pipelines/);
-    await page.goto(page.url().replace("orders", input).replace("customers", right));
+    await page.goto(page.url().replace("orders", input));
     await page.locator('[data-preview="current"]').waitFor();
     assert.deepEqual(await page.locator("[data-error]").allTextContents(), [], name);
   }
