@@ -140,6 +140,14 @@ pub enum Template {
     Object(Vec<(String, Template)>),
 }
 
+impl Template {
+    /// Whether it is the record's own key.
+    #[must_use]
+    pub fn is_key(&self) -> bool {
+        matches!(self, Template::Expression(source) if source.trim() == "key")
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Branch {
     pub when: String,

@@ -187,6 +187,7 @@ def steps_see_plain_keys_and_a_key_serde_gets_their_types():
     for source, steps, expected in (
         (keyless, [BY_ZIP, {"map": "key"}], KEY_TEXTS),
         (keyless, [BY_ZIP, dedupe, TOTAL], totals),
+        (decoded, [{"key": "key"}, TOTAL], totals),
         (decoded, [script], KEY_TEXTS),
         (decoded, [with_state], KEY_TEXTS),
     ):

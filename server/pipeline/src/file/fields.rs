@@ -60,7 +60,6 @@ impl Pipeline {
     #[must_use]
     pub fn key_uses(&self) -> Vec<KeyUse> {
         let (mut uses, mut is_stored) = (Vec::new(), true);
-        let is_key = |template: &Template| matches!(template, Template::Expression(source) if source.trim() == "key");
         let mut add_at = |at, topic: &TopicName, is_matched| {
             let topic = topic.clone();
             uses.push(KeyUse { topic, is_matched, at });
@@ -74,14 +73,14 @@ impl Pipeline {
             let mut add = |topic: &TopicName, is_matched| add_at(step.at, topic, is_matched);
             match &step.body {
                 Body::Stateless(Action::Lookup { key, .. }) | Body::Dedupe { by: key, .. }
-                    if is_stored && is_key(key) =>
+                    if is_stored && key.is_key() =>
                 {
                     continue;
                 }
-                Body::Stateless(Action::Key(key)) if is_key(key) => continue,
+                Body::Stateless(Action::Key(key)) if key.is_key() => continue,
                 Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
-                Body::Join(join) if join.key.as_ref().is_none_or(is_key) && !is_stored => add(&join.topic, true),
-                Body::Join(join) if join.key.as_ref().is_some_and(|it| !is_key(it)) && is_stored => {
+                Body::Join(join) if join.key.as_ref().is_none_or(Template::is_key) && !is_stored => add(&join.topic, true),
+                Body::Join(join) if join.key.as_ref().is_some_and(|it| !it.is_key()) && is_stored => {
                     add(self.from(), true)
                 }
                 // A module can read any key, and choose another.
@@ -92,7 +91,7 @@ impl Pipeline {
                 let mut of_right = Uses::default();
                 join.key
                     .iter()
-                    .filter(|it| !is_key(it))
+                    .filter(|it| !it.is_key())
                     .for_each(|it| add_template(it, &mut of_right));
                 join.time.iter().for_each(|it| add_source(it, &mut of_right));
                 if of_right.has_key {

@@ -36,6 +36,8 @@ enum Work {
     Set(Vec<(String, Template)>),
     Remove(Vec<String>),
     Key(Template),
+    /// `key: key` only repartitions. As an expression, it would make a string of a typed key.
+    KeepKey,
     Explode(Expression, Option<String>),
     Route(Vec<(Expression, u32)>),
     Lookup(Arc<dyn LookupTable>, Option<Arc<dyn Decoder>>, Template, String),
@@ -87,6 +89,7 @@ impl Compiled {
             Action::Map(template) => Work::Map(Template::new(template)?),
             Action::Set(fields) => Work::Set(Template::fields(fields)?),
             Action::Remove(fields) => Work::Remove(fields.clone()),
+            Action::Key(template) if template.is_key() && resources.has_typed_keys() => Work::KeepKey,
             Action::Key(template) => Work::Key(Template::new(template)?),
             Action::Explode { items, field } => Work::Explode(compile(items)?, field.clone()),
             Action::Route(branches) => {
@@ -118,6 +121,7 @@ impl Compiled {
             }
             Action::PrepareAggregate => Work::PrepareAggregate,
             Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
+            Action::PrepareJoin(Some(key)) if key.is_key() && resources.has_typed_keys() => Work::PrepareJoin(None),
             Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
         };
         Ok(Compiled::Native(Step { label, work }))
@@ -163,6 +167,7 @@ impl Step {
                 Effect::Value(Some(record.value.edited(&edits, budget)?))
             }
             Work::Key(template) => key_effect(template, record, budget)?,
+            Work::KeepKey => Effect::Pass,
             Work::Explode(items, field) => Effect::Values(explode(items, field.as_deref(), record, budget)?),
             Work::Route(branches) => route(branches, record, budget)?,
             Work::Lookup(table, decoder, key, field) => {
