@@ -247,6 +247,18 @@ def joined_keys_and_their_tombstones_have_the_type_of_the_left_side():
 
 
 @case
+def dead_letters_of_a_join_have_the_original_key_and_value():
+    left = coded([{"key": 3, "value": [1], "timestamp": 2000}])
+    right = uncoded([{"key": "3", "value": {}, "timestamp": 1000}])
+    expected = [(0, encoded(b"3"), encoded(b"[1]"))]
+
+    for join_type in ("stream-table", "table-table"):
+        join = {"join": {"name": "pair", "topic": right, "type": join_type, "as": "other"}}
+        with running(definition(left, coded(), join)) as name:
+            until(lambda name=name: stored(f"{name}.pair-dead-letter"), "the list is rejected as it came", expected.__eq__)
+
+
+@case
 def a_pipeline_without_state_gives_types_to_a_key_serde_that_is_bound_later():
     source, output = uncoded(), uncoded()
     with running(definition(source, output, BY_ZIP, {"map": "key"})):

@@ -79,7 +79,9 @@ impl Pipeline {
                 }
                 Body::Stateless(Action::Key(key)) if key.is_key() => continue,
                 Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
-                Body::Join(join) if join.key.as_ref().is_none_or(Template::is_key) && !is_stored => add(&join.topic, true),
+                Body::Join(join) if join.key.as_ref().is_none_or(Template::is_key) && !is_stored => {
+                    add(&join.topic, true)
+                }
                 Body::Join(join) if join.key.as_ref().is_some_and(|it| !it.is_key()) && is_stored => {
                     add(self.from(), true)
                 }

@@ -232,7 +232,7 @@ impl Job {
             Some(topic) if !rows.is_empty() => topic,
             _ => return Ok(Vec::new()),
         };
-        let records: Vec<ProduceRecord> = rows.iter().map(|row| self.unmarked(self.sender().late(row))).collect();
+        let records: Vec<ProduceRecord> = rows.iter().map(|row| self.sender().late(row)).collect();
         let drafts = self.apply_plugins(topic, records, false).await?;
 
         let mut accepted = Vec::new();

@@ -50,16 +50,6 @@ impl Job {
             || (self.deployment.applies_plugins_of(topic) && self.writes_typed_keys())
     }
 
-    /// Undoes what a record has got for a join.
-    pub(super) fn unmarked(&self, mut record: ProduceRecord) -> ProduceRecord {
-        if self.stage.has_typed_keys && self.deployment.operation.join.is_some() {
-            let value = record.value.take();
-            record.key = record.key.map(|key| typed_keys::key_before_join(key, value.as_deref()));
-            record.value = value.map(typed_keys::value_before_join);
-        }
-        record
-    }
-
     /// A decoded step may end earlier.
     pub(super) async fn decode_by_serdes(
         &self,

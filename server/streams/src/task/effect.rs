@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp};
+use plugin::typed_keys::{key_before_join, value_before_join};
 use plugin::{Header, OutputRow, Window};
 
 use crate::changelog::{ChangelogRecord, PaneRecords};
@@ -153,6 +154,15 @@ pub struct DeadLetter {
     pub headers: Vec<Header>,
     pub timestamp: Timestamp,
     pub reason: String,
+}
+
+impl DeadLetter {
+    /// Undoes [`plugin::typed_keys::marked_for_join`].
+    pub(super) fn unmark(&mut self) {
+        let value = self.value.take();
+        self.key = self.key.take().map(|key| key_before_join(key, value.as_deref()));
+        self.value = value.map(value_before_join);
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

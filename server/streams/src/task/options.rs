@@ -243,6 +243,15 @@ impl TaskOptions {
             .is_some_and(|options| options.stage.stores_typed_keys)
     }
 
+    /// Whether the rows are [marked for a join](plugin::typed_keys::marked_for_join).
+    pub(crate) fn has_marked_rows(&self) -> bool {
+        let is_join = matches!(
+            self.definition,
+            Definition::StreamTable(_) | Definition::StreamStream(_) | Definition::TableTable(_)
+        );
+        is_join && self.stores_typed_keys()
+    }
+
     fn check_stage(&self, stage: &Stage) -> Result<(), FieldError> {
         let (inputs, has_front) = match &stage.source {
             Source::Topic { .. } => (1, true),

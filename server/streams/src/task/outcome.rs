@@ -429,7 +429,7 @@ impl Core {
     fn settle_counted(&mut self, mut outcome: Outcome, rows: u64, step: &mut Step<'_>) {
         self.mark_partial(&mut outcome.results);
         if let Some(stage) = &mut self.stage {
-            stage.account(&mut outcome, rows, &self.options.definition);
+            stage.account(&mut outcome, rows, &self.options);
         }
         self.apply(outcome, rows, step);
     }

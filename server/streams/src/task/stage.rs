@@ -192,9 +192,9 @@ impl Staging {
     }
 
     /// Counts the outcome of a call of the operator with `rows` rows, and gives it the offsets of the input.
-    pub(super) fn account(&mut self, outcome: &mut Outcome, rows: u64, definition: &Definition) {
+    pub(super) fn account(&mut self, outcome: &mut Outcome, rows: u64, options: &TaskOptions) {
         let (unused, of_results) = (outcome.unused, &outcome.of_results);
-        let drops_unmatched = match *definition {
+        let drops_unmatched = match options.definition {
             Definition::StreamTable(join) => join.kind == JoinKind::Inner,
             Definition::StreamStream(join) => join.kind == JoinKind::Inner,
             _ => false,
@@ -208,6 +208,15 @@ impl Staging {
         }
         self.counts.after.entered += of_results.emitted;
         of_results.changes.iter().for_each(|it| self.counts.after.note(*it));
+
+        if options.has_marked_rows() {
+            for letter in outcome.dead_letters.iter_mut().chain(&mut outcome.late) {
+                if matches!(letter.source, DeadLetterSource::Row(_)) {
+                    letter.unmark();
+                }
+            }
+        }
+
         for letter in &mut outcome.dead_letters {
             let source = letter.source;
             self.locate(letter);

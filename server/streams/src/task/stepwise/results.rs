@@ -122,7 +122,13 @@ impl Call<'_> {
         if matches!(pair.source, DeadLetterSource::Row(_)) && pair.sides[1].is_none() {
             *self.alone(pair.key.is_some()) -= 1;
         }
-        self.outcome.bury(pair.letter(reason));
+
+        // The stage unmarks the letters of rows, but cannot tell a match from the result of a later step.
+        let mut letter = pair.letter(reason);
+        if self.core.options.has_marked_rows() && !matches!(letter.source, DeadLetterSource::Row(_)) {
+            letter.unmark();
+        }
+        self.outcome.bury(letter);
     }
 
     /// A row's key, value and headers are repeated for each of its partners, so the sum needs a limit.
