@@ -187,6 +187,7 @@ def steps_see_plain_keys_and_a_key_serde_gets_their_types():
     for source, steps, expected in (
         (keyless, [BY_ZIP, {"map": "key"}], KEY_TEXTS),
         (keyless, [BY_ZIP, dedupe, TOTAL], totals),
+        (decoded, [{"key": "key"}, TOTAL], totals),
         (decoded, [script], KEY_TEXTS),
         (decoded, [with_state], KEY_TEXTS),
     ):
@@ -243,6 +244,18 @@ def joined_keys_and_their_tombstones_have_the_type_of_the_left_side():
             expect_records(output, TYPED_KEYS, pairs)
             write(left if deletes_left else right, [row | {"value": None} for row in (ZIPS if deletes_left else rows)])
             expect_records(output, TYPED_KEYS * 2, pairs + [None] * len(pairs))
+
+
+@case
+def dead_letters_of_a_join_have_the_original_key_and_value():
+    left = coded([{"key": 3, "value": [1], "timestamp": 2000}])
+    right = uncoded([{"key": "3", "value": {}, "timestamp": 1000}])
+    expected = [(0, encoded(b"3"), encoded(b"[1]"))]
+
+    for join_type in ("stream-table", "table-table"):
+        join = {"join": {"name": "pair", "topic": right, "type": join_type, "as": "other"}}
+        with running(definition(left, coded(), join)) as name:
+            until(lambda name=name: stored(f"{name}.pair-dead-letter"), "the list is rejected as it came", expected.__eq__)
 
 
 @case
