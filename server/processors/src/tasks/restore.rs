@@ -14,17 +14,18 @@ use client::{FetchLimits, Fetched, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
-use plugin::Deployment;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, From, StateSettings, decode_value, encode_value};
+use plugin::deployment::{
+    DEPLOYMENTS_TOPIC, DeploymentsKey, From, PLUGINS_TOPIC, StateSettings, decode_value, encode_value,
+};
 use plugin::logs::Level;
 use plugin::running::DeploymentError;
 use plugin::stage::StageSteps;
+use plugin::{Deployment, Digest};
 use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::{
     ChangelogRecord, Commit, Limits, Plugin, Restoration, RestoreError, Store, StoreError, Task, TaskEpoch, TaskOptions,
 };
-use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use super::changelog;
@@ -33,8 +34,8 @@ use super::run::{Halt, Job};
 use super::stage::{start_plugins, writers};
 use crate::check::{instance_settings, options as task_options};
 
-/// The maximum wait for a task's module to become available before the task backs off.
-const MODULE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a task waits for its module before it checks whether any stored ones are left to read.
+pub(super) const MODULE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum wait for the supervisor to stop a task whose deployment has changed.
 const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The maximum bytes per changelog fetch.
@@ -237,8 +238,6 @@ impl Job {
             self.measurements.clone(),
             self.catalog.clone(),
         );
-        let mut changes = self.parts.modules.changes();
-        let until = Instant::now() + MODULE_WAIT_MAX;
         loop {
             let (modules, settings, definition) = (modules.clone(), settings.clone(), options.definition.clone());
             let (deployment, tables) = (self.deployment.clone(), self.stage.tables.clone());
@@ -251,16 +250,45 @@ impl Job {
             match made.await? {
                 Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.
-                Err(error @ DeploymentError::UnknownModule(_)) => {
-                    let changed = timeout_at(until, changes.changed()).await;
-                    self.check_commands()?;
-                    if !matches!(changed, Ok(Ok(()))) {
-                        return Err(Halt::Again(error.to_string()));
-                    }
-                }
+                Err(DeploymentError::UnknownModule(digest)) => self.await_module(digest).await?,
                 Err(other) => return Err(Halt::Stop(describe(&other))),
             }
         }
+    }
+
+    /// Waits for as long as this node still reads or compiles stored modules.
+    async fn await_module(&self, digest: Digest) -> Result<(), Halt> {
+        let mut changes = self.parts.modules.changes();
+        let mut commands = self.commands.clone();
+        let mut has_read_all = false;
+
+        loop {
+            self.check_commands()?;
+            if self.parts.modules.has(&digest) {
+                return Ok(());
+            }
+            if has_read_all {
+                return Err(Halt::Again(DeploymentError::UnknownModule(digest).to_string()));
+            }
+
+            let is_quiet = tokio::select! {
+                _ = changes.changed() => false,
+                _ = commands.changed() => false,
+                () = tokio::time::sleep(MODULE_CHECK_INTERVAL) => true,
+            };
+            has_read_all = is_quiet && self.has_read_all_modules().await?;
+        }
+    }
+
+    async fn has_read_all_modules(&self) -> Result<bool, Halt> {
+        if self.parts.placement.layout().topic(PLUGINS_TOPIC).is_none() {
+            return Ok(true);
+        }
+
+        let topic = TopicName::new(PLUGINS_TOPIC).expect("internal topic names are valid");
+        let partition = topic.partition(PartitionIndex::new(0));
+        let end = self.bound(&partition, Start::Latest).await?;
+        Ok(self.parts.modules.followed_to() >= end)
     }
 
     fn options(&self) -> Result<TaskOptions, Halt> {

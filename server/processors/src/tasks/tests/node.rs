@@ -31,6 +31,8 @@ struct Double {
 
 /// The module `slow` compiles for as long as a test holds this lock.
 pub(super) static COMPILER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+/// The same for the module `late`, so that two tests do not hold each other up.
+pub(super) static LATE_COMPILER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 impl Host for Doubles {
     fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
@@ -40,6 +42,8 @@ impl Host for Doubles {
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {
         if module == b"slow" {
             drop(COMPILER.blocking_lock());
+        } else if module == b"late" {
+            drop(LATE_COMPILER.blocking_lock());
         }
 
         let info = ModuleInfo {
