@@ -1,5 +1,7 @@
 //! `GET /api/v1/processors/{name}/state`: reads the state of one task. The broker that runs the task answers.
 
+mod typed_store;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -13,7 +15,7 @@ use model::{PartitionIndex, Timestamp};
 use plugin::builtin::partition_for_key;
 use plugin::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
-use plugin::{ProcessorName, Window, typed_keys};
+use plugin::{ProcessorName, Window};
 use security::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -25,6 +27,7 @@ use crate::consumers::{FORWARDED_TO, Forwarded};
 use crate::format::{Format, Rendered};
 use crate::gateway::Gateway;
 use crate::problem::Problem;
+use typed_store::TypedStore;
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
@@ -216,39 +219,18 @@ async fn ask(
     }
 
     let store = query.store.clone();
-    let for_string = with_string_key(gateway, name, &query);
-    let mut page = gateway.plugins.query(name, task.partition, query).await;
-    if let Some(query) = for_string
-        && page.as_ref().is_ok_and(is_empty)
-    {
-        page = gateway.plugins.query(name, task.partition, query).await;
-    }
+    let page = match TypedStore::of(gateway, name, task.partition) {
+        Some(typed) => typed.query(query).await,
+        None => gateway.plugins.query(name, task.partition, query).await,
+    };
 
     let page = page.map_err(|error| match error {
         QueryError::Invalid(reason) => Problem::invalid(reason),
         QueryError::Unavailable(reason) => unavailable(task, reason),
     })?;
     Ok(Answer {
-        is_empty: is_empty(&page),
+        is_empty: page.entries.is_empty() && page.next.is_none(),
         response: Json(ProcessorStore::show(store, task.partition, &page)).into_response(),
-    })
-}
-
-fn is_empty(page: &StatePage) -> bool {
-    page.entries.is_empty() && page.next.is_none()
-}
-
-/// Among [typed keys](typed_keys), a query for the key `42` also means the string `"42"`.
-fn with_string_key(gateway: &Gateway, name: &ProcessorName, query: &StateQuery) -> Option<StateQuery> {
-    let string = typed_keys::quoted(&query.keys.start)?;
-    let deployment = gateway.plugins.processor(name)?.deployment;
-    if !deployment.stage.as_ref()?.stores_typed_keys || query.keys != KeyRange::only(&query.keys.start) {
-        return None;
-    }
-
-    Some(StateQuery {
-        keys: KeyRange::only(&string),
-        ..query.clone()
     })
 }
 
