@@ -11,7 +11,7 @@ use bytes::Bytes;
 use model::causes::describe;
 use model::{PartitionIndex, Timestamp, TopicName};
 use plugin::schemas::Catalog;
-use plugin::stage::{LookupTable, StageSteps};
+use plugin::stage::{LookupTable, Stage, StageSteps};
 use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Logs, Module, ProcessorName, Task, Transform};
 use streams::trial::TrialError;
 use streams::{DeadLetter, Definition, PipelineTrial, Plugin};
@@ -87,6 +87,7 @@ impl Environment {
         if let Some(logs) = self.state_logs.get(name) {
             resources.settings.logs = Arc::clone(logs);
         }
+        let has_typed_keys = resources.has_typed_keys;
         let plugin = match (run::state_plugin(deployment)?, deployment.module) {
             (Some(plugin), _) => plugin,
             (None, None) => Plugin::None,
@@ -96,6 +97,11 @@ impl Environment {
                 started.map_err(|error| describe(&error))?
             }
         };
+
+        // The keys of `dedupe` are its ids.
+        if has_typed_keys && !deployment.stage.as_ref().is_some_and(Stage::dedupes) {
+            return Ok((run::with_plain_keys(plugin), steps));
+        }
         Ok((plugin, steps))
     }
 
@@ -121,6 +127,7 @@ impl Environment {
         TaskResources {
             environment: self,
             settings,
+            has_typed_keys: stores_typed_keys(deployment),
         }
     }
 
@@ -144,9 +151,14 @@ pub fn opened(letter: DeadLetter) -> (String, TopicRecord) {
     (letter.reason, record)
 }
 
+fn stores_typed_keys(deployment: &Deployment) -> bool {
+    deployment.stage.as_ref().is_some_and(|stage| stage.stores_typed_keys)
+}
+
 struct TaskResources<'a> {
     environment: &'a Environment,
     settings: InstanceSettings,
+    has_typed_keys: bool,
 }
 
 impl Resources for TaskResources<'_> {
@@ -164,6 +176,10 @@ impl Resources for TaskResources<'_> {
         };
         let started = self.environment.module(module)?.transform(settings);
         started.map_err(|error| describe(&error))
+    }
+
+    fn has_typed_keys(&self) -> bool {
+        self.has_typed_keys
     }
 
     fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String> {

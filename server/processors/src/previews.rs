@@ -15,7 +15,7 @@ use pipeline::yaml;
 use plugin::error::lossy;
 use plugin::pipeline::StoredPipeline;
 use plugin::schemas::{Decoder, SCHEMA_HEADER};
-use plugin::{Digest, Header};
+use plugin::{Deployment, Digest, Header, typed_keys};
 use registry::Registry;
 use registry::{Inquirer, NodeCatalog};
 use security::Operation;
@@ -75,12 +75,13 @@ impl Plugins {
         mut draft: PipelineDraft,
         turn: OwnedMutexGuard<()>,
     ) -> Result<Preview, Error> {
-        let (plugins, records) = (self.clone(), std::mem::take(&mut draft.records));
+        let plugins = self.clone();
+        let mut records = std::mem::take(&mut draft.records);
         let author = caller.clone();
         let (checked, turn) = blocking(move || (draft.check(&plugins, &author), turn)).await?;
         let CheckedDraft {
             pipeline,
-            compiled,
+            mut compiled,
             scripts,
             moves_secret,
         } = match checked {
@@ -91,11 +92,21 @@ impl Plugins {
         for topic in &compiled.inputs {
             self.client.authorize(caller, Operation::Read, topic)?;
         }
+
+        // With a moved secret no step runs, and the input is shown as it is read.
+        let has_typed_keys = !moves_secret && choose_key_form(self, &mut compiled);
+        if has_typed_keys {
+            for record in &mut records {
+                record.key = record.key.take().map(typed_keys::of_string);
+            }
+        }
+
         let mut reader = Reader {
             client: &self.client,
             registry: &self.registry,
             coders: Coders::new(self.clone()),
             caller,
+            has_typed_keys,
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
         };
@@ -140,6 +151,29 @@ impl Plugins {
         preview.warnings.extend(reader.warnings);
         Ok(preview)
     }
+}
+
+/// Gives the stages the form of keys that a new pipeline would store. Returns whether those are [typed](typed_keys).
+fn choose_key_form(plugins: &Plugins, compiled: &mut Compiled) -> bool {
+    for (_, deployment) in &mut compiled.stages {
+        deployment.topic_plugins = Some(true);
+    }
+
+    let stages: Vec<&Deployment> = compiled.stages.iter().map(|(_, stage)| stage).collect();
+    let are_needed = typed_keys::are_needed(&stages, &|topic| {
+        plugins
+            .topic_plugins(topic)
+            .is_some_and(|bound| bound.key_serde.is_some())
+    });
+
+    let mut are_stored = false;
+    for (_, deployment) in &mut compiled.stages {
+        if let Some(stage) = &mut deployment.stage {
+            stage.stores_typed_keys = are_needed && stage.feeds_state();
+            are_stored |= stage.stores_typed_keys;
+        }
+    }
+    are_stored
 }
 
 struct CheckedDraft {
@@ -232,6 +266,7 @@ struct Reader<'a> {
     registry: &'a Arc<Registry>,
     coders: Coders,
     caller: &'a CallContext,
+    has_typed_keys: bool,
     until: Instant,
     warnings: Vec<String>,
 }
@@ -332,7 +367,10 @@ impl Reader<'_> {
             // Each round adds a record.
             loop {
                 let mut fetched = self.client.fetch(self.caller, &partition, start, &limits).await?;
-                let decoded = self.coders.decode_fetched(&serdes, &mut fetched).await;
+                let decoded = self
+                    .coders
+                    .decode_fetched(&serdes, &mut fetched, self.has_typed_keys)
+                    .await;
                 let misfits = decoded.map_err(|error| Error::new(Refusal::NotReady, error.to_string()))?;
                 if let Some(misfit) = misfits.iter().flatten().next() {
                     excerpt.flaw.get_or_insert_with(|| misfit.to_string());

@@ -196,14 +196,66 @@ def steps_see_plain_keys_and_a_key_serde_gets_their_types():
             expect_records(output, TYPED_KEYS, expected)
 
 
-@case
-def a_state_query_finds_a_typed_key_by_its_text():
-    output = coded()
-    with running(definition(coded(ZIPS), output, TOTAL)) as name:
-        expect_records(output, TYPED_KEYS, [{"seen": text, "fired": text} for text in KEY_TEXTS])
+def state(processor, query=""):
+    """The entries of all pages, as sorted pairs of a key and a value."""
+    path = f"/api/v1/processors/{processor}/state?limit=1&{query}"
+    pages = [call("GET", path, ok=200).json]
+    while pages[-1]["cursor"]:
+        pages.append(call("GET", f"{path}&cursor={pages[-1]['cursor']}", ok=200).json)
+    return sorted(((entry["key"], entry["value"]) for page in pages for entry in page["entries"]), key=lambda pair: pair[0])
 
-        for key, count in (("80331", 1), ("10115", 1), ("80332", 0)):
-            equal(len(call("GET", f"/api/v1/processors/{name}.total/state?key={key}", ok=200).json["entries"]), count)
+
+@case
+def a_state_query_finds_and_shows_a_typed_key_by_its_text():
+    output, texts = coded(), [*KEY_TEXTS, "80331"]
+    with running(definition(coded([*ZIPS, ZIPS[0] | {"key": 80331}]), output, TOTAL)) as name:
+        expect_records(output, [*TYPED_KEYS, 80331], [{"seen": text, "fired": text} for text in texts])
+
+        for query, keys in (
+            ("", sorted(texts)),
+            ("key=80331", ["80331", "80331"]),
+            ("key=10115", ["10115"]),
+            ("key=%22quoted%22", ['"quoted"']),
+            ("key=%2280331%22", []),
+            ("start=8&end=b", ["80331", "80331", "ada"]),
+            ("end=2", ['"quoted"', "10115"]),
+        ):
+            equal(state(f"{name}.total", query), [(key, {"seen": key, "fired": key}) for key in keys])
+
+
+@case
+def the_stores_of_joins_and_scripts_are_shown_as_steps_see_them():
+    right = uncoded()
+    write(right, [{"key": "3", "value": encoded(b" text"), "timestamp": 1000}], "?value_format=base64")
+    join = {"join": {"name": "pair", "topic": right, "type": "table-table", "kind": "left", "as": "other"}}
+    output = coded()
+    with running(definition(coded(ZIPS), output, join)) as name:
+        until(lambda: len(read(output)["records"]), "all keys are joined", len(ZIPS).__eq__)
+        equal(dict(state(f"{name}.pair", "store=left")), {text: row["value"] for text, row in zip(KEY_TEXTS, ZIPS, strict=True)})
+        until(lambda: state(f"{name}.pair", "store=right&key=3"), "the text has no mark", [("3", " text")].__eq__)
+
+    code = "export default ({ key }, state) => state.key = key"
+    output = coded()
+    with running(definition(coded(ZIPS), output, {"script": {"name": "last", "state": True, "code": code}})) as name:
+        expect_records(output, TYPED_KEYS, KEY_TEXTS)
+        equal([key for key, _ in state(f"{name}.last")], sorted(KEY_TEXTS))
+
+
+@case
+def a_preview_groups_keys_as_the_pipeline_does():
+    source = coded([{"key": key, "value": {"zip": key}, "timestamp": 2000} for key in ("42", 42, "42")])
+    cities = coded([{"key": "42", "value": "Ulm"}], **{"cleanup.policy": "compact"})
+    lookup = {"lookup": {"topic": cities, "key": "key", "as": "city"}}
+    fields = {"n": "count()", "seen": "last(key)", "city": "last(value.city)"}
+    count = {"aggregate": {"window": {"type": "tumbling", "size": "1m"}, "emit": "final", "fields": fields}}
+
+    for output, counts in ((coded(), [1, 2]), (uncoded(), [3])):
+        for steps in ([], [BY_ZIP]):
+            answer = preview(json.dumps(definition(source, output, *steps, lookup, count)))
+            equal([row["key"] for row in answer["input"]], ["42"] * 3)
+
+            groups = sorted(shown(answer["steps"][-1]["records"]), key=lambda group: group[1]["n"])
+            equal(groups, [("42", {"n": n, "seen": "42", "city": "Ulm"}) for n in counts])
 
 
 @case

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::logs::{Event, LogEntry, Logs};
 use plugin::stage::Steps;
+use plugin::typed_keys::to_plain;
 use plugin::{BatchBuilder, CallError, Deployment, Module, Output, OutputRow, ProcessorName};
 use streams::trial::TrialError;
 
-use super::{Environment, TopicRecord, TrialSettings, opened};
+use super::{Environment, TopicRecord, TrialSettings, opened, stores_typed_keys};
 use crate::file::{FileError, Pipeline, ROUTES_MAX, StepInfo, distinct};
 use crate::run::steps_of;
 
@@ -23,7 +24,8 @@ const BYTES_MAX: usize = 16 << 20;
 const LOGS_WITHHELD: &str =
     "what this step prints could show its hidden secret; write the value itself to see the lines";
 
-/// What a preview runs on. The records of a partition are in the order of their offsets.
+/// What a preview runs on. The records of a partition are in the order of their offsets. They have
+/// [typed keys](plugin::typed_keys) if the stages store such keys.
 #[derive(Default)]
 pub struct Sources {
     pub input: Vec<Sample>,
@@ -121,10 +123,14 @@ impl Preview {
             }
             flow.passed.truncate(RECORDS_MAX);
             flow.rejected.truncate(RECORDS_MAX);
+            for (_, record) in &mut flow.rejected {
+                *record = run.with_plain_key(record);
+            }
+
             samples = flow.passed;
             steps.push(StepPreview {
                 step,
-                records: records_of(&samples),
+                records: run.records_of(&samples),
                 rejected: flow.rejected,
                 logs,
             });
@@ -132,7 +138,7 @@ impl Preview {
         Preview {
             errors: Vec::new(),
             warnings,
-            input: records_of(&sources.input),
+            input: run.records_of(&sources.input),
             steps,
         }
     }
@@ -192,7 +198,8 @@ impl Run<'_> {
     fn load_tables(&self) {
         for topic in distinct(self.stages.iter().flat_map(|(_, it)| it.lookup_topics())) {
             for sample in self.sources.others.get(topic).into_iter().flatten() {
-                self.environment.put(topic, sample.partition, &sample.record);
+                self.environment
+                    .put(topic, sample.partition, &self.with_plain_key(&sample.record));
             }
         }
     }
@@ -306,6 +313,21 @@ impl Run<'_> {
         Ok(Flow { passed, rejected })
     }
 
+    fn records_of(&self, samples: &[Sample]) -> Vec<TopicRecord> {
+        samples
+            .iter()
+            .map(|sample| self.with_plain_key(&sample.record))
+            .collect()
+    }
+
+    fn with_plain_key(&self, record: &TopicRecord) -> TopicRecord {
+        let mut plain = record.clone();
+        if self.stages.iter().any(|(_, deployment)| stores_typed_keys(deployment)) {
+            plain.key = plain.key.map(to_plain);
+        }
+        plain
+    }
+
     fn count(&mut self, record: &TopicRecord) -> Result<(), Halt> {
         self.size_bytes += record.size_bytes();
         match self.size_bytes <= BYTES_MAX {
@@ -367,8 +389,4 @@ fn not_shown(
         }
     }
     others
-}
-
-fn records_of(samples: &[Sample]) -> Vec<TopicRecord> {
-    samples.iter().map(|it| it.record.clone()).collect()
 }

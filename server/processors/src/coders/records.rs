@@ -115,13 +115,14 @@ impl Coders {
         Ok(Some(batch.with_readable(first, rows)))
     }
 
-    /// Decodes in place to plain keys, and shortens a fetch that gets too large. Returns an entry for each record, or none without serdes.
+    /// Decodes in place, and shortens a fetch that gets too large. Returns an entry for each record, or none if nothing changes.
     pub(crate) async fn decode_fetched(
         &self,
         serdes: &Serdes,
         fetched: &mut Fetched,
+        has_typed_keys: bool,
     ) -> Result<Vec<Option<Misfit>>, PluginUnavailable> {
-        if serdes.is_empty() {
+        if serdes.is_empty() && !has_typed_keys {
             return Ok(Vec::new());
         }
 
@@ -138,7 +139,7 @@ impl Coders {
 
         let mut misfits = Vec::new();
         for (record, draft) in fetched.records.iter_mut().zip(drafts) {
-            record.key = serdes.read_key(draft.record.key, false);
+            record.key = serdes.read_key(draft.record.key, has_typed_keys);
             record.value = draft.record.value;
             misfits.push(draft.misfit);
         }

@@ -279,7 +279,7 @@ impl Reader {
 
     /// See [`Coders::decode_fetched`].
     async fn decode(&self, fetched: &mut Fetched) -> Result<Vec<Option<Misfit>>, String> {
-        let decoded = self.coders.decode_fetched(&self.serdes, fetched).await;
+        let decoded = self.coders.decode_fetched(&self.serdes, fetched, false).await;
         let misfits = decoded.map_err(|error| error.to_string())?;
 
         if self.serdes.value.is_none() {
