@@ -217,7 +217,7 @@ impl Findings {
         // The values of a configuration may be secret.
         let parts = [
             (
-                if new.step.is_script { "script" } else { "module" },
+                if new.step.is_script { "script" } else { "code" },
                 old.deployment.module != new.deployment.module,
             ),
             (

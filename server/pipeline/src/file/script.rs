@@ -193,7 +193,7 @@ pub(super) fn unmarked_code(lines: &[String], number: usize) -> Option<FileError
     None
 }
 
-fn begins_like_javascript(text: &str) -> bool {
+pub(super) fn begins_like_javascript(text: &str) -> bool {
     const STARTS: [&str; 6] = ["export ", "import ", "function ", "const ", "let ", "//"];
 
     let start = text.split([':', '"', '\'', '#']).next().unwrap_or_default();
@@ -211,13 +211,71 @@ pub(super) fn code_lines(lines: &[String]) -> BTreeSet<usize> {
             continue;
         }
 
-        let content = line.trim_start_matches([' ', '-']);
-        let field = split_comment(content).0.split_once(':');
-        let begins_code =
-            field.is_some_and(|(name, value)| matches!(name, "script" | "code") && value.trim_start().starts_with('|'));
-        margin = begins_code.then_some(line.len() - content.len());
+        margin = margin_of_code_field(line);
     }
     numbers
+}
+
+/// How many characters are before the name, if the line is `script: |` or `code: |`.
+fn margin_of_code_field(line: &str) -> Option<usize> {
+    let content = line.trim_start_matches([' ', '-']);
+    let (name, value) = split_comment(content).0.split_once(':')?;
+
+    let begins_code = matches!(name, "script" | "code") && value.trim_start().starts_with('|');
+    begins_code.then_some(line.len() - content.len())
+}
+
+/// The error for the first line that looks like code, but is indented too little to be part of the block above it.
+pub(super) fn outdented_code(lines: &[String]) -> Option<FileError> {
+    let mut rest = (1_usize..).zip(lines).filter(|(_, line)| has_content(line)).peekable();
+
+    while let Some((field_line, field)) = rest.next() {
+        let Some(margin) = margin_of_code_field(field) else {
+            continue;
+        };
+
+        // The first line of a block sets its indentation, unless a digit follows the `|`.
+        let first = indentation(rest.peek()?.1);
+        let stated = split_comment(field).0.bytes().find(u8::is_ascii_digit);
+        let needed = match stated {
+            Some(digit) => margin + usize::from(digit - b'0'),
+            None if first > margin => first,
+            None => margin + 2,
+        };
+        while rest.next_if(|(_, line)| indentation(line) >= needed).is_some() {}
+
+        let &(number, line) = rest.peek()?;
+        if is_more_like_code_than_yaml(line.trim()) {
+            let at = Position {
+                line: number,
+                column: indentation(line) + 1,
+            };
+            let advice = format!(
+                "this code is indented too little; begin each line of the code below line {field_line} with at least \
+                 {needed} spaces"
+            );
+            return Some(FileError::new(at, advice));
+        }
+    }
+    None
+}
+
+fn is_more_like_code_than_yaml(text: &str) -> bool {
+    if text.starts_with('-') {
+        return false;
+    }
+
+    let content = split_comment(text).0.trim_end();
+    let (name, value) = content.split_once(':').unwrap_or((content, ""));
+    if begins_like_javascript(name)
+        || name.starts_with("return ")
+        || name.contains(['(', ')', '{', '}', ']', '=', ';', '/'])
+    {
+        return true;
+    }
+
+    // A member of an object, such as `begin: () => 0,`.
+    content.ends_with([',', '{']) && !value.trim_start().starts_with(['{', '[', '&'])
 }
 
 #[cfg(test)]
@@ -288,6 +346,45 @@ mod tests {
 
         let errors = parse(&format!("{step}- filter: 2 — 1 > 0")).unwrap_err();
         assert!(errors[0].message.contains("typographic dash"), "{errors:?}");
+    }
+
+    #[test]
+    fn the_first_line_of_code_that_is_indented_too_little_is_named() {
+        for (step, line, spaces) in [
+            ("- script: |\n    a;\n\n// b: c\nf({ d: 1, e: 2 });\n    g;", 7, 4),
+            ("- script: |\n    a;\nconst b = c ? 1 : 2;", 6, 4),
+            ("- script: |\nexport default f;", 5, 4),
+            ("- script: |\n      a;\n    b;", 6, 6),
+            ("- script: |\n    f(() => {\n\treturn 1\n})", 6, 4),
+            (
+                "- script: |\n    a\n- wasm:\n    code: |\n      f({\n  name: 'a',\n})",
+                9,
+                6,
+            ),
+        ] {
+            let errors = parse(step).unwrap_err();
+            assert_eq!(errors.len(), 1, "{errors:?}");
+            assert_eq!(errors[0].line, line, "{step}");
+            assert!(
+                errors[0].message.ends_with(&format!("at least {spaces} spaces")),
+                "{errors:?}"
+            );
+            assert_eq!(errors[0].corrected_line, None);
+        }
+    }
+
+    #[test]
+    fn yaml_after_a_block_is_not_taken_for_code() {
+        for after in [
+            "- { filter: f(a) }",
+            "time: f(a)",
+            "start latest",
+            "  config: { a: 1,",
+            "# f(a);",
+        ] {
+            let lines = ["- code: |", "    a;", after].map(str::to_owned);
+            assert_eq!(outdented_code(&lines), None, "{after}");
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::quoting::{self, LINE_BYTES_MAX};
-use super::script::{code_lines, unmarked_code};
+use super::script::{begins_like_javascript, code_lines, outdented_code, unmarked_code};
 use super::{ERRORS_MAX, FILE_BYTES_MAX, FileError, reported};
 use crate::yaml::{self, Node, Position};
 
@@ -34,6 +34,15 @@ pub(super) fn read(bytes: &[u8]) -> Result<Source, Vec<FileError>> {
     let unified = text.replace("\r\n", "\n");
     let mut lines: Vec<String> = unified.split(['\n', '\r']).map(str::to_owned).collect();
     let is_json = text.trim_start().starts_with('{');
+
+    // All else that could be said about such lines takes them for YAML. They can be valid as that, but no field at the top
+    // level has a name that looks like code.
+    if let Some(error) = outdented_code(&lines)
+        && (begins_like_javascript(&lines[error.line - 1]) && error.column == 1 || load(&lines).is_err())
+    {
+        return Err(vec![error]);
+    }
+
     let script_lines = code_lines(&lines);
     let mut misread = replace_lookalikes(&mut lines, &script_lines);
     // The width of a tab is unknown, so nothing can be said about the structure.

@@ -221,7 +221,7 @@ fn edits_that_keep_the_state_say_what_changes() {
             CHAIN,
             "module: stores",
             "module: stores-2",
-            "the module of step wasm changes",
+            "the code of step wasm changes",
         ),
         (CHAIN, "text: a", "text: b", "the config of step wasm changes"),
     ] {
