@@ -43,6 +43,8 @@ REFUSED = {
     "\n  missing();": "script.js:2:3: ReferenceError: missing is not defined",
     "const a = await 1;": "cannot use await",
     "export default 1;": "script.js:1:1: the file needs `export default`",
+    'import { aggregator } from "millstream";\nexport default aggregator({\n name: "a", read: Number, begin: Array,\n fold: Array });':
+        "script.js:2:16: TypeError: the aggregator needs the function merge(left, right), which",
 }
 UNAVAILABLE = {
     "require('fs')": 'require("fs") is not available',
@@ -138,6 +140,9 @@ def lines_in_errors(folder):
     ]
     yield run(folder, module(folder, FAILING), steps)
 
+    code = FAILING.replace("row.nothing()", 'row.value.split(":")')
+    yield run(folder, module(folder, code), [rejects({"value": "call"}, "keys and values are bytes; toText(bytes)")])
+
     # The same file as `code` in a pipeline. Outside one, a plugin gets only the settings that it declares.
     code = FAILING.replace("name:", "parameters: { script_lines_above: {} }, name:")
     steps = [rejects({"value": "own"}, "at check (script.js:13)")]
@@ -160,6 +165,7 @@ def rows_of_a_file(folder):
     shown = {
         "throw format(row)": "Row { key: 'throw format(row)', value: 'é', headers: [ [ 'a', 'b' ] ], timestamp: ",
         "throw format(Object.assign(Error('no', { cause: 1 }), { code: 2 }))": " { code: 2, cause: 1 }",
+        "throw format(Uint8Array.of(65, 0), row.value)": "[ 65, 0 ] Uint8Array(2) [ 195, 169 ] (text 'é')",
         "const a = []; a.push(a); throw format(a)": "[ [Circular] ]",
     }
     steps += [rejects({"key": key, "value": "é", "headers": {"a": "b"}}, text) for key, text in shown.items()]

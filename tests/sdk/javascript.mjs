@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { hasLongNumber } from "../../plugins/sdk/javascript/json.js";
+import * as kinds from "../../plugins/sdk/javascript/plugin.js";
 import { collator } from "../../plugins/sdk/javascript/runtime/intl/collation.js";
 import { dateFormat } from "../../plugins/sdk/javascript/runtime/intl/dates.js";
 import { LAYOUTS } from "../../plugins/sdk/javascript/runtime/intl/layouts.js";
@@ -165,5 +166,19 @@ test("a long number is found at any position, and only within the value", () => 
   for (let round = 0; round < ROUNDS; round++) {
     const text = several(() => "x".repeat(below(20)) + "90071992547409.93".slice(below(6))).join(",");
     assert.equal(hasLongNumber(Buffer.from(`11${text}11`), 2, text.length), /[\d.]{16}/.test(text), text);
+  }
+});
+
+test("a definition's error has the signature of each missing function", () => {
+  const signatures = {
+    transform: /transform\(row, output\)/,
+    aggregator: /read\(row\).*begin\(\).*fold\(accumulator, input\).*merge\(left, right\).*encode\(accumulator\)/,
+    joiner: /join\(left, right, output\)/,
+    validator: /validate\(topic, row\)/,
+    partitioner: /partition\(row, partitionCount\)/,
+    serde: /encode\(value\)/,
+  };
+  for (const [kind, expected] of Object.entries(signatures)) {
+    assert.throws(() => kinds[kind]({ name: "a", decode() {} }), expected);
   }
 });

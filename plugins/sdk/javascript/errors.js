@@ -16,6 +16,9 @@ const EXCERPT_LENGTH_MAX = 120;
 const SEARCHED_LINES_MAX = 16;
 const NOT_DESTRUCTURED = "Cannot convert undefined or null to object";
 const BIGINT_ADVICE = "a JSON integer beyond 2^53 is a BigInt; Number(value) rounds it";
+const BYTES_ADVICE = "keys and values are bytes; toText(bytes) from \"millstream\" converts them to text";
+/** The `record` of a script step has text and parsed JSON instead. */
+const CALL_ON_BYTES = /\b(?:(?:row|left|right|window|firing|timer)\??\.(?:key|value)|bytes)\??\.(\w+)\(/g;
 const FRAME = /^ {4}at (.*) \(([^()]+):(\d+):(\d+)\)$/;
 
 /** @type {Locator} */
@@ -50,10 +53,19 @@ export function report(error, frames = framesOf(error)) {
 
   // QuickJS does not say what it has tried to call.
   const text = textOf(error);
-  if (text === "TypeError: not a function" && frames.length > 0) lines.unshift(`    in ${frames[0].code}`);
+  if (text === "TypeError: not a function" && frames.length > 0) {
+    if (takesBytesForText(frames[0].code)) lines.unshift(`    ${BYTES_ADVICE}`);
+    lines.unshift(`    in ${frames[0].code}`);
+  }
   if (/^TypeError: cannot convert bigint to number/i.test(text)) lines.unshift(`    ${BIGINT_ADVICE}`);
 
   return [text, ...lines].join("\n").toWellFormed();
+}
+
+/** @param {string} code */
+function takesBytesForText(code) {
+  const methods = Array.from(code.matchAll(CALL_ON_BYTES), (call) => call[1]);
+  return methods.some((method) => method in String.prototype && !(method in Uint8Array.prototype));
 }
 
 /**

@@ -71,9 +71,37 @@
 
 /** @typedef {{ world: string, definition: any }} Plugin */
 
+/** @type {Record<string, Record<string, string>>} What an error says about each function that a kind can lack. */
+const SIGNATURES = {
+  transform: { transform: "(row, output), which emits the results for one row" },
+  aggregator: {
+    read: "(row), which returns the input of fold",
+    begin: "(), which returns an empty accumulator",
+    fold: "(accumulator, input), which adds one input and returns the accumulator",
+    merge: "(left, right), which returns two accumulators combined, because a window can be computed in parts",
+    encode: "(accumulator), which returns the bytes that decode reads",
+    decode: "(bytes), which returns the accumulator that encode has stored",
+  },
+  joiner: { join: "(left, right, output), which emits the results for one match" },
+  validator: { validate: "(topic, row), which throws to reject the row" },
+  partitioner: { partition: "(row, partitionCount), which returns the number of a partition" },
+  serde: { encode: "(value), which returns the bytes to store", decode: "(bytes), which returns the value" },
+};
+
+export class DefinitionError extends TypeError {
+  /**
+   * @param {string} kind The function that has refused the definition.
+   * @param {string} message
+   */
+  constructor(kind, message) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
 /** @param {Descriptor & Transform} definition */
 export function transform(definition) {
-  return plugin("processor", definition, ["transform"]);
+  return { world: "processor", definition: checked("transform", definition) };
 }
 
 /**
@@ -83,27 +111,27 @@ export function transform(definition) {
 export function aggregator(definition) {
   const world = definition.assign ? "keyed-aggregator" : "window-aggregator";
   const coding = definition.encode || definition.decode ? ["encode", "decode"] : [];
-  return plugin(world, definition, ["read", "begin", "fold", "merge", ...coding]);
+  return { world, definition: checked("aggregator", definition, ["read", "begin", "fold", "merge", ...coding]) };
 }
 
 /** @param {Descriptor & Joiner} definition */
 export function joiner(definition) {
-  return plugin("joiner", definition, ["join"]);
+  return { world: "joiner", definition: checked("joiner", definition) };
 }
 
 /** @param {Descriptor & Validator} definition */
 export function validator(definition) {
-  return plugin("validator", definition, ["validate"]);
+  return { world: "validator", definition: checked("validator", definition) };
 }
 
 /** @param {Descriptor & Partitioner} definition */
 export function partitioner(definition) {
-  return plugin("partitioner", definition, ["partition"]);
+  return { world: "partitioner", definition: checked("partitioner", definition) };
 }
 
 /** @param {Descriptor & Serde} definition */
 export function serde(definition) {
-  return plugin("serde", definition, ["encode", "decode"]);
+  return { world: "serde", definition: checked("serde", definition) };
 }
 
 /**
@@ -118,18 +146,22 @@ export function asPlugin(exported) {
 }
 
 /**
- * @param {string} world
+ * @param {string} kind
  * @param {Record<string, any>} definition
- * @param {string[]} functions
- * @returns {Plugin}
+ * @returns {any}
  */
-function plugin(world, definition, functions) {
-  if (typeof definition.name !== "string") throw new TypeError("the plugin needs a name");
-  for (const name of functions) {
-    if (typeof definition[name] !== "function") throw new TypeError(`the plugin needs the function ${name}`);
+function checked(kind, definition, functions = Object.keys(SIGNATURES[kind])) {
+  if (typeof definition.name !== "string") throw new DefinitionError(kind, `the ${kind} needs a name`);
+
+  const missing = functions.filter((name) => typeof definition[name] !== "function");
+  if (missing.length > 0) {
+    const needs = missing.map((name) => `the function ${name}${SIGNATURES[kind][name]}`);
+    throw new DefinitionError(kind, `the ${kind} needs ${needs.join("; and ")}`);
   }
+
   for (const [name, member] of Object.entries(definition)) {
-    if (member?.constructor?.name === "AsyncFunction") throw new TypeError(`the function ${name} cannot be async`);
+    const isAsync = member?.constructor?.name === "AsyncFunction";
+    if (isAsync) throw new DefinitionError(kind, `the function ${name} cannot be async`);
   }
-  return { world, definition };
+  return definition;
 }

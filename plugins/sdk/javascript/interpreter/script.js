@@ -6,7 +6,8 @@
 
 /* oxlint-disable no-eval */
 
-import { excerpt, unavailable } from "../errors.js";
+import { excerpt, framesOf, unavailable } from "../errors.js";
+import { DefinitionError } from "../plugin.js";
 import { lossyText } from "../runtime/buffer.js";
 import { MODULES, getBuiltinModule } from "../runtime/globals.js";
 import { findClassesWith } from "../stored.js";
@@ -79,7 +80,7 @@ export class Script {
         return this.#exported ? link.find?.(this.#exported) : last;
       } catch (error) {
         const hasStarted = link.find !== undefined;
-        if (hasStarted) throw error;
+        if (hasStarted) throw error instanceof DefinitionError ? this.#atDefinition(error) : error;
         this.#overwriteOrThrow(/** @type {Error} */ (error));
       }
     }
@@ -95,6 +96,18 @@ export class Script {
     if (file !== EVALUATED || text === undefined) return undefined;
 
     return { line: line - 1, column: charactersBefore(text, column) + 1, code: excerpt(text) };
+  }
+
+  /**
+   * The engine reports the last variable in the arguments of a call. This goes back to the start of the call.
+   * @param {DefinitionError} error
+   */
+  #atDefinition(error) {
+    const before = this.#text.split("\n", framesOf(error)[0]?.line).join("\n");
+    const calls = new RegExp(String.raw`(?:\bdefault|\breturn|=>?)\s*(?:\w+\.)?(?=${error.kind}\s*\()`, "g");
+
+    const call = [...before.matchAll(calls)].at(-1);
+    return call ? this.#errorAt(call.index + call[0].length, String(error)) : error;
   }
 
   /** @param {Error} error */

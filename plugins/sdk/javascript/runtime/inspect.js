@@ -8,6 +8,7 @@ import { textOrBytes } from "../text.js";
 
 const DEPTH_MAX = 5;
 const ITEMS_MAX = 100;
+const TEXT_LENGTH_MAX = 200;
 
 const { URL, URLSearchParams } = /** @type {any} */ (globalThis);
 
@@ -49,11 +50,22 @@ function showObject(value, show) {
     return `${name}(${value.size}) ${list("{}", value, value.size, (entry) => entry.map(show).join(" => "))}`;
   }
   if (value instanceof Object.getPrototypeOf(Uint8Array)) {
-    return `${name}(${value.length}) ${list("[]", value, value.length, show)}`;
+    return `${name}(${value.length}) ${list("[]", value, value.length, show)}${readableText(value)}`;
   }
 
   const text = fields(value, Object.keys(value), show);
   return name === "Object" ? text : `${name} ${text}`;
+}
+
+/**
+ * Node does not show this. Here, most bytes are keys and values.
+ * @param {unknown} array
+ */
+function readableText(array) {
+  const text = array instanceof Uint8Array && textOrBytes(array);
+  if (typeof text !== "string" || text.trim() === "" || /[^\t\n\r -~\xa0-\uffff]/.test(text)) return "";
+
+  return ` (text ${quoted(text.slice(0, TEXT_LENGTH_MAX))}${text.length > TEXT_LENGTH_MAX ? "..." : ""})`;
 }
 
 /** @param {Row} row */
