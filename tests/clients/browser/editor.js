@@ -5,6 +5,10 @@ export const pipelineEditor = (page) => page.getByRole("textbox", { name: "Text"
 /** Pastes over the whole text. `fill` would replace only the lines that are rendered. */
 export async function setText(editor, text) {
   await editor.press("ControlOrMeta+a");
+  await paste(editor, text);
+}
+
+export async function paste(editor, text) {
   await editor.evaluate((element, pasted) => {
     const clipboardData = new DataTransfer();
     clipboardData.setData("text/plain", pasted);

@@ -8,13 +8,14 @@ import { EditorView, highlightSpecialChars, keymap, lineNumbers, tooltips } from
 import { classHighlighter } from "@lezer/highlight";
 import type { CodeEditorProps } from "./CodeEditor";
 import { LANGUAGES } from "./languages";
+import { wrapping } from "./wrapping";
 
 const KEYS_OF_TABBING = new Set(["Tab", "Shift", "Control", "Alt", "Meta"]);
 /** On a phone, the navigation covers the bottom of the window. */
 const BOTTOM_BAR_PX = 64;
 
 export function extensionsFor(language: CodeEditorProps["language"], readOnly: boolean): Extension {
-  const viewing = [LANGUAGES[language], syntaxHighlighting(classHighlighter), lineNumbers(), highlightSpecialChars(), EditorView.lineWrapping];
+  const viewing = [LANGUAGES[language], syntaxHighlighting(classHighlighter), lineNumbers(), highlightSpecialChars(), wrapping];
   if (readOnly) return [viewing, EditorState.readOnly.of(true), EditorView.editable.of(false)];
 
   return [

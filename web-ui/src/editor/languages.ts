@@ -7,6 +7,7 @@ import { type Input, type NestedParse, parseMixed, type SyntaxNodeRef } from "@l
 import { completeField } from "./fieldCompletion";
 import { pipelineIndentation } from "./indentation";
 import { isCode, placeAfter } from "./outline";
+import { indentPastedCode } from "./pasting";
 import { completePipeline } from "./pipelineCompletion";
 import { completeGlobal, completeSdk } from "./scriptCompletion";
 
@@ -19,6 +20,7 @@ export const LANGUAGES = {
     yamlLanguage.configure({ wrap: parseMixed(nestedScript) }),
     scriptSupport,
     indentService.of(pipelineIndentation),
+    indentPastedCode,
     EditorState.languageData.of(() => [{ autocomplete: completePipeline }, { autocomplete: completeField }]),
   ],
 };

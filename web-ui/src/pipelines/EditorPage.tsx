@@ -7,6 +7,7 @@ import { PageHead } from "../parts/Head";
 import { PipelineLink } from "../parts/Links";
 import { Note, QueryState } from "../parts/Notice";
 import "../styles/pipelines.css";
+import { topicsQuery } from "../topics/queries";
 import { Editor } from "./Editor";
 import { fitted } from "./fitting";
 import { RECIPES } from "./recipes";
@@ -21,7 +22,27 @@ const NAME = "[A-Za-z0-9_\\-]+";
 const NO_MODULES = {};
 
 export function NewPipelinePage() {
-  const { recipe: wanted, topic, name: proposedName = "", text } = newRoute.useSearch();
+  const query = useQuery(topicsQuery());
+  const names = useTopicNames();
+
+  // The first list stays, because a topic that is created later must not replace the text.
+  const [firstNames, setFirstNames] = useState<string[]>();
+  if (firstNames === undefined && !query.isFetching) setFirstNames(names);
+
+  return (
+    <>
+      <PageHead title="New pipeline" parent={<Link to="/pipelines">Pipelines</Link>} summary={SUMMARY} />
+      {firstNames === undefined ? (
+        <QueryState query={query} what="the topics" />
+      ) : (
+        <NewPipeline onlyTopic={firstNames.length === 1 ? firstNames[0] : undefined} />
+      )}
+    </>
+  );
+}
+
+function NewPipeline({ onlyTopic }: { onlyTopic: string | undefined }) {
+  const { recipe: wanted, topic = onlyTopic, name: proposedName = "", text } = newRoute.useSearch();
   const recipe = RECIPES.find(({ id }) => id === wanted) ?? RECIPES[0];
   const [name, setName] = useState(proposedName);
   const isValid = new RegExp(`^${NAME}$`).test(name);
@@ -31,8 +52,7 @@ export function NewPipelinePage() {
 
   return (
     <>
-      <PageHead title="New pipeline" parent={<Link to="/pipelines">Pipelines</Link>} summary={SUMMARY} />
-      <TopicChoice />
+      <TopicChoice fallback={onlyTopic ?? ""} />
       <nav className="controls recipes" aria-label="Recipes">
         <span className="quiet">Start from</span>
         {RECIPES.map(({ id, title }) => (
@@ -62,10 +82,10 @@ export function NewPipelinePage() {
   );
 }
 
-function TopicChoice() {
-  const { topic = "" } = newRoute.useSearch();
+function TopicChoice({ fallback }: { fallback: string }) {
+  const { topic = fallback } = newRoute.useSearch();
   const navigate = newRoute.useNavigate();
-  const names = new Set(["", ...useTopicNames(), topic]);
+  const names = new Set([fallback, ...useTopicNames(), topic]);
   const choose = (chosen: string) => navigate({ search: (before) => ({ ...before, topic: chosen || undefined, text: undefined }), replace: true });
 
   return (

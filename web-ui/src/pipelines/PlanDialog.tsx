@@ -1,12 +1,13 @@
 // Shows what applying a text would do, and applies it. Losing state takes a typed confirmation.
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
+import { useState } from "react";
 import { formatQuantity } from "../format";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
-import { type Draft, type Plan, putPipeline } from "./requests";
+import { control, type Draft, type Plan, putPipeline } from "./requests";
 
 const FAILURE = "Could not apply the pipeline";
 
@@ -21,9 +22,21 @@ export function PlanDialog({ draft, plan, isNew, onClose }: PlanDialogProps) {
   const { name } = draft;
   const queries = useQueryClient();
   const navigate = useNavigate();
+  const [wantsReplay, setWantsReplay] = useState(false);
+  const [hasPaused, setHasPaused] = useState(false);
+
+  // The pause keeps the new text from running on the old state. The replay ends it.
+  const applyAndReplay = async () => {
+    if (!hasPaused) await control(name, "pause");
+    setHasPaused(true);
+
+    await putPipeline(draft, { replay: false });
+    return control(name, "replay");
+  };
+
   const applying = useMutation({
     // Without `replay`, the server refuses a change that has come to need one since the plan.
-    mutationFn: () => putPipeline(draft, { replay: plan.needs_replay }),
+    mutationFn: () => (wantsReplay ? applyAndReplay() : putPipeline(draft, { replay: plan.needs_replay })),
     onSuccess: () => queries.invalidateQueries({ refetchType: "none" }),
   });
   // This callback ends with the dialog, so a late answer does not take away a text that is being edited again.
@@ -64,12 +77,36 @@ export function PlanDialog({ draft, plan, isNew, onClose }: PlanDialogProps) {
       </TypedConfirmation>
     );
   }
+  if (wantsReplay) {
+    return (
+      <TypedConfirmation
+        title="Apply and replay"
+        name={name}
+        action="Apply and replay"
+        failure="Could not apply and replay the pipeline"
+        error={applying.error}
+        isPending={isBusy}
+        details={applying.isError && hasPaused && <Note tone="warn">The pipeline has been paused, and may have the new text. Try again to finish.</Note>}
+        onConfirm={apply}
+        onClose={onClose}
+      >
+        This discards the state of every step and begins again at the pipeline's <code>start</code>, even if it is paused. Input that has been
+        deleted is missing from the new results, and <code>start: latest</code> skips all that is there now. Earlier results are kept, and the
+        new ones follow them, so consumers get both.
+      </TypedConfirmation>
+    );
+  }
   return (
     <Dialog title="Plan" onClose={onClose}>
       <p>{summaryOf(plan)}</p>
       <Details plan={plan} />
       {applying.isError && <ProblemNotice error={applying.error} title={FAILURE} />}
       <DialogButtons>
+        {plan.action === "update" && (
+          <button type="button" className="button" disabled={isBusy} onClick={() => setWantsReplay(true)}>
+            Apply and replay
+          </button>
+        )}
         <button type="button" className="button primary" disabled={isBusy} onClick={apply}>
           Apply
         </button>

@@ -17,6 +17,7 @@ const ARROW_PIXELS_MAX = 8;
 const OUTCOMES = ["dropped", "routed", "late"] as const;
 /** A `wasm` step can have state too. Its processor is then named after it. */
 const KINDS_WITH_STATE = new Set(["aggregate", "dedupe", "join"]);
+const KINDS_THAT_CAN_PRINT = new Set(["aggregate", "join", "script", "wasm"]);
 
 /** `at` is when the status arrived. */
 export function Steps({ status, at }: { status: Status; at: number }) {
@@ -111,6 +112,11 @@ function StepBox({ pipeline, step, rejecters }: { pipeline: string; step: Step; 
         {hasState && processor && (
           <Link to="/processors/$processor/state" params={{ processor }}>
             State
+          </Link>
+        )}
+        {KINDS_THAT_CAN_PRINT.has(kind) && processor && (
+          <Link to="/processors/$processor/logs" params={{ processor }}>
+            Logs
           </Link>
         )}
         <span className="quiet nowrap push">line {line}</span>

@@ -1,9 +1,9 @@
 // The State tab of a processor: one page of one task's store.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { getRouteApi } from "@tanstack/react-router";
+import { getRouteApi, Link } from "@tanstack/react-router";
 import { formatQuantity } from "../format";
 import { Check, Choice, Find } from "../parts/Controls";
-import { Empty, QueryState } from "../parts/Notice";
+import { Empty, Note, QueryState } from "../parts/Notice";
 import { useProcessor } from "./current";
 import { EntryRows } from "./EntryRows";
 import { hasInclusiveEnds } from "./kinds";
@@ -58,6 +58,7 @@ function Store() {
         )}
       </div>
       <QueryState query={query} what="the state" />
+      {query.errorUpdatedAt > query.dataUpdatedAt && <ReplayAdvice />}
       {page?.entries.length === 0 && (
         <Empty onClear={search.key === undefined ? undefined : () => change({ key: undefined })}>
           {page.cursor === null ? `No entries were found in partition ${page.partition}.` : "No entries so far. The next page searches further."}
@@ -84,6 +85,23 @@ function Store() {
       {processor.kind === "aggregate" && <p className="footnote">A value is the result that its open window would emit now.</p>}
     </div>
   );
+}
+
+function ReplayAdvice() {
+  const { name, pipeline } = useProcessor();
+  const status = useQuery(statusQuery(name)).data;
+  if (status === undefined || ![...status.faults, ...status.warnings].some(({ code }) => code === "mixed_state")) return null;
+
+  const link = pipeline ? (
+    <Link to="/pipelines/$pipeline/settings" params={{ pipeline }}>
+      replay the pipeline
+    </Link>
+  ) : (
+    <Link to="/processors/$processor/settings" params={{ processor: name }}>
+      replay the processor
+    </Link>
+  );
+  return <Note tone="warn">An earlier version began the open windows. If this one cannot read their accumulators, {link} to compute them again.</Note>;
 }
 
 function TaskSelect({ search, onChange }: { search: StateSearch; onChange: (partition: number | undefined) => void }) {

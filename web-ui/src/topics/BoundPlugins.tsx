@@ -1,6 +1,6 @@
 // Names the plugins that are bound to a topic.
 import { useQuery } from "@tanstack/react-query";
-import { topicPluginsQuery } from "../processors/queries";
+import { topicPluginsQuery, useModule } from "../processors/queries";
 
 const ROLES = [
   ["validator", "Validator"],
@@ -20,11 +20,15 @@ export function BoundPlugins({ topic }: { topic: string }) {
           digest !== undefined &&
           digest !== null && (
             <span key={role} title={digest} data-role={role}>
-              {label}: <code>{digest.slice(0, 8)}</code>.{" "}
+              {label}: <ModuleName digest={digest} />.{" "}
             </span>
           )
         );
       })}
     </>
   );
+}
+
+function ModuleName({ digest }: { digest: string }) {
+  return <code>{useModule(digest)?.name ?? digest.slice(0, 8)}</code>;
 }

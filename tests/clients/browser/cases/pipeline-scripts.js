@@ -1,7 +1,7 @@
 // JavaScript in the editor of pipelines.
 import assert from "node:assert/strict";
 import { WAIT_MS } from "../browser.js";
-import { editorText, pipelineEditor, setText } from "../editor.js";
+import { editorText, paste, pipelineEditor, setText } from "../editor.js";
 import { api, test } from "../fixtures.js";
 import { check, checkLayout, follow, journey, press } from "../journey.js";
 import { fill, save, unique } from "../processors.js";
@@ -119,8 +119,57 @@ journey("pipelines_the_editor_suggests_and_indents", async ({ open, browser }) =
   await page.locator('[data-sample="input"]').waitFor();
 });
 
+test("pipelines_changed_code_is_applied_with_a_replay", async (browser) => {
+  const topic = await api.topic();
+  await api.write(topic, '{"value":{"sensor":"roof","degrees":9}}');
+  const path = `/api/v1/pipelines/${topic}`;
+  const put = (text) => api.call("PUT", path, text, { "content-type": "application/yaml" });
+
+  const first = medianPipeline(topic).replace("{ type: calendar, unit: day }", "{ type: global }\n      emit: update");
+  await put(first);
+  const page = await browser.page(`pipelines/${topic}`);
+  await page.locator('[data-field="median"]').waitFor(FIRST_SCRIPT);
+  assert.match(await page.getByRole("link", { name: "Logs" }).getAttribute("href"), /\.aggregate\/logs$/);
+
+  // This version fails on the accumulators of the first.
+  const second = first.replace("...all, degrees", "...all, [degrees]").replace("/ 2)]", "/ 2)].at(0)");
+  await put(second);
+  await follow(page, "State");
+  await follow(page, "replay the pipeline");
+  await follow(page, "Edit");
+
+  const editor = pipelineEditor(page);
+  await setText(editor, second.replace("{ median }", "{ median, many, more: many }"));
+  await editor.getByText("all.sort();").click();
+  await page.keyboard.press("End");
+  await paste(editor, '\nconst many = Array.from({\n\tlength: 12,\n}, () => "roof"); // This line is so long that the editor has to wrap it at some point.');
+  await checkLayout(page, "script-pasted", page.locator('[data-preview="current"]'));
+  await press(page, "Review the plan");
+  await press(page, "Apply and replay");
+  await page.getByLabel(`Type ${topic} to confirm`).fill(topic);
+
+  const requests = [];
+  page.on("request", (request) => request.method() !== "GET" && request.url().includes(path) && requests.push(new URL(request.url()).pathname));
+  await save(page, "Apply and replay");
+  assert.deepEqual(requests.map((request) => request.split("/").at(-1)), ["pause", topic, "replay"]);
+
+  await checkLayout(page, "script-replayed", page.locator('[data-field="more"]'));
+  assert.ok(await page.locator(".field-table").evaluate((table) => table.scrollWidth <= table.clientWidth));
+  await api.call("DELETE", path);
+});
+
+test("pipelines_a_recipe_reads_the_only_topic", async (browser) => {
+  const topic = await api.topic();
+  const json = JSON.parse(await api.call("GET", `/api/v1/topics?prefix=${topic}`));
+  json.topics = json.topics.filter(({ name }) => name === topic);
+  await browser.context.route(/\/api\/v1\/topics(\?|$)/, (route) => route.fulfill({ json }));
+
+  const page = await browser.page("pipelines/-/new");
+  await pipelineEditor(page).getByText(`from: ${topic}`).waitFor();
+});
+
 test("pipelines_a_slow_script_preview_says_why", async (browser) => {
-  await browser.context.route("**/pipeline-preview", () => {});
+  await browser.context.route("**/pipeline-preview", (route) => route.request().postData().includes("export default") || route.continue());
   const page = await browser.page("pipelines/-/new?recipe=script");
   await checkLayout(page, "script-compiling", page.getByText("compiles the JavaScript interpreter"));
 

@@ -123,6 +123,31 @@ journey("plugins_from_all_templates_work_together", async ({ open }) => {
   assert.equal(offsets[0].partition, Number(chosen));
 });
 
+const LOSSY_SERDE = `import { serde } from "millstream";
+export default serde({ name: "one-byte", encode: ({ a }) => Uint8Array.of(a), decode: ([a]) => ({ a }) });`;
+
+test("plugins_that_change_data_without_failing_are_reported", async (browser) => {
+  await loadInterpreter();
+  const topic = await api.topic();
+  await api.write(topic, '{"value":{"a":1}}');
+  const page = await browser.page(`topics/${topic}/plugins`, { width: 1280, height: 600 });
+
+  await choose(page, "Value serde", "script");
+  await setText(page.getByRole("textbox", { name: "Code of the value serde" }), LOSSY_SERDE);
+  await trialOf(page).getByText("value.a changes from 1 to 123").waitFor();
+  await page.getByLabel("A typed record").check();
+  await page.getByLabel("Value", { exact: true }).fill('{"a":1,"b":2}');
+
+  await page.getByLabel("New parameter").scrollIntoViewIfNeeded();
+  await checkLayout(page, "plugin-lossy", trialOf(page).getByText("value.b is lost"));
+  assert.ok((await page.getByRole("button", { name: "Bind plugins" }).boundingBox()).y >= 0);
+
+  await press(page, "Bind plugins");
+  await page.getByRole("dialog").getByText("reads plain JSON as something else in 1 of").waitFor();
+  await save(page, "Bind");
+  await page.locator('[data-role="value_serde"]').getByText("one-byte").waitFor();
+});
+
 const FIXED_PARTITIONER = `import { config, partitioner } from "millstream";
 export default partitioner({
   name: "fixed",

@@ -8,6 +8,7 @@ import { Note, ProblemNotice } from "../../parts/Notice";
 import type { Module } from "../../processors/queries";
 import { Reason } from "../../processors/Reason";
 import { recordCount, topicQuery } from "../queries";
+import { Differences, differencesOf } from "./Differences";
 import { changesRole, type Draft, emptySecrets, hasScript, isEmpty, requestOf } from "./draft";
 import { bind, type Outcome, type TestedRecord, trialQuery } from "./requests";
 import { ROLES } from "./roles";
@@ -25,7 +26,7 @@ interface BindDialogProps extends Change {
 }
 
 export function BindDialog({ onBound, onClose, ...change }: BindDialogProps) {
-  const { topic, draft } = change;
+  const { topic, draft, bound } = change;
   const isUnbinding = isEmpty(draft);
   const verb = isUnbinding ? "Unbind" : "Bind";
 
@@ -53,6 +54,7 @@ export function BindDialog({ onBound, onClose, ...change }: BindDialogProps) {
       {isTesting && <Note>Testing the latest records…</Note>}
       {trial.isError && <Note tone="warn">The stored records could not be tested: {errorMessage(trial.error)}</Note>}
       {trial.isSuccess && !isTesting && <Findings outcome={trial.data} />}
+      {trial.isSuccess && !isTesting && <Differences outcome={trial.data} differences={differencesOf(trial.data, draft, bound)} />}
       {binding.isError && <ProblemNotice error={binding.error} title={`Could not ${verb.toLowerCase()} the plugins`} />}
       <DialogButtons>
         <button type="button" className="button primary" disabled={isTesting || cannotStart || binding.isPending} onClick={() => binding.mutate()}>

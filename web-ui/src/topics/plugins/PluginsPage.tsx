@@ -97,7 +97,7 @@ function PluginsForm({ topic, bound, modules }: { topic: string; bound: Draft; m
         ))}
         {!isEmpty(draft) && <SharedParameters draft={draft} modules={modules} onChange={(config) => change({ ...draft, config })} />}
       </Section>
-      <Trial topic={topic} draft={draft} sample={sample} onSample={setSample} query={query} isCurrent={isCurrent} />
+      <Trial topic={topic} draft={draft} bound={bound} sample={sample} onSample={setSample} query={query} isCurrent={isCurrent} />
       {proposed !== undefined && (
         <BindDialog
           topic={topic}

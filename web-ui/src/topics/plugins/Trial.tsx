@@ -5,6 +5,7 @@ import { Choice } from "../../parts/Controls";
 import { Field } from "../../parts/Field";
 import { Section } from "../../parts/Head";
 import { Empty, Note, ProblemNotice } from "../../parts/Notice";
+import { Differences, differencesOf } from "./Differences";
 import { type Draft, hasScript, isEmpty, type TrialRequest } from "./draft";
 import type { Outcome } from "./requests";
 import { failuresOf, TestedRows } from "./TestedRows";
@@ -24,13 +25,14 @@ const SOURCES = [
 interface TrialProps {
   topic: string;
   draft: Draft;
+  bound: Draft;
   sample: Sample;
   onSample: (sample: Sample) => void;
   query: UseQueryResult<Outcome>;
   isCurrent: boolean;
 }
 
-export function Trial({ topic, draft, sample, onSample, query, isCurrent }: TrialProps) {
+export function Trial({ topic, draft, bound, sample, onSample, query, isCurrent }: TrialProps) {
   if (isEmpty(draft)) {
     return (
       <Section title="Test">
@@ -52,7 +54,7 @@ export function Trial({ topic, draft, sample, onSample, query, isCurrent }: Tria
       <div data-trial={isCurrent ? "current" : "stale"}>
         {query.isLoading && hasScript(draft) && <Note>For its first script, a node compiles the JavaScript interpreter, which takes some seconds.</Note>}
         {query.isError && <ProblemNotice error={query.error} title="Could not test the plugins" />}
-        {query.isSuccess && <Results topic={topic} outcome={query.data} />}
+        {query.isSuccess && <Results topic={topic} outcome={query.data} differences={differencesOf(query.data, draft, bound)} />}
       </div>
     </Section>
   );
@@ -77,19 +79,20 @@ function TypedRecord({ draft, sample, onSample }: Pick<TrialProps, "draft" | "sa
     <div className="form">
       <Field label="Key" hint={draft.key_serde.kind === "none" ? "Text" : "JSON, so a string needs quotes"}>
         {(control) => (
-          <textarea {...control} placeholder="null" spellCheck={false} value={key} onChange={(event) => onSample({ ...sample, key: event.target.value })} />
+          <textarea {...control} placeholder="null" rows={1} spellCheck={false} value={key} onChange={(event) => onSample({ ...sample, key: event.target.value })} />
         )}
       </Field>
       <Field label="Value" hint={draft.value_serde.kind === "none" ? "Text" : "JSON"}>
         {(control) => (
-          <textarea {...control} placeholder="null" spellCheck={false} value={value} onChange={(event) => onSample({ ...sample, value: event.target.value })} />
+          <textarea {...control} placeholder="null" rows={6} spellCheck={false} value={value} onChange={(event) => onSample({ ...sample, value: event.target.value })} />
         )}
       </Field>
     </div>
   );
 }
 
-function Results({ topic, outcome: { errors, records, logs } }: { topic: string; outcome: Outcome }) {
+function Results({ topic, outcome, differences }: { topic: string; outcome: Outcome; differences: string[] }) {
+  const { errors, records, logs } = outcome;
   const failed = records.filter((record) => failuresOf(record).length > 0).length;
 
   return (
@@ -98,9 +101,13 @@ function Results({ topic, outcome: { errors, records, logs } }: { topic: string;
       {errors.length === 0 && records.length === 0 && <Empty>The topic has no records. Select “A typed record” to test a write.</Empty>}
       {records.length > 0 && (
         <p role="status">
-          {formatQuantity(records.length, "record")} tested, {failed === 0 ? "none failed" : <b className="bad">{formatCount(failed)} failed</b>}.
+          {formatQuantity(records.length, "record")} tested
+          {failed > 0 && <b className="bad">, {formatCount(failed)} failed</b>}
+          {differences.length > 0 && <b>, {formatCount(differences.length)} changed by a serde</b>}
+          {failed === 0 && differences.length === 0 && ", none failed"}.
         </p>
       )}
+      <Differences outcome={outcome} differences={differences} />
       {logs.length > 0 && (
         <div>
           <h3>Printed</h3>

@@ -7,14 +7,18 @@ import { withoutEmpty } from "../../processors/spec";
 import { type Draft, isEmpty, type TrialRequest } from "./draft";
 import { ROLES } from "./roles";
 
-export type Outcome = Schemas["TopicPluginTest"];
+/** An outcome stays on the page while typing goes on, so it names the typed record that it is about. */
+export type Outcome = Schemas["TopicPluginTest"] & { typed?: Schemas["PreviewInput"] };
 export type TestedRecord = Schemas["TestedRecord"];
 
 /** A confirmation has a test of its own, which the page behind it does not repeat. */
 export function trialQuery(topic: string, body: TrialRequest, purpose: "editing" | "confirming") {
   return queryOptions({
     queryKey: ["plugin-trial", topic, purpose, body],
-    queryFn: ({ signal }) => responseBody(api.POST("/api/v1/topics/{topic}/plugins/test", { params: { path: { topic } }, body, signal })),
+    queryFn: async ({ signal }): Promise<Outcome> => {
+      const tested = await responseBody(api.POST("/api/v1/topics/{topic}/plugins/test", { params: { path: { topic } }, body, signal }));
+      return { ...tested, typed: body.records?.[0] };
+    },
     // Each pause in typing makes another key.
     gcTime: 0,
     staleTime: 0,
