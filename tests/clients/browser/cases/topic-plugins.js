@@ -14,6 +14,13 @@ async function bind(page) {
   await save(page, "Bind");
 }
 
+/** Axe takes a control that has scrolled half below the heading for too small a target. */
+async function checkFromTop(page, name, ready) {
+  await ready.first().waitFor();
+  await page.evaluate(() => scrollTo(0, 0));
+  await check(page, name, ready);
+}
+
 /** A node compiles the interpreter for its first script, which can take longer than a wait in the browser. */
 function loadInterpreter() {
   const code = 'import { validator } from "millstream"; export default validator({ name: "accept-all", validate() {} });';
@@ -57,7 +64,7 @@ journey("plugins_are_bound_to_a_topic_and_their_module_names_it", async ({ open 
   await choose(page, "Partitioner", partitioner.sha256);
   await page.getByLabel("separator").fill(":");
   await bind(page);
-  await check(page, "bound-plugins", page.locator('[data-role="value_serde"]'));
+  await checkFromTop(page, "bound-plugins", page.locator('[data-role="value_serde"]'));
 
   const written = JSON.parse(await api.write(topic, ...[1, 2, 3, 4].map((n) => `{"key":"customer:${n}","value":1}`)));
   assert.equal(new Set(written.offsets.map(({ partition }) => partition)).size, 1, "only the part before the separator is hashed");
@@ -110,7 +117,7 @@ journey("plugins_from_all_templates_work_together", async ({ open }) => {
 
   for (const role of ["Value serde", "Key serde", "Partitioner", "Validator"]) await choose(page, role, "script");
   await trialOf(page).getByText("a record needs a key").waitFor();
-  await check(page, "plugin-templates", trialOf(page).getByText("3 records tested, 1 failed"));
+  await checkFromTop(page, "plugin-templates", trialOf(page).getByText("3 records tested, 1 failed"));
   await page.getByLabel("A typed record").check();
   await checkLayout(page, "plugin-typed", trialOf(page).getByText("1 record tested, none failed"));
   const chosen = await page.locator("[data-chosen-partition]").getAttribute("data-chosen-partition");
@@ -176,7 +183,7 @@ journey("plugins_are_written_debugged_and_reopened", async ({ open }) => {
   await press(page, "Add");
   await page.getByLabel("target").fill("5");
   await page.locator('[data-chosen-partition="5"]').waitFor();
-  await check(page, "plugin-printed", trialOf(page).getByText("choosing among 8"));
+  await checkFromTop(page, "plugin-printed", trialOf(page).getByText("choosing among 8"));
   await bind(page);
 
   await page.reload();
