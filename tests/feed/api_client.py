@@ -5,6 +5,8 @@ import json
 import urllib.parse
 
 RESPONSE_SECONDS_MAX = 60
+# The node compiles an uploaded module before it answers, which takes minutes for Python on a busy machine.
+UPLOAD_SECONDS_MAX = 600
 
 
 class Problem(Exception):
@@ -42,6 +44,7 @@ class ApiClient:
             if self._connection is None:
                 self._connection = http.client.HTTPConnection(self._address, timeout=RESPONSE_SECONDS_MAX)
             self._connection.request(method, path, body=body, headers=headers)
+            self._connection.sock.settimeout(UPLOAD_SECONDS_MAX if content_type == "application/wasm" else RESPONSE_SECONDS_MAX)
             response = self._connection.getresponse()
             text = response.read()
         except (OSError, http.client.HTTPException) as error:

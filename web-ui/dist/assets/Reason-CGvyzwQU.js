@@ -1,1 +1,0 @@
-import{$t as e,Kn as t}from"./shared-jmkODL9K.js";import{o as n,p as r}from"./index-mb95DBxP.js";function i({text:i}){let[a]=t();return e(r(n(i),a))}export{i as t};

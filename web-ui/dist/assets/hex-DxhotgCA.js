@@ -1,0 +1,2 @@
+function e(e){let n=[];for(let r=0;r<e.length;r+=8){let i=Array.from(e.subarray(r,r+8)),a=t(i),o=i.map(e=>e>=32&&e<127?String.fromCharCode(e):`.`).join(``);n.push(`${r.toString(16).padStart(6,`0`)}  ${a.padEnd(24)} ${o}`)}return n.join(`
+`)}function t(e){return Array.from(e,e=>e.toString(16).padStart(2,`0`)).join(` `)}export{e as n,t};
