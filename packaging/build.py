@@ -65,12 +65,7 @@ def stage(binary: Path, prefix: Path) -> None:
     """Lays out the files as they are installed below /usr/local."""
     stripped = prefix / "bin/millstream"
     stripped.parent.mkdir(parents=True)
-    # The symbols stay, so that backtraces name their functions. Those of generic library code would take over 20 MB.
-    generic = ["4core", "5alloc", "9hashbrown", "10serde_core", "5tokio7runtime", "*_$LT$core..", "*_$LT$alloc.."]
-    # Implementations for every type, such as `<T as core::…>` and `<&T as core::…>`.
-    generic += ["*_$LT$?$u20$as$u20$core..", "*_$LT$$RF$?$u20$as$u20$core.."]
-    unwanted = ["--strip-symbol=GCC_except_table*", *(f"--strip-symbol=_ZN{start}*" for start in generic)]
-    output("strip", "--strip-debug", "--wildcard", *unwanted, "-o", stripped, binary)
+    strip(binary, stripped)
     stripped.chmod(0o755)
     for shell, script in COMPLETIONS.items():
         write(prefix / script, output(stripped, "completions", shell))
@@ -83,6 +78,17 @@ def stage(binary: Path, prefix: Path) -> None:
     # xtask chooses the pages, so that `tidy` checks the links of the same files.
     output("cargo", "xtask", "manual", prefix / DOCUMENTS, cwd=ROOT)
     stage_licenses(prefix / DOCUMENTS / "licenses")
+
+
+def strip(binary: Path, stripped: Path) -> None:
+    """Keeps the names of Millstream's own functions, for backtraces. Those of Rust libraries would take over 25 MB."""
+    # The standard library finds the ends of a short backtrace by name.
+    crates = ["std", *(path.parent.name.replace("-", "_") for path in ROOT.glob("server/*/Cargo.toml"))]
+    # The mangled forms of `crate::function` and `<crate::Type as Trait>::method`.
+    kept = [pattern for name in crates for pattern in (f"!_ZN{len(name)}{name}*", f"!_ZN*_$LT${name}..*")]
+
+    unwanted = [f"--strip-symbol={pattern}" for pattern in ("GCC_except_table*", "_ZN*", *kept)]
+    output("strip", "--strip-debug", "--wildcard", *unwanted, "-o", stripped, binary)
 
 
 def stage_licenses(directory: Path) -> None:
