@@ -133,12 +133,12 @@ def tables_and_joins_keep_their_state():
         call("PUT", tables.path, tables.specification, ok=200)
         call("DELETE", f"{tables.path}?keep_state=true", ok=204)
         call("PUT", tables.path, tables.specification).problem(409, "orphans_state")
+        call("POST", f"{lookup.path}/replay", {"from": "latest"}, ok=200)
+        server.wait_for(lambda: {task["state"] for task in lookup.status()["tasks"]} == {"running"}, "the replay begins")
 
         call("DELETE", f"/api/v1/topics/{changes}", ok=204)
         server.wait_for(lambda: {task["state"] for task in table.status()["tasks"]} == {"stopped"}, "the table notices the deletion")
         call("GET", f"{table.path}/state").problem(409, "task_failed")
-        call("POST", f"{lookup.path}/replay", {"from": "latest"}, ok=200)
-        server.wait_for(lambda: {task["state"] for task in lookup.status()["tasks"]} == {"running"}, "the replay begins")
 
 
 @case
