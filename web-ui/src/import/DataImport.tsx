@@ -1,5 +1,6 @@
 // Imports a file of plain data. Each change of an option is tried in a dry run, and only what was tried can be written.
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
 import { useId, useState } from "react";
 import { ProblemError } from "../api/problem";
 import { formatQuantity } from "../format";
@@ -50,7 +51,15 @@ export function DataImport({ file, target }: { file: File; target: Target }) {
             {error === null && <Remarks report={preview.report} />}
           </>
         )}
-        {error !== null && <ProblemNotice error={error} title="The file cannot be imported like this" />}
+        {error !== null && (
+          <ProblemNotice error={error} title="The file cannot be imported like this">
+            {error instanceof ProblemError && error.message.includes("millstream topic alter") && (
+              <p>
+                You can also set that in the <Link to="/topics/$topic/configs" params={{ topic: target.topic }}>topic's configuration</Link>.
+              </p>
+            )}
+          </ProblemNotice>
+        )}
         <div className="file-format">
           {isUnsorted && <Check label="Sort by time, so that no row is late for its window" checked={wantsSort} onChange={setWantsSort} />}
           <Check label="Skip bad rows" checked={options.on_error === "skip"} onChange={(skips) => change({ on_error: skips ? "skip" : undefined })} />

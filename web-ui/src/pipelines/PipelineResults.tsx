@@ -18,6 +18,7 @@ import { type Processor, processorQuery } from "../processors/queries";
 import { searchSelector, type WindowResult } from "../processors/results";
 import { topSeriesOf } from "../processors/series";
 import { useRegistry } from "../schemas/queries";
+import { CloseWindowsButton } from "./CloseWindows";
 import { outputShape } from "./flow";
 import type { Status } from "./requests";
 import { ResultRows } from "./ResultRows";
@@ -99,6 +100,11 @@ function LiveResults({ view, state, isPartial, status, last, shape }: LiveResult
         <Find label="Filter by key" value={filter} onChange={(text) => change({ filter: text })} />
         {state.phase !== "open" && <StreamBadge state={state} />}
       </div>
+      {awaitsRepeatedWindows(status) && (
+        <Note tone="warn" action={<CloseWindowsButton />}>
+          Windows that have not closed since the replay still show the results of the earlier run.
+        </Note>
+      )}
       {isWindowed && isCut && <Note action={readAll}>Older results are left out.</Note>}
       {field !== undefined && <KeysChart results={charted} field={field} spansGaps={stepOf(last) === undefined} />}
       {misfits > 0 && <p className="footnote">Not plotted: {formatQuantity(misfits, "result")} with another window size.</p>}
@@ -115,6 +121,11 @@ function LiveResults({ view, state, isPartial, status, last, shape }: LiveResult
       </p>
     </div>
   );
+}
+
+/** The newest windows are at the top, so after a fix of the code its old results would be the first that its author sees. */
+function awaitsRepeatedWindows({ faults, steps }: Status): boolean {
+  return faults.some(({ code }) => code === "repeated_output") && steps.some(({ kind, waiting }) => kind === "aggregate" && waiting);
 }
 
 function CsvLink({ topic, shape }: { topic: string; shape: Shape }) {

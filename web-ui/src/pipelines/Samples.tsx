@@ -5,6 +5,7 @@ import { Choice } from "../parts/Controls";
 import { Marked } from "../parts/Mark";
 import { Empty, Note } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
+import { printedText } from "../processors/printed";
 import { Reason } from "../processors/Reason";
 import { titleOf } from "./flow";
 import { RecordRows, type ShownRecord } from "./RecordRows";
@@ -59,6 +60,8 @@ interface PartProps {
 
 function Part({ id, title, records, rejected, limit }: PartProps) {
   const rejections = rejected.slice(0, limit).map(({ reason, record }, index) => Object.assign(shown(record, index), { reason }));
+  const isWindowed = records.some(({ window }) => window);
+
   return (
     <div data-sample={id} data-records={records.length} data-rejected={rejected.length}>
       <div className="controls">
@@ -66,9 +69,8 @@ function Part({ id, title, records, rejected, limit }: PartProps) {
         <span className="quiet">{formatQuantity(records.length, "record")}</span>
         {rejected.length > 0 && <Marked tone="warn">{formatCount(rejected.length)} rejected</Marked>}
       </div>
-      {records.length > 0 && (
-        <RecordRows label={title} rows={records.slice(0, limit).map(shown)} isWindowed={records.some(({ window }) => window)} />
-      )}
+      {records.length > 0 && <RecordRows label={title} rows={records.slice(0, limit).map(shown)} isWindowed={isWindowed} />}
+      {isWindowed && id !== "input" && <p className="footnote">These windows have only the preview's input, so they can lack older records.</p>}
       {rejections.length > 0 && (
         <RecordRows
           label={`${title}: rejected`}
@@ -94,7 +96,7 @@ function Printed({ step }: { step: Preview["steps"][number] }) {
     <div className="printed" data-printed={step.index}>
       <h3 className="wrap">{title}</h3>
       <pre role="group" aria-label={title} tabIndex={0}>
-        {step.logs.map(({ level, message }) => (level === "info" ? message : `${level}: ${message}`)).join("\n")}
+        {printedText(step.logs)}
       </pre>
     </div>
   );

@@ -183,7 +183,7 @@ steps:
             count: left.count + right.count,
             sum: left.sum + right.sum,
           }),
-          // Writes the window's result.
+          // Writes the window's result. Its key is bytes: see toText.
           fire: (window, { count, sum }, output) => {
             const result = { mean: sum / count, count };
             output.emit(window.key, JSON.stringify(result));

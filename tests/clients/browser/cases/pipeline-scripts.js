@@ -158,6 +158,28 @@ test("pipelines_changed_code_is_applied_with_a_replay", async (browser) => {
   await api.call("DELETE", path);
 });
 
+test("pipelines_a_replay_says_which_windows_have_earlier_results", async (browser) => {
+  const topic = await api.topic();
+  await api.write(topic, '{"value":{"sensor":"roof","degrees":9}}');
+  const path = `/api/v1/pipelines/${topic}`;
+  const text = `from: ${topic}
+steps:
+  - key: value.sensor
+  - aggregate: { window: { type: tumbling, size: 1d }, emit: final, fields: { readings: count() } }
+to: ${topic}-counts
+`;
+  await api.call("PUT", path, text, { "content-type": "application/yaml" });
+  await api.call("POST", `${path}/close-windows`);
+  await api.call("POST", `${path}/replay`);
+
+  const page = await browser.page(`pipelines/${topic}`);
+  const note = page.getByRole("status").filter({ hasText: "still show the results of the earlier run" });
+  await checkLayout(page, "replay-open-windows", note);
+  await api.call("POST", `${path}/close-windows`);
+  await note.waitFor({ state: "detached" });
+  await api.call("DELETE", path);
+});
+
 test("pipelines_a_recipe_reads_the_only_topic", async (browser) => {
   const topic = await api.topic();
   const json = JSON.parse(await api.call("GET", `/api/v1/topics?prefix=${topic}`));

@@ -5,6 +5,7 @@ import { Choice } from "../../parts/Controls";
 import { Field } from "../../parts/Field";
 import { Section } from "../../parts/Head";
 import { Empty, Note, ProblemNotice } from "../../parts/Notice";
+import { printedText } from "../../processors/printed";
 import { Differences, differencesOf } from "./Differences";
 import { type Draft, hasScript, isEmpty, type TrialRequest } from "./draft";
 import type { Outcome } from "./requests";
@@ -112,7 +113,7 @@ function Results({ topic, outcome, differences }: { topic: string; outcome: Outc
         <div>
           <h3>Printed</h3>
           <pre tabIndex={0} data-printed={logs.length}>
-            {logs.map(({ level, message }) => (level === "info" ? message : `${level}: ${message}`)).join("\n")}
+            {printedText(logs)}
           </pre>
         </div>
       )}

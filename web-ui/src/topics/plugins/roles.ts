@@ -52,7 +52,7 @@ export default serde({
     name: "partitioner",
     label: "Partitioner",
     world: "partitioner",
-    purpose: "Chooses the partition of each record that names none.",
+    purpose: "Chooses the partition of each record that names none. It gets the stored bytes, after any serde.",
     template: `import { config, partitioner } from "millstream";
 import { crc32 } from "node:zlib";
 
@@ -72,7 +72,7 @@ export default partitioner({
     name: "validator",
     label: "Validator",
     world: "validator",
-    purpose: "Checks the new records of all producers, including Kafka clients.",
+    purpose: "Checks the new records of all producers, including Kafka clients. It gets the stored bytes.",
     template: `import { validator } from "millstream";
 
 export default validator({
