@@ -226,9 +226,11 @@ def storage_after_each_record(folder):
 def records_of_a_step(folder):
     large = '{"id":-9007199254740993,"list":[18446744073709551615,1e+21,9007199254740991]}'
     precise = '{"total":12345678901234567.89,"rate":1.000000000000000000001,"count":1}'
+    alike = '[{"sum":12345678901234567.89},{"sum":12345678901234567.88}]'
     steps = [
         gives({"value": large}, large),
         gives({"value": precise}, precise),
+        gives({"value": alike}, alike),
         gives({"value": "é🙂 text"}, '"é🙂 text"'),
         gives({"value": ""}, '""'),
         gives({"value": "null"}, None),
@@ -239,6 +241,12 @@ def records_of_a_step(folder):
     ]
     code = 'export default ({ value }) => value === "drop" ? undefined : value'
     yield in_any_batches(folder, module(folder, code, STATELESS), steps)
+
+    # A number that cannot be told from another is rounded, and never gets that one's digits.
+    nested = '{"sum":1.000000000000000001,"of":{"sum":1},"all":[2.000000000000000001,2.000000000000000002]}'
+    changed = '{"sum":1.000000000000000001,"of":{"sum":1},"all":[2]}'
+    code = "export default ({ value }) => ({ ...value, all: value.all.slice(1) })"
+    yield run(folder, module(folder, code, STATELESS), [gives({"value": nested}, changed)])
 
     record = {"key": "é", "value": 1, "headers": {"a": "b"}, "time": 5}
     seen = {"key": "é", "value": 1, "headers": {"a": "b"}, "timestamp_ms": 5}

@@ -4,13 +4,11 @@
 
 const { parse, stringify, rawJSON } = /** @type {any} */ (JSON);
 const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
-/** A double holds any number of up to 15 digits. */
-const LONG_NUMBER = /\d[\d.]{16}/;
 /** 2^53 has as many. */
 const LARGE_INTEGER_DIGITS = 16;
 const IS_DIGIT_OR_POINT = Array.from({ length: 256 }, (_, byte) => /[\d.]/.test(String.fromCharCode(byte)));
 
-/** @typedef {Map<string, string>} Digits The text of numbers, by their field's name and their rounded value. */
+/** @typedef {(holder: object, name: string, item: unknown, isTopLevel: boolean) => unknown} Restore Finds the exact form of an item. */
 
 /**
  * Whether JSON has so many digits and points in a row that `JSON.parse` may lose some.
@@ -41,48 +39,26 @@ export function parseJson(text) {
 }
 
 /**
- * Finds the decimals that a double cannot hold, so that a field which still has that value is written with all its digits.
- * @param {string | Uint8Array} json
- * @returns {Digits | undefined}
- */
-export function roundedNumbers(json) {
-  if (typeof json !== "string" || !json.includes(".") || !LONG_NUMBER.test(json)) return undefined;
-
-  /** @type {Digits} */
-  const digits = new Map();
-  let hasRounded = false;
-  parse(json, (/** @type {string} */ name, /** @type {unknown} */ value, /** @type {any} */ { source }) => {
-    if (typeof value !== "number" || !Number.isFinite(value)) return value;
-
-    const text = LONG_NUMBER.test(source) ? source : String(value);
-    const field = `${name} ${value}`;
-    // Two fields of one name that round to the same value cannot be told apart.
-    digits.set(field, (digits.get(field) ?? text) === text ? text : String(value));
-    hasRounded ||= text !== String(value);
-    return value;
-  });
-  return hasRounded ? digits : undefined;
-}
-
-/**
  * Writes a BigInt as its digits, a Set or a typed array as an array, and a Map as an object.
  * @param {unknown} value
- * @param {Digits} [digits]
+ * @param {Restore} [restore]
  * @returns {string}
  */
-export function toJson(value, digits) {
+export function toJson(value, restore) {
   try {
     // A Set and a Map give the first of these texts, and a typed array the second.
     const text = stringify(value);
-    if (!digits && !text.includes("{}") && !text.includes('{"0":')) return text;
+    if (!restore && !text.includes("{}") && !text.includes('{"0":')) return text;
   } catch {
     // The second attempt throws again, unless the cause was a BigInt.
   }
 
-  const text = stringify(value, (/** @type {string} */ name, /** @type {unknown} */ item) => {
-    const exact = typeof item === "number" && digits?.get(`${name} ${item}`);
-    return exact ? rawJSON(exact) : plain(item);
-  });
+  /** @type {(this: object, name: string, item: unknown) => unknown} */
+  function replacer(name, item) {
+    return restore?.(this, name, item, this === value) ?? plain(item);
+  }
+
+  const text = stringify(value, replacer);
   if (text === undefined) throw new TypeError(`expected a JSON value, got ${typeof value}`);
   return text;
 }

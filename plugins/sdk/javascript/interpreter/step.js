@@ -5,14 +5,15 @@
 
 import { framesOf, report } from "../errors.js";
 import { Store, cancelTimer, config, imported, setTimer } from "../host.js";
-import { hasLongNumber, parseJson, roundedNumbers, toJson } from "../json.js";
+import { hasLongNumber, parseJson, toJson } from "../json.js";
 import { Arena, Batch, NULL, slice } from "../rows.js";
 import { lossyText } from "../runtime/buffer.js";
 import { fromStored, toStored } from "../stored.js";
 import { textOrBytes, toBytes, toText } from "../text.js";
+import { digitsOf } from "./digits.js";
 
 /** @import { Loaded, Packed, Rejection } from "../exports.js" */
-/** @import { Digits } from "../json.js" */
+/** @import { Restore } from "../json.js" */
 /** @import { Bytes } from "../text.js" */
 /** @typedef {{ key: Bytes | null, value: unknown, headers: object, timestamp_ms: number }} StepRecord */
 /** @typedef {(record: StepRecord, state?: object) => any} Handler */
@@ -96,7 +97,7 @@ function process(batch, handler, states) {
 
       const returned = handler(record, entry?.state);
       const values =
-        returned === undefined ? undefined : encodeAll(returned, isLong && value !== text ? roundedNumbers(text) : undefined);
+        returned === undefined ? undefined : encodeAll(returned, isLong && value !== text ? digitsOf(text) : undefined);
       if (record.key !== key || record.headers !== headers || record.timestamp_ms !== time) {
         throw new TypeError("a script can change only the value of a record; a `key` step sets the key");
       }
@@ -137,7 +138,7 @@ function headersOf({ arena, headerIndex, headerSpans }, row) {
   return Object.freeze(Object.fromEntries(entries));
 }
 
-/** @type {(returned: any, digits: Digits | undefined) => (Bytes | null)[]} */
+/** @type {(returned: any, digits: Restore | undefined) => (Bytes | null)[]} */
 function encodeAll(returned, digits) {
   if (typeof returned?.next !== "function" || !(returned instanceof Iterator)) return [encode(returned, digits)];
 
@@ -153,7 +154,7 @@ function encodeAll(returned, digits) {
 /**
  * As in the step `map`, null is a tombstone, bytes are written as they are, and anything else as JSON.
  * @param {unknown} value
- * @param {Digits | undefined} digits
+ * @param {Restore | undefined} digits
  */
 function encode(value, digits) {
   if (value === null) return null;
