@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import server as harness
-from cluster import WAIT_SECONDS, until, until_equal
+from cluster import WAIT_SECONDS, Cluster, until, until_equal
 from steps.operator import CommandLine
 from steps.scenario import contains, equal, scenario
 from steps.topic import NO_LEADER, Topic, numbered
@@ -164,6 +164,29 @@ def intact_node_keeps_its_records_from_a_quorum_that_went_back_to_a_snapshot(clu
     cluster.start()
     topic.expect_stored(cluster.brokers, VALUES)
     equal(["later"], Topic(cluster, "later").read(), "the topic that the snapshot lacked")
+
+
+@scenario
+def backup_on_new_addresses_keeps_a_topic_that_the_running_original_has_deleted(cluster, admin):
+    originals = cluster.form(combined=3, brokers=1, settings=SETTINGS)
+    topic = admin.create("orders", [4, 3, 1])
+    topic.write(*VALUES)
+    crash(*originals)
+
+    with Cluster() as copy:
+        copy.id = cluster.id
+        for original, node in zip(originals, copy.define(combined=3, brokers=1, settings=SETTINGS), strict=True):
+            shutil.copytree(original.data_directory, node.data_directory)
+
+        cluster.start()
+        admin.delete(topic)
+        copy.start()
+        Topic(copy, "orders").write("after")
+        equal([*VALUES, "after"], Topic(copy, "orders").read(), "the records of the copy")
+
+        metadata = b"".join(path.read_bytes() for path in originals[0].log_directory.glob("__cluster_metadata-0/*.log"))
+        for port in (port for node in copy.nodes for port in (node.port, node.controller_port)):
+            assert b"127.0.0.1" + port.to_bytes(2) not in metadata, f"the original has recorded port {port} of the copy"
 
 
 @scenario

@@ -33,6 +33,18 @@ impl Failures {
         if node.waits_for_space() {
             return Some("waiting for free space: the disk of the metadata log is full".to_owned());
         }
+
+        let unlisted = node.raft().unlisted_voters(node.log());
+        if !unlisted.is_empty() {
+            let ids: Vec<String> = unlisted.iter().map(ToString::to_string).collect();
+            return Some(format!(
+                "waiting for the addresses of the other voters ({}): the configuration has none of those in the metadata log, as in a \
+                 copy of another cluster; list all voters in controller.quorum.voters, or make this node the only one with \
+                 `millstream cluster recover`",
+                ids.join(", ")
+            ));
+        }
+
         let state = |address: &Address| match self.0.get(address) {
             Some(failure) => failure.clone(),
             None if node.raft().is_foreign(address) => format!("{address} belongs to another cluster or founding"),

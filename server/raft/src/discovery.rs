@@ -27,12 +27,12 @@ pub(crate) struct Discovery {
 /// The addresses of all other controllers in the configuration and in the log.
 pub(crate) fn contacts(local: &Local, log: &dyn Log) -> BTreeSet<Address> {
     let (options, own) = (&local.options, local.address());
-    let voters = options
-        .listed_voters
-        .iter()
-        .chain(log.voters().iter().filter(|voter| voter.key != local.key()));
-    let addresses = voters.filter_map(|voter| voter.address(&options.listener));
-    addresses
+    let listed = options.listed_voters.iter();
+    let recorded = log.voters().iter().filter(|voter| voter.key != local.key());
+
+    listed
+        .filter_map(|voter| voter.address(&options.listener))
+        .chain(recorded.filter_map(|voter| local.address_of(voter, log)))
         .chain(options.bootstrap_servers.iter().cloned())
         .filter(|address| Some(address) != own.as_ref())
         .collect()

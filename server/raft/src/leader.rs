@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 
 use model::{BrokerId, ControllerEpoch, ErrorCode, Monotonic, Offset};
 
-use crate::control_records::epoch_start;
+use crate::control_records::{epoch_start, voters_record};
 use crate::local::{FETCH_WAIT_MAX, Local, Purpose, Step, Transition};
 use crate::message::{Body, Caller, Fetch, FetchSnapshot, Reply, Rpc, VoterChange};
 use crate::{Address, Effect, Log, LogEnd, ReplicaKey, Voter};
@@ -53,12 +53,15 @@ impl Leader {
             && history.last_change().is_none()
             && log.newest_snapshot().is_none();
         let version = is_bootstrap.then(|| history.kraft_version());
-        step.effects.push(Effect::AppendControl(epoch_start(
-            local.key().id,
-            granting,
-            log.voters(),
-            version,
-        )));
+        let relocated = local.relocated_voters(log);
+
+        let voters = relocated.as_ref().unwrap_or(log.voters());
+        let mut records = epoch_start(local.key().id, granting, voters, version);
+        if relocated.is_some() && !is_bootstrap {
+            records.push(voters_record(voters));
+        }
+        step.effects.push(Effect::AppendControl(records));
+
         Leader {
             since: step.now,
             epoch_start: log.end().offset,

@@ -17,8 +17,10 @@
 //! - An epoch and a vote are on disk before any message that depends on them is sent.
 //! - The high watermark covers only records that a majority has synced, and advances only once they include a record of
 //!   the leader's epoch. It never moves back.
-//! - A voter set takes effect when it is appended. At most one change is uncommitted, and it concerns one voter.
+//! - A voter set takes effect when it is appended. At most one change of its members is uncommitted, and it concerns one
+//!   voter.
 //! - A node takes no epoch, leader or record from a node with the [`Mark`] of another founding.
+//! - A node whose configuration has none of the addresses in its log sends nothing to those addresses.
 
 mod ballot;
 mod candidate;
@@ -35,6 +37,7 @@ mod options;
 mod prospective;
 mod quorum_state;
 mod raft;
+mod relocation;
 mod resigned;
 mod snapshot;
 mod unattached;

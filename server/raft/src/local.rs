@@ -106,7 +106,7 @@ impl Local {
     pub(crate) fn peers(&self, log: &dyn Log) -> Vec<(ReplicaKey, Address)> {
         let others = log.voters().iter().filter(|voter| voter.key.id != self.key().id);
         others
-            .filter_map(|voter| Some((voter.key, voter.address(&self.options.listener)?)))
+            .filter_map(|voter| Some((voter.key, self.address_of(voter, log)?)))
             .collect()
     }
 
@@ -130,7 +130,7 @@ impl Local {
             .and_then(|offset| log.history().voters_at(offset));
         let is_voter = log.voters().is_voter(self.key()) || before.is_some_and(|voters| voters.is_voter(self.key()));
         let is_able = !self.options.node.endpoints.is_empty() && self.state.epoch.next().is_some();
-        is_voter && is_able && !self.is_stopping && self.identity.may_vote(log)
+        is_voter && is_able && !self.is_stopping && self.identity.may_vote(log) && self.unlisted_voters(log).is_empty()
     }
 
     /// Whether this node has never been part of a quorum. One that has lost its log must not found another.

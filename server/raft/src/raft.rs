@@ -214,6 +214,16 @@ impl Raft {
         listed.iter().filter_map(|voter| voter.address(listener)).collect()
     }
 
+    /// The voters that this node cannot ask for their votes, because its configuration has none of the addresses in its log and
+    /// lists no others for them. Empty if it has a working leader, or is no voter.
+    #[must_use]
+    pub fn unlisted_voters(&self, log: &dyn Log) -> Vec<BrokerId> {
+        if self.has_working_leader() || !log.voters().is_voter(self.node()) {
+            return Vec::new();
+        }
+        self.local.unlisted_voters(log)
+    }
+
     fn has_working_leader(&self) -> bool {
         matches!(
             self.role,
@@ -339,7 +349,7 @@ impl Raft {
     fn observe(&mut self, hint: LeaderHint, step: &mut Step<'_>) {
         let local = &mut self.local;
         let known = local.state.clone();
-        let in_log = || step.log.voters().get(hint.id?)?.address(&local.options.listener);
+        let in_log = || local.address_of(step.log.voters().get(hint.id?)?, step.log);
         // The others may still name this node, or the one whose disk it has replaced.
         let is_own = |(id, address): &(BrokerId, Address)| {
             Some(address) == local.address().as_ref() || *id == local.key().id && local.may_stand(step.log)

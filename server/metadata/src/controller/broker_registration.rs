@@ -43,7 +43,7 @@ impl Controller {
         if self.is_restart_from_before_activation(id, request, context.now) {
             self.note_restart(id, context.now);
         }
-        if self.must_wait_its_turn(id, context.now) {
+        if self.must_wait_its_turn(id, context.now) || self.may_meet_original(id, request, context.now) {
             let message = "Other brokers have not contacted this controller yet. Try again.";
             return Err(Refusal::new(ErrorCode::RequestTimedOut, message));
         }
@@ -131,6 +131,19 @@ impl Controller {
         })
     }
 
+    /// Whether a broker at new addresses could be part of a cluster's copy, and be sent to the original. The copy's metadata has the
+    /// original's brokers as leaders until they are fenced. Those send no heartbeat to the copy's controller.
+    fn may_meet_original(&self, id: BrokerId, request: &BrokerRegistrationRequest, now: Monotonic) -> bool {
+        let cluster = &self.image().cluster;
+        let is_unheard = |other: &BrokerRegistration| {
+            let session = self.heartbeats.session(other, now);
+            other.id != id && !other.fenced && session.is_none_or(|session| session.is_inherited)
+        };
+
+        cluster.broker(id).is_some_and(|existing| has_moved(existing, request))
+            && cluster.brokers.values().any(|other| is_unheard(other))
+    }
+
     /// Whether the process behind `existing` is gone, so that another incarnation may have its id.
     fn may_replace(&self, existing: &BrokerRegistration, request: &BrokerRegistrationRequest, now: Monotonic) -> bool {
         let Some(session) = self.heartbeats.session(existing, now) else {
@@ -142,11 +155,7 @@ impl Controller {
         }
         let has_stopped = existing.in_controlled_shutdown || existing.epoch.get() == request.previous_broker_epoch;
         let is_local = session.is_inherited && self.options.local_broker == Some(existing.id);
-        let same_addresses = !existing.endpoints.is_empty()
-            && existing.endpoints.iter().all(|known| {
-                let mut listeners = request.listeners.iter();
-                listeners.any(|listener| listener.host == known.host && listener.port == known.port)
-            });
+        let same_addresses = !existing.endpoints.is_empty() && !has_moved(existing, request);
         let same_disk = existing.directories.iter().any(|id| request.log_dirs.contains(id));
         // A restart and a copy on another machine have the same addresses, and a cloned disk has the same directory ids.
         // Only the heartbeats of the original tell them apart.
@@ -186,6 +195,13 @@ impl Controller {
         }
         Ok(())
     }
+}
+
+fn has_moved(existing: &BrokerRegistration, request: &BrokerRegistrationRequest) -> bool {
+    existing.endpoints.iter().any(|known| {
+        let mut listeners = request.listeners.iter();
+        !listeners.any(|listener| listener.host == known.host && listener.port == known.port)
+    })
 }
 
 fn registration_record(request: &BrokerRegistrationRequest) -> RegisterBrokerRecord {

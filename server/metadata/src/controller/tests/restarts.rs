@@ -63,6 +63,26 @@ fn a_clone_is_refused_while_the_original_sends_heartbeats() {
 }
 
 #[test]
+fn a_broker_at_a_new_address_waits_until_no_leader_can_be_in_another_cluster() {
+    for is_copy in [true, false] {
+        let mut cluster = Cluster::founded();
+        restart(&mut cluster, &at_port(1, registration(0, 1)));
+        cluster.fence(0);
+        cluster.join(1);
+        cluster.fail_over();
+
+        let moved = at_port(2, registration(0, 2));
+        assert_eq!(cluster.register(&moved).unwrap_err().code, ErrorCode::RequestTimedOut);
+        if is_copy {
+            cluster.fence(1);
+        } else {
+            cluster.unfence(1);
+        }
+        assert!(cluster.register(&moved).is_ok());
+    }
+}
+
+#[test]
 fn the_id_of_a_stopped_broker_is_free_at_once() {
     for fails_over in [false, true] {
         let mut cluster = Cluster::with_brokers(1);

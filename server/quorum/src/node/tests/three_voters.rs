@@ -9,6 +9,7 @@ use storage::disk::{File, OpenMode};
 use super::*;
 
 mod identities;
+mod relocation;
 
 const STEP_MS: u64 = 10;
 
@@ -23,6 +24,8 @@ struct Voters {
     stopped: BTreeMap<usize, NodeError>,
     /// The number of messages that each node has sent.
     sent: [usize; 3],
+    /// The ports of the nodes. A message to any other fails the test.
+    ports: [u16; 3],
     millis: u64,
 }
 
@@ -80,6 +83,7 @@ impl Voters {
             isolated: None,
             stopped: BTreeMap::new(),
             sent: [0; 3],
+            ports: [1, 2, 3],
             millis: 0,
         };
         voters.run(3000);
@@ -113,7 +117,8 @@ impl Voters {
             Output::Committed(..) => return,
             Output::Send { id, to, request } => {
                 self.sent[from] += 1;
-                let to = usize::from(to.port) - 1;
+                let found = self.ports.iter().position(|port| *port == to.port);
+                let to = found.unwrap_or_else(|| panic!("node {from} contacts {to}"));
                 if is_cut(to) {
                     return self.nodes[from].on_response(id, Err(SendError::Lost), now).unwrap();
                 }

@@ -8,12 +8,12 @@ use crate::identity_file::{self, IDENTITY_FILE};
 
 impl Voters {
     /// Starts a node again on its disk. The requests that it had received get no response.
-    fn restart(&mut self, index: usize) {
+    pub(super) fn restart(&mut self, index: usize) {
         let options = self.nodes[index].options.clone();
         self.start(index, options);
     }
 
-    fn start(&mut self, index: usize, options: NodeOptions) {
+    pub(super) fn start(&mut self, index: usize, options: NodeOptions) {
         for call in &mut self.calls {
             if let Some((sender, id)) = call.take()
                 && sender != index
@@ -44,7 +44,7 @@ impl Voters {
     }
 
     /// Asserts that all three nodes vote, follow one leader and have one mark.
-    fn assert_whole(&self) {
+    pub(super) fn assert_whole(&self) {
         assert!(self.stopped.is_empty(), "{:?}", self.stopped);
         let leader = &self.nodes[self.leader().unwrap()];
         assert!(leader.raft().identity().mark.is_some());
