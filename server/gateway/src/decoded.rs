@@ -80,12 +80,13 @@ impl Renderer<'_> {
             &self.gateway.plugins.registry,
             SchemaUser::new(&self.gateway.client, self.caller),
         );
+        let has_serde = serde_for(&self.gateway.coders, self.topic, part, None).is_some();
         let part = if part == Part::Key {
             schemas::Part::Key
         } else {
             schemas::Part::Value
         };
-        let decoders = Decoders::find(registry, &user, self.topic, part, &records).await?;
+        let decoders = Decoders::find(registry, &user, self.topic, part, has_serde, &records).await?;
         decoders.render(records, self.decoding).await
     }
 }

@@ -51,6 +51,9 @@ pub(crate) struct Decoders {
 }
 
 impl Decoders {
+    /// A serde's bytes can begin like the id of any schema, as a small number does. With `has_serde`, only the ids of the topic's own
+    /// subject count, and schemas that a header names.
+    ///
     /// # Errors
     /// If an id is not known, and the registry cannot be read.
     pub(crate) async fn find(
@@ -58,9 +61,11 @@ impl Decoders {
         user: &SchemaUser,
         topic: &TopicName,
         part: Part,
+        has_serde: bool,
         records: &[Record],
     ) -> Result<Self, Problem> {
         let (mut keys, mut has_header) = (BTreeSet::new(), false);
+        let mut in_headers = BTreeSet::new();
         let mut last_id = None;
         for record in records {
             // Most records begin with the same id as the one before.
@@ -69,10 +74,15 @@ impl Decoders {
             if std::mem::replace(&mut last_id, id) == id && id.is_some() {
                 continue;
             }
-            keys.extend(framed(record, part).map(|it| it.key));
-            has_header |= schema_header(&record.headers, part).is_some();
+            let key = framed(record, part).map(|data| data.key);
+            keys.extend(key);
+            if schema_header(&record.headers, part).is_some() {
+                has_header = true;
+                in_headers.extend(key);
+            }
         }
         let subject = part.subject(topic.as_str());
+        let may_be_serdes = |key: &SchemaKey| has_serde && !in_headers.contains(key);
         let is_settled = |key: &SchemaKey| {
             registry
                 .knowing(*key, &subject)
@@ -87,6 +97,7 @@ impl Decoders {
             match registry.load(&wanted).await.map(drop) {
                 // A worker without a registry can still show the bytes.
                 Err(error) if error.code == Code::NotPermitted => {
+                    keys.retain(|key| !may_be_serdes(key));
                     let by_key = keys.into_iter().map(|key| (key, Err(error.to_string())));
                     return Ok(Decoders {
                         part,
@@ -101,6 +112,9 @@ impl Decoders {
             let expects_schemas = has_header || store.versions(&subject, Deleted::Included).is_ok();
             let not_lost = |key| registry.check_not_lost(&store, key, &subject);
             let named = keys.into_iter().filter(|key| {
+                if may_be_serdes(key) {
+                    return store.holders(*key, &subject).any(|holder| *holder.subject == *subject);
+                }
                 expects_schemas || not_lost(*key).is_err() || store.holders(*key, &subject).next().is_some()
             });
             Vec::from_iter(named.map(|key| {

@@ -175,6 +175,8 @@ def a_step_keeps_its_state_over_edits_and_names_the_line_of_its_file():
     with pipeline_file(input_topic) as (name, path):
         millstream("apply", str(path))
         total, reason = pay(1, -5, 2)
+        status = call("GET", f"/api/v1/pipelines/{name}/status", ok=200).json
+        assert [step["summary"] for step in status["steps"] if step["kind"] == "script"] == ["JavaScript"], status["steps"]
         assert total == 3 and "line 11: RangeError: no refunds" in reason, (total, reason)
         [first] = digests() - before
 

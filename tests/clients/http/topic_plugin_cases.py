@@ -10,8 +10,9 @@ from cluster import until
 from pipeline_api_cases import COMMAND_SECONDS_MAX, new_name, preview, settled, shown
 from plugin_files import upload
 from processors import Processor, headers
-from registry import AS_BYTES, equal
+from registry import AS_BYTES, equal, record, register
 from rest_proxy import encoded
+from script_cases import upload as upload_script
 from validator_cases import librdkafka
 
 KEYS = ["a:1", "a:2", "b:1", "b:2", "c:1", "42", 42, {"id": 7}]
@@ -25,6 +26,10 @@ KEY_TEXTS = ["80331", "10115", "ada", "true", "false", '"quoted"', '{"id":7}']
 ZIPS = [{"key": key, "value": {"zip": key}, "timestamp": 2000} for key in TYPED_KEYS]
 BY_ZIP = {"key": "value.zip"}
 TOTAL = {"aggregate": {"name": "total", "window": {"type": "global"}, "fields": {"seen": "last(key)", "fired": "key"}}}
+HEXADECIMAL = """
+import { serde } from "millstream";
+export default serde({ name: "hex", encode: (text) => Buffer.from(text, "hex"), decode: (bytes) => Buffer.from(bytes).toString("hex") });
+"""
 REMINDER = """
 import { setTimer, transform } from "millstream";
 export default transform({
@@ -154,6 +159,40 @@ def lookups_and_previews_see_what_serdes_decode():
         equal(values(read(output)), expected)
         [letter] = read(f"{name}.source-dead-letter", AS_BYTES)["records"]
         assert f"in the table, the value_serde of topic {users}" in headers(letter)["dead-letter.reason"], letter
+
+
+@case
+def a_lookup_rejects_a_record_whose_key_a_client_has_written_without_the_serde():
+    users = coded([{"key": "ada", "value": "London"}], **{"cleanup.policy": "compact"})
+    plain = [{"key": encoded(key), "value": value} for key, value in ((b"bob", "wA=="), (b"eve", "wA=="), (b"eve", None))]
+    write(users, plain, AS_BYTES)
+    source, output = uncoded([{"value": {"user": user}} for user in ("ada", "bob", "eve")]), topic()
+
+    with running(definition(source, output, {"lookup": {"topic": users, "key": "value.user", "as": "city"}})) as name:
+        equal(values(read(output)), [{"user": "ada", "city": "London"}, {"user": "eve", "city": None}])
+        [letter] = read(f"{name}.source-dead-letter", AS_BYTES)["records"]
+        assert f"in the table, the key_serde of topic {users}" in headers(letter)["dead-letter.reason"], letter
+
+
+@case
+def a_serde_decodes_bytes_that_begin_like_the_id_of_another_topics_schema():
+    foreign = register(f"{new_name()}-value", record(id="long"))["id"]
+    name = topic(**KEEPS)
+    call("PUT", f"/api/v1/topics/{name}/plugins", {"value_serde": upload_script(HEXADECIMAL)}, ok=201)
+    texts = [f"00{foreign:08x}02", f"00{foreign:08x}ffff"]
+    write(name, [{"value": text} for text in texts])
+
+    equal(values(read(name, "?value_format=schema")), texts)
+    found = call("GET", f"/api/v1/topics/{name}/search?value_format=schema&order=oldest&filter=size(value)>0", ok=200).json
+    equal(values(found), texts)
+
+    register(f"{name}-value", record(count="long"))
+    write(name, [{"value": {"count": 3}}], "?value_format=schema")
+    equal(values(read(name, "?value_format=schema")), [*texts, {"count": 3}])
+
+    pipeline = definition(topic(), name, output_subject=f"{name}-value")
+    plan = call("PUT", f"/api/v1/pipelines/{new_name()}?dry_run=true", pipeline, ok=200).json
+    assert any("bypasses the value serde" in warning for warning in plan["warnings"]), plan
 
 
 @case

@@ -117,15 +117,23 @@ impl Matcher {
         let keys = decoded(coders, topic, Part::Key, wanted, &records).await?;
         let values = decoded(coders, topic, Part::Value, wanted, &records).await?;
         let mut decoders = [None, None];
-        for (at, (part, format)) in [
-            (schemas::Part::Key, wanted.key_format),
-            (schemas::Part::Value, wanted.value_format),
+        for (at, (part, format, has_serde)) in [
+            (schemas::Part::Key, wanted.key_format, !keys.is_empty()),
+            (schemas::Part::Value, wanted.value_format, !values.is_empty()),
         ]
         .into_iter()
         .enumerate()
         {
             if format == Some(ReadFormat::Schema) {
-                let found = Box::pin(Decoders::find(&self.registry, &self.user, topic, part, &records)).await;
+                let found = Box::pin(Decoders::find(
+                    &self.registry,
+                    &self.user,
+                    topic,
+                    part,
+                    has_serde,
+                    &records,
+                ))
+                .await;
                 decoders[at] = Some(found.map_err(Error::Registry)?);
             }
         }

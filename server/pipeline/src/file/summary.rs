@@ -29,10 +29,6 @@ pub(super) fn of_step(step: &Step) -> String {
             let topics = Vec::from_iter(step.topics.iter().map(|topic| topic.value.clone()));
             of_action(action, &topics).1
         }
-        Body::Wasm(Module { code: Some(code), .. }) if step.is_script() => {
-            let text = code.script.code().trim_start();
-            text.trim_start_matches("export default").to_owned()
-        }
         Body::Wasm(module) => of_module(module),
         Body::Dedupe { by, within_ms } => format!("by {} within {}", of_template(by), shown(*within_ms)),
         Body::Aggregate { operation, aggregator } => {
@@ -50,6 +46,7 @@ pub(super) fn of_step(step: &Step) -> String {
     })
 }
 
+/// Code can hold a key, and a summary needs only the right to describe the pipeline.
 fn of_module(module: &Module) -> String {
     match module.code {
         Some(_) => "JavaScript".to_owned(),

@@ -73,6 +73,8 @@ enum End {
 struct Entries {
     /// The last record of the key in each partition that has it.
     keys: HashMap<Box<[u8]>, Vec<Version>>,
+    /// Why the key serde has refused these stored keys. A client without the serde has probably written them as plain text.
+    undecodable_keys: HashMap<Box<[u8]>, Box<str>>,
     size_bytes: usize,
     /// The partitions that have not been read to their end yet. They may have an older value for a key that is deleted.
     loading: usize,
@@ -202,10 +204,13 @@ impl LookupTable for Table {
     }
 
     fn flaw(&self, key: &[u8]) -> Option<String> {
-        self.serdes.value.as_ref()?;
+        if self.serdes.is_empty() {
+            return None;
+        }
+
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        let latest = entries.latest(key)?;
-        latest.flaw.as_deref().map(str::to_owned)
+        let of_value = entries.latest(key).and_then(|latest| latest.flaw.as_ref());
+        of_value.or(entries.undecodable_keys.get(key)).map(ToString::to_string)
     }
 }
 
@@ -311,10 +316,9 @@ impl Reader {
     ) -> usize {
         let mut entries = self.contents.entries.write().unwrap_or_else(PoisonError::into_inner);
         for (index, record) in records.iter().enumerate() {
-            let misfit = misfits.get(index).and_then(Option::as_ref);
-            // No lookup can ask for a key that cannot be decoded.
-            if misfit.is_none_or(|misfit| misfit.role != Role::KeySerde) {
-                entries.put(partition, record, misfit);
+            match misfits.get(index).and_then(Option::as_ref) {
+                Some(misfit) if misfit.role == Role::KeySerde => entries.put_undecodable_key(record, misfit),
+                misfit => entries.put(partition, record, misfit),
             }
         }
         if is_loaded {
@@ -358,11 +362,26 @@ impl Entries {
         }
     }
 
+    fn put_undecodable_key(&mut self, record: &Record, misfit: &Misfit) {
+        let Some(key) = record.key.as_deref() else { return };
+        let size_of = |reason: &str| ENTRY_OVERHEAD_BYTES + key.len() + reason.len();
+
+        if let Some(earlier) = self.undecodable_keys.remove(key) {
+            self.size_bytes -= size_of(&earlier);
+        }
+        if record.value.is_some() {
+            let reason = misfit.to_string();
+            self.size_bytes += size_of(&reason);
+            self.undecodable_keys.insert(key.into(), reason.into());
+        }
+    }
+
     fn note_loaded(&mut self) {
         self.loading -= 1;
         if self.loading == 0 {
-            self.keys.retain(|_, versions| has_value(versions));
-            self.size_bytes = self.keys.iter().map(|(key, versions)| size_bytes(key, versions)).sum();
+            for (key, versions) in self.keys.extract_if(|_, versions| !has_value(versions)) {
+                self.size_bytes -= size_bytes(&key, &versions);
+            }
         }
     }
 }

@@ -192,7 +192,7 @@ impl<'a> Planner<'a> {
     }
 
     async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.bypassed_serde(candidate));
         if action != PlanAction::Replay {
             return Ok(warnings);
         }

@@ -67,6 +67,21 @@ impl Planner<'_> {
         }
     }
 
+    /// The warning for results that have a schema, in a topic whose readers expect the bytes of its serde.
+    pub(super) fn bypassed_serde(&self, candidate: &Candidate) -> Option<String> {
+        let to = &candidate.record.to;
+        let mut stages = candidate.compiled.stages.iter();
+        let has_schema = stages.any(|(_, stage)| stage.output_schema.is_some());
+        let has_serde = self.plugins.topic_plugins(to)?.value_serde.is_some();
+
+        (has_schema && has_serde).then(|| {
+            format!(
+                "`output_subject` bypasses the value serde of topic {to}, so readers that use the serde, such as pipelines, cannot \
+                 decode the results; remove one of the two"
+            )
+        })
+    }
+
     fn plugin_changes(&self, candidate: &Candidate) -> PluginChanges {
         let mut found = PluginChanges::default();
         for (_, deployment) in &candidate.compiled.stages {
