@@ -79,6 +79,22 @@ REASONS = {
     "json": "at json (plugin.ts:12)",
     "pattern": "at pattern (plugin.ts:15)",
 }
+LACKING = """import { readFileSync } from "node:fs";
+import net from "net";
+import { isDeepStrictEqual, parseArgs } from "node:util";
+import { transform } from "millstream";
+export default transform({
+  name: "lacking",
+  start: () => [net.isIP("net.connect"), isDeepStrictEqual(1, 1), new net.Socket()],
+  transform: () => [readFileSync("a"), parseArgs()],
+});
+"""
+WARNINGS = [
+    "node:fs is not available in a plugin",
+    "plugin.js:1:",
+    "plugin.js:7: node:net has no Socket in a plugin",
+    "plugin.js:8: node:util has no parseArgs in a plugin",
+]
 TOP_LEVEL = """import { aggregator } from "millstream";
 const early = EARLY;
 class Count { static one = 1; rows = 0; add() { this.rows += Count.one; return this; } }
@@ -139,6 +155,17 @@ def errors(report, project):
         report.case(f"refuses {text.strip()}", [] if ended.returncode and "plugin.js:2" in output else [output], 1)
 
 
+def build_warnings(report, project):
+    (project / "plugin.js").write_text(LACKING)
+    ended = wasm("build", project)
+    output = ended.stdout + ended.stderr
+
+    problems = [f"no {text!r} in {output}" for text in WARNINGS if text not in output]
+    if ended.returncode or output.lower().count("warning") != 3:
+        problems.append(output)
+    report.case("the build warns of what plugins lack", problems, len(WARNINGS))
+
+
 def top_level(report, project):
     """No result is expected, so the report of the failed test shows it."""
     steps = [{"send": [{"key": "a", "value": 1}]}] * 2
@@ -191,7 +218,7 @@ def main():
         succeed("init", project, "--language", "typescript")
         subprocess.run(["npm", "install", "--silent", "--no-audit", *PACKAGES], cwd=project, check=True)
 
-        for check in (compare_with_node, errors, top_level, kinds, large_integers):
+        for check in (compare_with_node, errors, build_warnings, top_level, kinds, large_integers):
             check(report, project)
     return report.close()
 

@@ -37,7 +37,9 @@ REFUSED = {
     'import { log } from "millstream";\r\n\r\n  foo bar': "script.js:3:7: SyntaxError",
     "export default {\n": "script.js:1:17: SyntaxError",
     "\n\nconst a = /(/;\nlet b;": "script.js:3:13: SyntaxError",
-    '\n import fs from "node:fs";': 'script.js:2:2: cannot import "node:fs"',
+    '\n import fs from "node:fs";': 'script.js:2:2: cannot import "node:fs": no plugin has this module',
+    'import { Socket } from "node:net";': '"node:net" has no export Socket in a plugin; it has BlockList, isIP',
+    '\nrequire("crypto").scryptSync("a", "b", 8, { N: 3 });': "script.js:2:",
     'import { nope } from "millstream";': 'script.js:1:1: "millstream" has no export nope',
     "export default 1;\nexport default 2;": "script.js:2:1: SyntaxError",
     "\n  missing();": "script.js:2:3: ReferenceError: missing is not defined",
@@ -48,17 +50,18 @@ REFUSED = {
 }
 UNAVAILABLE = {
     "require('fs')": 'require("fs") is not available',
-    "require('node:net')": 'require("node:net") is not available',
+    "require('node:dns')": 'require("node:dns") is not available in a plugin; no plugin has this module',
+    "require('lodash')": "libraries need `millstream wasm build`",
     "fetch()": "fetch is not available",
     "setTimeout(() => {})": "setTimeout is not available",
     "crypto.subtle.digest()": "crypto.subtle.digest is not available",
     "require('crypto').createHash('md4')": 'createHash("md4") is not available',
     "new TextDecoder('gbk')": "TextDecoder does not support the encoding gbk",
-    "(1).toLocaleString('th')": "toLocaleString does not support the locale th",
+    "(1).toLocaleString('th')": "toLocaleString does not support the locale th in a plugin; it supports en-US, en-GB",
     "new Date().toLocaleString('en', { era: 'long' })": "toLocaleString does not support the option era",
     "new Date().toLocaleString('en', { timeZone: 'Mars' })": "the time zone Mars",
     "'日'.localeCompare('a')": "localeCompare does not support the character",
-    "new Intl.Segmenter()": "Intl.Segmenter is not available",
+    "new Intl.Locale()": "Intl.Locale is not available",
     "Promise.resolve()": "got a Promise",
     "record.key = 'a'": "can change only the value",
 }
@@ -188,6 +191,17 @@ def globals_as_in_node(folder):
     yield run(folder, module(folder, EVALUATE, STATELESS), *tests)
 
 
+def modules_of_the_manual(folder):
+    manual = (ROOT / "docs/reference/sdk-javascript.md").read_text()
+    rows = [[re.findall("`(.*?)`", cell) for cell in row] for row in re.findall(r"^\| (`node:.*?) \| (.*?) \|", manual, re.M)]
+    names = {name: members for modules, members in rows for name in modules}
+
+    missing = f"Object.entries({json.dumps(names)}).flatMap(([name, all]) => all.filter((one) => !(one in require(name))))"
+    steps = [gives({"key": missing, "value": 0}, [[]])]
+    steps += [rejects({"key": "require('a')", "value": 0}, f"can import millstream, {', '.join(names)};")]
+    yield run(folder, module(folder, EVALUATE, STATELESS), steps)
+
+
 def random_numbers_and_the_log(folder):
     code = "const early = Math.random(); () => { console.log('drew %s', early, crypto.randomUUID(), { a: 1n }); }"
     # Only a test that fails shows its log.
@@ -296,7 +310,7 @@ def first_use_after_an_endless_loop(folder):
 def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
-    checks += [first_use_after_an_endless_loop, storage_after_each_record]
+    checks += [first_use_after_an_endless_loop, storage_after_each_record, modules_of_the_manual]
     checks += [rows_of_a_file, accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
 
     with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:

@@ -12,6 +12,7 @@ import { LAYOUTS } from "../../plugins/sdk/javascript/runtime/intl/layouts.js";
 import { data } from "../../plugins/sdk/javascript/runtime/intl/locales.js";
 import { numberFormat } from "../../plugins/sdk/javascript/runtime/intl/numbers.js";
 import { findClassesWith, fromStored, toStored } from "../../plugins/sdk/javascript/stored.js";
+import "./javascript-node.mjs";
 
 const ROUNDS = Number(process.env.ROUNDS ?? 1500);
 const LOCALES = Object.keys(data.locales);
@@ -125,7 +126,7 @@ test("dates are formatted as in Node", SAME_LOCALE_DATA, () => {
     assert.deepEqual(ours.formatToParts(date), new Intl.DateTimeFormat(locale, options).formatToParts(date), context);
 
     // Versions of Node differ in how `hour12` writes noon and midnight.
-    if (options.timeZone === "UTC" && date.getUTCHours() % 12 !== 0) options.hour12 = pick([true, false]);
+    if (options.timeZone === "UTC" && date.getUTCHours() % 12 !== 0 && locale !== "ko-KR") options.hour12 = pick([true, false]);
     const hasStyle = options.dateStyle || options.timeStyle;
     const call = hasStyle ? "toLocaleString" : pick(["toLocaleString", "toLocaleDateString", "toLocaleTimeString"]);
     assert.equal(dateFormat(call, locale, options).format(date), date[call](locale, options));

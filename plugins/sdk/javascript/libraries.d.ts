@@ -1,6 +1,8 @@
 // Lets tsc check the SDK without its packages installed. A project has the real types from @types/node.
 
+declare module "*?late";
 declare module "@jridgewell/sourcemap-codec";
+declare module "@noble/ciphers/*";
 declare module "@noble/hashes/*";
 declare module "buffer";
 declare module "componentize-qjs";
@@ -10,6 +12,8 @@ declare module "fflate";
 declare module "moment-timezone";
 declare module "node:*";
 declare module "path-browserify";
+declare module "punycode/*";
+declare module "unicode-segmenter/*";
 
 declare const Buffer: any;
 declare const URL: any;

@@ -7,6 +7,7 @@ import { build } from "esbuild";
 
 import { excerpt } from "../errors.js";
 import * as sdk from "../index.js";
+import { memberWarnings, moduleWarning } from "./warnings.js";
 
 /** @import { Position } from "../errors.js" */
 /** @typedef {Record<number, { start: number, source: Position }[]>} Lines The sources of each line of the bundle. */
@@ -39,19 +40,25 @@ export async function bundle(file) {
   });
 
   const [map, code] = outputFiles;
-  return { code: code.text, lines: ownLines(JSON.parse(map.text)) };
+  const lines = ownLines(JSON.parse(map.text));
+  for (const warning of await memberWarnings(code.text, lines)) process.stderr.write(`warning: ${warning}\n`);
+
+  return { code: code.text, lines };
 }
 
 /** @param {any} bundler */
 function provideBuiltIns(bundler) {
-  bundler.onResolve({ filter: /^[a-z]/ }, async (/** @type {any} */ { path, kind, resolveDir, pluginData }) => {
+  bundler.onResolve({ filter: /^[a-z]/ }, async (/** @type {any} */ { path, kind, importer, resolveDir, pluginData }) => {
     if (path === "millstream") return { path, namespace: NAMESPACE };
     if (!isBuiltin(path) || pluginData) return undefined;
 
     // A package can stand in for a module of Node. The SDK's own Buffer must stay the only one.
     const installed = await bundler.resolve(path, { kind, resolveDir, pluginData: true });
     if (installed.errors.length === 0 && path !== "buffer") return undefined;
-    return { path: path.replace("node:", ""), namespace: NAMESPACE };
+
+    const name = path.replace("node:", "");
+    const text = /[\\/]node_modules[\\/]/.test(importer) ? undefined : await moduleWarning(name);
+    return { path: name, namespace: NAMESPACE, warnings: text ? [{ text }] : [] };
   });
 
   bundler.onLoad({ filter: /./, namespace: NAMESPACE }, (/** @type {{ path: string }} */ { path }) => {

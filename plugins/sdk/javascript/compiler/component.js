@@ -8,6 +8,8 @@ import { fileURLToPath } from "node:url";
 import { componentize } from "componentize-qjs";
 import { build } from "esbuild";
 
+import { lateImports } from "./late.js";
+
 export const SDK = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const IMPORTS = ["context", "conversions", "log", "metrics", "output", "state", "timers"];
@@ -43,6 +45,7 @@ export async function compile(wit, loader, modules = {}) {
   const { outputFiles } = await build({
     stdin: { contents: entry, resolveDir: SDK },
     external: ["millstream:*", "wasi:*", ...Object.keys(modules).map((name) => `./${name}`)],
+    plugins: [lateImports],
     bundle: true,
     format: "esm",
     charset: "utf8",

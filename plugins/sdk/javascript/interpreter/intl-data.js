@@ -1,4 +1,4 @@
-// Writes runtime/intl/data.json. Run it with Node after an update of moment-timezone, or to add a locale or a currency.
+// Writes runtime/intl/data.json. Run it with Node after an update of moment-timezone, or to add a locale.
 //
 // The libraries that implement Intl are larger than the whole interpreter. So this records what Node's Intl does for each
 // supported combination of options, and the runtime only fills in the values.
@@ -7,81 +7,75 @@ import { writeFileSync } from "node:fs";
 
 import moment from "moment-timezone";
 
-import { FIRST_CODE, LAYOUTS, ZONES_END, ZONES_START } from "../runtime/intl/layouts.js";
+import { LAYOUTS, ZONES_END, ZONES_START } from "../runtime/intl/layouts.js";
+import { currencyData, numberData, numberTables } from "./intl-numbers.js";
+import { displayNames, wordData, wordTables } from "./intl-words.js";
+import { Table } from "./table.js";
 
-const LOCALES = ["en-US", "en-GB", "en-CA", "de-DE", "es-ES", "fr-FR", "sv-SE"];
-const CURRENCIES = "AUD BRL CAD CHF CNY CZK DKK EUR GBP HKD INR JPY KRW MXN NOK NZD PLN SEK SGD TRY USD ZAR".split(" ");
-/** Each month, each weekday and both halves of the day. All numbers of the first have one digit, which shows padding. */
-const SAMPLES = Array.from({ length: 12 }, (_, month) => new Date(Date.UTC(2009, month, 2, month ? 15 : 3, 4, 5)));
-
-/** Stores each distinct item once. One character refers to it. */
-class Table {
-  /** @type {Map<string, number>} */
-  #indexes = new Map();
-
-  /** @param {string} item */
-  code(item) {
-    if (!this.#indexes.has(item)) this.#indexes.set(item, this.#indexes.size);
-    return String.fromCharCode(FIRST_CODE + Number(this.#indexes.get(item)));
-  }
-
-  toJSON() {
-    return [...this.#indexes.keys()];
-  }
-}
+/** A language alone must format as its first locale does. A new language also needs a rule in runtime/intl/plurals.js. */
+const LOCALES = `en-US en-GB en-CA en-AU en-IE en-IN en-NZ en-SG en-ZA bg-BG cs-CZ da-DK de-DE de-AT de-CH el-GR es-ES es-AR es-CL es-CO
+  es-MX es-US fi-FI fr-FR fr-BE fr-CA fr-CH hi-IN hu-HU id-ID it-IT ja-JP ko-KR ms-MY nb-NO nl-NL nl-BE pl-PL pt-BR pt-PT ro-RO ru-RU
+  sk-SK sv-SE tr-TR uk-UA vi-VN zh-CN zh-HK zh-TW`.split(/\s+/);
+const TIME_FIELDS = ["dayPeriod", "hour", "minute", "second"];
+/** Each month and each weekday. All numbers of the first have one digit, which shows padding. */
+const SAMPLES = Array.from({ length: 12 }, (_, month) => new Date(Date.UTC(2009, month, 2, 3, 4, 5)));
+const HOURS = Array.from({ length: 24 }, (_, hour) => new Date(Date.UTC(2009, 0, 2, hour, 4, 5)));
 
 const parts = new Table();
-const halves = new Table();
-const rows = new Table();
+const orders = new Table();
+/** @type {Map<string, string>} The times of one date have the same names. */
+const knownNames = new Map();
 
-/** @type {(locale: string, options: object) => string} The codes of what precedes the hour, and of the rest. */
-function pattern(locale, options) {
-  const format = new Intl.DateTimeFormat(locale, { ...options, timeZone: "UTC" });
-  const samples = SAMPLES.map((date) => format.formatToParts(date));
+/** @type {(locale: string, date: string, time: string) => string[]} The codes of the date and of the time, in their order. */
+function pattern(locale, date, time) {
+  const format = new Intl.DateTimeFormat(locale, { ...JSON.parse(date), ...JSON.parse(time), timeZone: "UTC" });
+  const sample = format.formatToParts(SAMPLES[0]);
 
-  const codes = samples[0].map(({ type, value }, index) => {
+  const codes = sample.map(({ type, value }, index) => {
     if (type === "literal") return parts.code(`${type}|${value}`);
     if (type === "hour") return parts.code(`${type}|${value.length}|${format.resolvedOptions().hourCycle}`);
     if (/^\d+$/.test(value)) return parts.code(`${type}|${value.length}`);
 
-    /** @type {string[]} */
-    const names = [];
-    for (const [month, date] of SAMPLES.entries()) {
-      const at = type === "weekday" ? date.getUTCDay() : type === "month" ? month : Math.sign(month);
-      names[at] = samples[month][index].value;
-    }
-    return parts.code([type, "names", ...names].join("|"));
+    const key = [locale, date, type, value].join();
+    if (!knownNames.has(key)) knownNames.set(key, namesOf(format, type, index).join("|"));
+    return parts.code(`${type}|names|${knownNames.get(key)}`);
   });
 
-  const hour = samples[0].findIndex(({ type }) => type === "hour");
-  const time = hour < 0 ? [] : codes.splice(hour);
-  return halves.code(codes.join("")) + halves.code(time.join(""));
+  const startsWithTime = TIME_FIELDS.includes(sample[0].type);
+  const middle = sample.findIndex(({ type }) => type !== "literal" && TIME_FIELDS.includes(type) !== startsWithTime);
+  const rest = middle < 0 ? [] : codes.splice(middle);
+  return [codes.join(""), rest.join("")];
 }
 
-/** @type {(locale: string, options: object) => string} Digits after the point, and what surrounds each sign's number. */
-function numberPattern(locale, options) {
-  const format = new Intl.NumberFormat(locale, options);
-  const { minimumFractionDigits, maximumFractionDigits } = format.resolvedOptions();
-  const shapes = [0, -0].map((zero) => format.format(zero).replace(/0([.,]0+)?/, "#"));
-  return [minimumFractionDigits, maximumFractionDigits, ...shapes].join("|");
+/** @type {(format: Intl.DateTimeFormat, type: string, index: number) => string[]} */
+function namesOf(format, type, index) {
+  /** @type {string[]} */
+  const names = [];
+  for (const [at, date] of (type === "dayPeriod" ? HOURS : SAMPLES).entries()) {
+    names[type === "weekday" ? date.getUTCDay() : at] = format.formatToParts(date)[index].value;
+  }
+  return names;
+}
+
+/** @param {string[]} halves One for each time. A row is the order of the distinct ones, and then those. */
+function rowOf(halves) {
+  const distinct = [...new Set(halves)];
+  const order = new Table();
+  return [orders.code(halves.map((half) => order.code(half)).join("")), ...distinct].join(" ");
 }
 
 /** @param {string} locale */
 function localeData(locale) {
-  const [, group, , point] = new Intl.NumberFormat(locale).formatToParts(12345.6).map(({ value }) => value);
-  const currencies = CURRENCIES.map((currency) => [currency, numberPattern(locale, { style: "currency", currency })]);
-  const styles = ["decimal", "percent"].map((style) => [style, numberPattern(locale, { style })]);
-
+  const rows = new Table();
   const dates = LAYOUTS.map(({ dates: allDates, times }) => {
     const codes = allDates.map((date) => {
-      const patterns = times.map((time) => pattern(locale, { ...JSON.parse(date), ...JSON.parse(time) }));
-      return [0, 1].map((half) => rows.code(patterns.map((both) => both[half]).join(""))).join("");
+      const patterns = times.map((time) => pattern(locale, date, time));
+      return [0, 1].map((half) => rows.code(rowOf(patterns.map((both) => both[half])))).join("");
     });
     return codes.join("");
   });
 
-  const groupedDigitsMin = (1234).toLocaleString(locale).includes(group) ? 4 : 5;
-  return { dates, group, point, groupedDigitsMin, numbers: Object.fromEntries([...styles, ...currencies]) };
+  return { dates, rows: rows.toJSON().join("\n"), ...numberData(locale), ...wordData(locale) };
 }
 
 function zoneData() {
@@ -118,11 +112,20 @@ function collationData() {
   const range = (first, last) => Array.from({ length: last - first + 1 }, (_, at) => String.fromCharCode(first + at));
   const { compare } = new Intl.Collator("en");
 
-  const characters = [...range(0x20, 0x40), ...range(0x5b, 0x7e), ..."\t\n\r¡¿«»§°©®±×÷£¥€–—‘’“”ıþ"];
+  const characters = [...range(0x20, 0x40), ...range(0x5b, 0x7e), ..."\t\n\r¡¿«»§°©®±×÷£¥€–—ıþ"];
   const marks = [...range(0x300, 0x304), ...range(0x306, 0x30c), ..."\u031b\u0323\u0326\u0327\u0328\u0335\u0338"];
   return { characters: characters.sort(compare).join(""), marks: marks.sort(compare).join("") };
 }
 
 const locales = Object.fromEntries(LOCALES.map((locale) => [locale, localeData(locale)]));
-const data = { cldr: process.versions.cldr, locales, rows, halves, parts, zones: zoneData(), collation: collationData() };
+const tables = Object.entries({ orders, parts, ...numberTables, ...wordTables }).map(([name, table]) => [name, table.toJSON().join("\n")]);
+const data = {
+  cldr: process.versions.cldr,
+  locales,
+  tables: Object.fromEntries(tables),
+  ...currencyData,
+  names: displayNames(),
+  zones: zoneData(),
+  collation: collationData(),
+};
 writeFileSync(new URL("../runtime/intl/data.json", import.meta.url), `${JSON.stringify(data)}\n`);

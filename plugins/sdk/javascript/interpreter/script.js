@@ -18,7 +18,10 @@ import { toBytes } from "../text.js";
 const DECLARATIONS_MAX = 256;
 /** The engine's name for the file of evaluated code. */
 const EVALUATED = "<input>";
-const ADVICE = `a script can import ${Object.keys(MODULES).join(", ")}; libraries need \`millstream wasm build\``;
+const IMPORTABLE = `a script can import ${Object.keys(MODULES).join(", ")}`;
+/** Node's other modules, which code can import without `node:`. */
+const NODE_MODULES = `async_hooks child_process cluster console constants dgram diagnostics_channel dns domain fs http http2 https inspector
+  module readline repl stream sys timers tls trace_events tty v8 vm wasi worker_threads`.split(/\s+/);
 
 const COMMENT = String.raw`//[^\n]*\n|/\*(?:[^*]|\*(?!/))*\*/`;
 const GAP = String.raw`(?:\s|${COMMENT})*`;
@@ -148,12 +151,14 @@ export class Script {
   /** @type {(parts: Record<string, string>, index: number) => void} */
   #import({ whole, all, list = "", module }, index) {
     const members = getBuiltinModule(module);
-    if (!members) throw this.#errorAt(index, `cannot import "${module}": ${ADVICE}`);
+    if (!members) throw this.#errorAt(index, `cannot import "${module}": ${adviceFor(module)}`);
 
     const wholes = [whole, all].filter(Boolean).map((alias) => ({ name: "default", alias }));
     for (const { name, alias } of [...wholes, ...specifiers(list)]) {
       const isWhole = name === "default";
-      if (!isWhole && !(name in members)) throw this.#errorAt(index, `"${module}" has no export ${name} in a plugin`);
+      if (!isWhole && !(name in members)) {
+        throw this.#errorAt(index, `"${module}" has no export ${name} in a plugin; it has ${Object.keys(members).join(", ")}`);
+      }
 
       this.#imports += `const ${alias} = $millstream.builtIn("${module}")${isWhole ? "" : `.${name}`};`;
     }
@@ -204,7 +209,14 @@ export class Script {
 
 /** @param {string} name */
 function builtIn(name) {
-  return getBuiltinModule(name) ?? unavailable(`require("${name}")`, ADVICE)();
+  return getBuiltinModule(name) ?? unavailable(`require("${name}")`, adviceFor(name))();
+}
+
+/** @param {string} name A module that is not built in. */
+function adviceFor(name) {
+  const [first] = name.split("/");
+  const isOfNode = name.startsWith("node:") || NODE_MODULES.includes(first) || getBuiltinModule(first);
+  return isOfNode ? `no plugin has this module; ${IMPORTABLE}` : `${IMPORTABLE}; libraries need \`millstream wasm build\``;
 }
 
 /** @param {string} list Such as `a, b as c`. */

@@ -65,6 +65,16 @@ export function bytesOf(data, encoding) {
   throw new TypeError(`expected a string or bytes, got ${data === null ? null : typeof data}`);
 }
 
+/** @param {Data} data */
+export function isAscii(data) {
+  return bytesOf(data).every((byte) => byte < 0x80);
+}
+
+/** @param {Data} data */
+export function isUtf8Bytes(data) {
+  return typeof textOrBytes(bytesOf(data)) === "string";
+}
+
 /**
  * Decodes UTF-8, with U+FFFD for each invalid sequence.
  * @param {Uint8Array} bytes

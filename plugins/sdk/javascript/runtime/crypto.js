@@ -1,16 +1,24 @@
-// The hashes and random values of `node:crypto`.
+// The hashes, derived keys and random values of `node:crypto`.
 
+import { hkdf } from "@noble/hashes/hkdf.js";
 import { hmac } from "@noble/hashes/hmac.js";
 import { md5, sha1 } from "@noble/hashes/legacy.js";
-import { sha224, sha256, sha384, sha512 } from "@noble/hashes/sha2.js";
+import { pbkdf2 } from "@noble/hashes/pbkdf2.js";
+import { sha224, sha256, sha384, sha512, sha512_224, sha512_256 } from "@noble/hashes/sha2.js";
 
 import { unavailable } from "../errors.js";
 import { Buffer, bytesOf } from "./buffer.js";
+import rare from "./late/hashes.js?late";
 import { random, systemBytes } from "./random.js";
 
 /** @import { Data } from "./buffer.js" */
 
-const HASHES = new Map(Object.entries({ md5, sha1, sha224, sha256, sha384, sha512 }));
+const HASHES = new Map(Object.entries({ md5, sha1, sha224, sha256, sha384, sha512, "sha512-224": sha512_224, "sha512-256": sha512_256 }));
+/** With the library's names. */
+const RARE_HASHES = new Map([
+  ...Object.entries({ blake2b512: "blake2b", blake2s256: "blake2s", ripemd160: "ripemd160" }),
+  ...Object.entries({ "sha3-224": "sha3_224", "sha3-256": "sha3_256", "sha3-384": "sha3_384", "sha3-512": "sha3_512" }),
+]);
 /** As in Node. */
 const INTEGER_RANGE_MAX = 2 ** 48;
 
@@ -65,8 +73,24 @@ export function hash(algorithm, data, encoding = "hex") {
   return createHash(algorithm).update(data).digest(encoding);
 }
 
+/** @type {(password: Data, salt: Data, iterations: number, length: number, algorithm: string) => Uint8Array} */
+export function pbkdf2Sync(password, salt, iterations, length, algorithm) {
+  return Buffer.from(pbkdf2(hashNamed("pbkdf2Sync", algorithm), bytesOf(password), bytesOf(salt), { c: iterations, dkLen: length }));
+}
+
+/** @type {(algorithm: string, key: Data, salt: Data, info: Data, length: number) => ArrayBuffer} */
+export function hkdfSync(algorithm, key, salt, info, length) {
+  return hkdf(hashNamed("hkdfSync", algorithm), bytesOf(key), bytesOf(salt), bytesOf(info), length).slice().buffer;
+}
+
+/** @type {(password: Data, salt: Data, length: number, options?: Record<string, number>) => Uint8Array} */
+export function scryptSync(password, salt, length, options = {}) {
+  const { cost = 16384, blockSize = 8, parallelization = 1, N = cost, r = blockSize, p = parallelization } = options;
+  return Buffer.from(rare().scrypt(bytesOf(password), bytesOf(salt), { N, r, p, dkLen: length }));
+}
+
 export function getHashes() {
-  return [...HASHES.keys()];
+  return [...HASHES.keys(), ...RARE_HASHES.keys()];
 }
 
 /** @type {(left: Data, right: Data) => boolean} */
@@ -84,6 +108,14 @@ export function getRandomValues(array) {
     throw new TypeError("getRandomValues needs a typed array of integers");
   }
   bytesOf(array).set(systemBytes(array.byteLength));
+  return array;
+}
+
+/** @type {(array: Data, offset?: number, length?: number) => Data} The offset and the length count elements. */
+export function randomFillSync(array, offset = 0, length = undefined) {
+  const size = Object(array).BYTES_PER_ELEMENT ?? 1;
+  const bytes = bytesOf(array);
+  bytes.set(systemBytes(length === undefined ? bytes.length - offset * size : length * size), offset * size);
   return array;
 }
 
@@ -119,6 +151,7 @@ export function randomUUID() {
 
 /** @type {(call: string, algorithm: string) => any} */
 function hashNamed(call, algorithm) {
-  const found = HASHES.get(algorithm.toLowerCase().replace("sha-", "sha"));
+  const name = algorithm.toLowerCase().replace(/^rsa-/, "").replace("sha-", "sha");
+  const found = RARE_HASHES.has(name) ? rare()[String(RARE_HASHES.get(name))] : HASHES.get(name);
   return found ?? unavailable(`${call}("${algorithm}")`, `the hashes are ${getHashes().join(", ")}`)();
 }

@@ -2,6 +2,8 @@
 
 import { textOrBytes } from "../text.js";
 import { Buffer, bytesOf, lossyText } from "./buffer.js";
+import { CODE_PAGES } from "./code-pages.js";
+import { unsupported } from "./intl/locales.js";
 
 /** @import { Data } from "./buffer.js" */
 
@@ -10,9 +12,15 @@ const LABELS = {
   "utf-8": ["utf-8", "utf8"],
   "utf-16le": ["utf-16le", "utf-16"],
   "windows-1252": ["windows-1252", "cp1252", "latin1", "iso-8859-1", "ascii", "us-ascii"],
+  "utf-16be": ["utf-16be"],
+  "windows-1250": ["windows-1250", "cp1250"],
+  "windows-1251": ["windows-1251", "cp1251"],
+  "windows-1254": ["windows-1254", "cp1254", "iso-8859-9", "latin5"],
+  "iso-8859-2": ["iso-8859-2", "latin2"],
+  "iso-8859-15": ["iso-8859-15"],
+  "koi8-r": ["koi8-r"],
+  macintosh: ["macintosh", "mac"],
 };
-/** The bytes from 0x80 to 0x9f. Every other byte is its own code point. */
-const WINDOWS_1252 = "€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ";
 
 export class TextEncoder {
   encoding = "utf-8";
@@ -38,7 +46,7 @@ export class TextDecoder {
 
   constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
     const found = Object.entries(LABELS).find(([, labels]) => labels.includes(label.trim().toLowerCase()));
-    if (!found) throw new RangeError(`TextDecoder does not support the encoding ${label} in a plugin`);
+    if (!found) throw unsupported("TextDecoder", `the encoding ${label}`, Object.keys(LABELS));
 
     this.encoding = found[0];
     this.fatal = fatal;
@@ -51,8 +59,8 @@ export class TextDecoder {
 
     let bytes = this.#pending.length > 0 ? Buffer.concat([this.#pending, bytesOf(data)]) : bytesOf(data);
     this.#pending = NO_BYTES;
-    if (stream && this.encoding !== "windows-1252") {
-      const end = this.encoding === "utf-8" ? completeUtf8(bytes) : completeUtf16(bytes);
+    if (stream && !CODE_PAGES[this.encoding]) {
+      const end = this.encoding === "utf-8" ? completeUtf8(bytes) : completeUtf16(this.#littleEndian(bytes));
       this.#pending = new Uint8Array(bytes.subarray(end));
       bytes = bytes.subarray(0, end);
     }
@@ -68,13 +76,19 @@ export class TextDecoder {
   /** @param {Uint8Array} bytes They are returned if they are invalid and that is fatal. */
   #convert(bytes) {
     if (this.encoding === "utf-8") return this.fatal ? textOrBytes(bytes) : lossyText(bytes);
-    if (this.encoding === "windows-1252") {
-      return Array.from(bytes, (byte) => WINDOWS_1252[byte - 0x80] ?? String.fromCharCode(byte)).join("");
-    }
 
-    const end = completeUtf16(bytes);
-    const text = Buffer.from(bytes).toString("utf16le", 0, end) + (end < bytes.length ? "\ud800" : "");
+    const page = CODE_PAGES[this.encoding];
+    if (page) return Array.from(bytes, (byte) => page[byte - 0x80] ?? String.fromCharCode(byte)).join("");
+
+    const units = this.#littleEndian(bytes);
+    const end = completeUtf16(units);
+    const text = Buffer.from(units).toString("utf16le", 0, end) + (end < bytes.length ? "\ud800" : "");
     return this.fatal && !text.isWellFormed() ? bytes : text.toWellFormed();
+  }
+
+  /** @param {Uint8Array} bytes */
+  #littleEndian(bytes) {
+    return this.encoding === "utf-16be" ? bytes.map((_, index) => bytes[index ^ 1]) : bytes;
   }
 }
 
@@ -82,7 +96,7 @@ export class TextDecoder {
  * The length without an unfinished last character.
  * @param {Uint8Array} bytes
  */
-function completeUtf8(bytes) {
+export function completeUtf8(bytes) {
   for (let count = 1; count <= Math.min(3, bytes.length); count++) {
     const leadingOnes = Math.clz32(~bytes[bytes.length - count] << 24);
     if (leadingOnes !== 1) return leadingOnes > count ? bytes.length - count : bytes.length;
@@ -91,7 +105,7 @@ function completeUtf8(bytes) {
 }
 
 /** @param {Uint8Array} bytes */
-function completeUtf16(bytes) {
+export function completeUtf16(bytes) {
   const end = bytes.length & ~1;
   return (bytes[end - 1] & 0xfc) === 0xd8 ? end - 2 : end;
 }

@@ -8,17 +8,24 @@ import "core-js/modules/web.url.to-json.js";
 import "core-js/modules/web.url-search-params.js";
 import EventEmitter from "events";
 import path from "path-browserify";
+import punycode from "punycode/punycode.js";
 
 import { unavailable } from "../errors.js";
 import * as millstream from "../index.js";
 import { stringifyWithBigInt } from "../json.js";
-import { Buffer } from "./buffer.js";
-import { console, format, streamTo } from "./console.js";
+import { Buffer, isAscii, isUtf8Bytes } from "./buffer.js";
+import { console, streamTo } from "./console.js";
 import * as crypto from "./crypto.js";
 import { installDate } from "./date.js";
 import { TextDecoder, TextEncoder } from "./encoding.js";
-import { inspect } from "./inspect.js";
 import { installIntl } from "./intl.js";
+import { assert, strict } from "./node/assert.js";
+import * as ciphers from "./node/ciphers.js";
+import * as net from "./node/net.js";
+import * as querystring from "./node/querystring.js";
+import { StringDecoder } from "./node/string-decoder.js";
+import * as url from "./node/url.js";
+import * as util from "./node/util.js";
 import { random } from "./random.js";
 import * as zlib from "./zlib.js";
 
@@ -42,14 +49,23 @@ const process = {
 /** @type {Record<string, any>} */
 export const MODULES = {
   millstream: { ...millstream },
-  "node:buffer": { Buffer, atob, btoa },
-  "node:crypto": { ...crypto },
+  "node:assert": assert,
+  "node:assert/strict": strict,
+  "node:buffer": { Buffer, atob, btoa, isAscii, isUtf8: isUtf8Bytes },
+  "node:crypto": { ...crypto, ...ciphers },
   "node:events": EventEmitter,
+  "node:net": { ...net },
+  "node:os": { EOL: "\n", endianness: () => "LE" },
   "node:path": path,
+  "node:path/posix": path,
   "node:perf_hooks": { performance },
   "node:process": process,
-  "node:url": { URL, URLSearchParams },
-  "node:util": { TextDecoder, TextEncoder, format, inherits, inspect },
+  "node:punycode": punycode,
+  "node:querystring": { ...querystring },
+  "node:string_decoder": { StringDecoder },
+  "node:url": { URL, URLSearchParams, ...url, domainToUnicode },
+  "node:util": { ...util },
+  "node:util/types": util.types,
   "node:zlib": { ...zlib },
 };
 
@@ -61,10 +77,9 @@ export function getBuiltinModule(name) {
   return Object.hasOwn(MODULES, name) ? MODULES[name] : MODULES[`node:${name}`];
 }
 
-/** @type {(child: Function, parent: Function) => void} Many CommonJS packages call this while they load. */
-function inherits(child, parent) {
-  Object.assign(child, { super_: parent });
-  Object.setPrototypeOf(child.prototype, parent.prototype);
+/** @param {string} domain */
+function domainToUnicode(domain) {
+  return punycode.toUnicode(url.domainToASCII(domain));
 }
 
 Object.assign(globalThis, { Buffer, TextDecoder, TextEncoder, console, process });

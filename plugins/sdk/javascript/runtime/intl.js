@@ -7,18 +7,32 @@ import { collator } from "./intl/collation.js";
 import { dateFormat } from "./intl/dates.js";
 import { unsupported } from "./intl/locales.js";
 import { numberFormat } from "./intl/numbers.js";
+import { pluralRules } from "./intl/plurals.js";
+import { segmenterWith } from "./intl/segments.js";
+import { displayNames, listFormat, relativeTimeFormat } from "./intl/words.js";
+import graphemes from "./late/graphemes.js?late";
 
 /** @import { Locales, Options } from "./intl/locales.js" */
 /** @typedef {(call: string, locales: Locales, options: Options) => any} Factory */
 
 /** For each call. Programs usually ask for the same few formats with every record. */
 const KEPT_FORMATS_MAX = 32;
-const MISSING = ["DisplayNames", "ListFormat", "Locale", "PluralRules", "RelativeTimeFormat", "Segmenter"];
+const FACTORIES = {
+  Collator: collator,
+  DateTimeFormat: dateFormat,
+  DisplayNames: displayNames,
+  ListFormat: listFormat,
+  NumberFormat: numberFormat,
+  PluralRules: pluralRules,
+  RelativeTimeFormat: relativeTimeFormat,
+  Segmenter: segmenterWith((text) => graphemes().splitGraphemes(text)),
+};
+const MISSING = ["Locale", "getCanonicalLocales", "supportedValuesOf"];
 
 export function installIntl() {
   /** @type {Record<string, unknown>} */
   const Intl = {};
-  for (const [name, factory] of Object.entries({ Collator: collator, DateTimeFormat: dateFormat, NumberFormat: numberFormat })) {
+  for (const [name, factory] of Object.entries(FACTORIES)) {
     Intl[name] = constructorOf(cached(`Intl.${name}`, factory));
   }
   for (const name of MISSING) Intl[name] = unavailable(`Intl.${name}`);

@@ -13,7 +13,9 @@ const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 const ADLER_MODULUS = 65521;
+const GZIP_FIRST_BYTE = 0x1f;
 
+export const constants = { Z_NO_COMPRESSION: 0, Z_BEST_SPEED: 1, Z_BEST_COMPRESSION: 9, Z_DEFAULT_COMPRESSION: -1 };
 export const gzipSync = adapted("gzipSync", fflate.gzipSync);
 export const deflateSync = adapted("deflateSync", fflate.zlibSync);
 export const deflateRawSync = adapted("deflateRawSync", fflate.deflateSync);
@@ -35,6 +37,8 @@ export const inflateSync = adapted("inflateSync", (bytes) => {
   if (adler32(plain) === Buffer.from(bytes.subarray(-4)).readUInt32BE()) return plain;
   throw new Error("inflateSync: the checksum is wrong");
 });
+
+export const unzipSync = adapted("unzipSync", (bytes) => (bytes[0] === GZIP_FIRST_BYTE ? gunzipSync(bytes) : inflateSync(bytes)));
 
 /** @param {Data} data */
 export function crc32(data, start = 0) {

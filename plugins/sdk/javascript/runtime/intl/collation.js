@@ -8,6 +8,8 @@ import { checkOptions, data, localeOf, unsupported } from "./locales.js";
 const KEPT_CHARACTERS_MAX = 1 << 15;
 /** Stands for the weight that tells a ligature from its letters. */
 const LIGATURE = "\uf8ff";
+/** Stand for the weights that tell opening and closing quotation marks from straight ones. */
+const QUOTES = "\uf8fd\uf8fe";
 /** @type {Record<string, string>} Letters that Unicode does not decompose. */
 const SPELLINGS = {
   ß: `s${LIGATURE}s`,
@@ -16,9 +18,15 @@ const SPELLINGS = {
   ø: "o\u0338",
   ł: "l\u0335",
   đ: "d\u0335",
+  "‘": `'${QUOTES[0]}`,
+  "’": `'${QUOTES[1]}`,
+  "“": `"${QUOTES[0]}`,
+  "”": `"${QUOTES[1]}`,
 };
+/** These have no order of their own, except that French in Canada compares accents from the end. */
+const LANGUAGES = ["en", "de", "fr", "id", "it", "ms", "nl", "pt"];
 const { characters } = data.collation;
-const marks = data.collation.marks + LIGATURE;
+const marks = data.collation.marks + LIGATURE + QUOTES;
 
 /**
  * @param {string} call
@@ -28,7 +36,7 @@ const marks = data.collation.marks + LIGATURE;
 export function collator(call, locales, { sensitivity = "variant", numeric = false, ...options }) {
   const locale = localeOf(call, locales);
   checkOptions(call, options, []);
-  if (!/^(en|de|fr)/.test(locale)) throw unsupported(call, `the locale ${locale}`);
+  if (!LANGUAGES.includes(locale.slice(0, 2)) || locale === "fr-CA") throw unsupported(call, `the locale ${locale}`, LANGUAGES);
   if (!["base", "accent", "variant"].includes(sensitivity)) throw unsupported(call, `the sensitivity ${sensitivity}`);
 
   /** @type {Map<string, string>} */
@@ -85,7 +93,7 @@ function weightsOf(call, text, numeric) {
     for (const character of SPELLINGS[lower] ?? lower) {
       const rank = characters.indexOf(character);
       const mark = marks.indexOf(character);
-      if ((rank < 0 && mark < 0) || unit === LIGATURE) throw unsupported(call, `the character ${JSON.stringify(unit)}`);
+      if ((rank < 0 && mark < 0) || (LIGATURE + QUOTES).includes(unit)) throw unsupported(call, `the character ${JSON.stringify(unit)}`);
 
       if (rank >= 0) letters += weight(rank);
       accents += weight(mark);

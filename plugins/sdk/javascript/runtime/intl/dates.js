@@ -10,6 +10,7 @@ import { nameOf, periodAt, zoneNamed } from "./zones.js";
 
 const DATE = { year: "numeric", month: "numeric", day: "numeric" };
 const TIME = { hour: "numeric", minute: "numeric", second: "numeric" };
+const SUPPORTED = "numeric and 2-digit fields, short and long names, any dateStyle, a short or medium timeStyle, h12 and h23";
 
 /** @type {Record<string, (local: Date) => number>} For a field with names, the index of the name. */
 const FIELDS = {
@@ -17,7 +18,7 @@ const FIELDS = {
   year: (local) => local.getUTCFullYear(),
   month: (local) => local.getUTCMonth(),
   day: (local) => local.getUTCDate(),
-  dayPeriod: (local) => (local.getUTCHours() < 12 ? 0 : 1),
+  dayPeriod: (local) => local.getUTCHours(),
   hour: (local) => local.getUTCHours(),
   minute: (local) => local.getUTCMinutes(),
   second: (local) => local.getUTCSeconds(),
@@ -32,10 +33,21 @@ export function dateFormat(call, locales, given) {
   const locale = localeOf(call, locales);
   const { timeZone = "UTC", timeZoneName, hour12, ...options } = withDefaults(call, given);
   if (hour12 !== undefined) options.hourCycle = hour12 ? "h12" : "h23";
+  // Versions of Node differ in the pattern for this.
+  if (hour12 === false && locale === "ko-KR" && options.second) throw unsupported(call, "hour12 with seconds in ko-KR", ["hourCycle"]);
+
+  // In English, a long time is a medium one with the zone.
+  const isLongTime = options.timeStyle === "long" && locale === "en-US";
+  if (isLongTime) options.timeStyle = "medium";
 
   const zone = zoneNamed(call, timeZone);
-  const parts = patternOf(call, locale, options);
-  if (timeZoneName !== undefined) parts.push(...zoneParts(call, locale, options, timeZoneName));
+  const parts = patternOf(call, locale, options, hour12 && locale === "ja-JP" ? 0 : 12);
+  if (isLongTime) parts.push(...zoneParts(call, locale, TIME, "short"));
+  if (timeZoneName !== undefined) {
+    parts.push(...zoneParts(call, locale, options, timeZoneName));
+    // A weekday that is the whole date has a comma only with a zone.
+    if (options.weekday && !options.year && !options.month && !options.day) parts[1] = { type: "literal", text: () => ", " };
+  }
 
   /** @param {Date | number} date */
   function formatToParts(date = Date.now()) {
@@ -71,24 +83,28 @@ function withDefaults(call, options) {
   return { ...options, ...DATE, ...(call === "toLocaleString" && TIME) };
 }
 
-/** @type {(call: string, locale: string, options: Options) => Part[]} */
-function patternOf(call, locale, options) {
+/** @type {(call: string, locale: string, options: Options, noon: number) => Part[]} */
+function patternOf(call, locale, options, noon) {
   const layout = options.dateStyle || options.timeStyle ? 1 : 0;
   const { dateOptions, timeOptions, dates, times } = LAYOUTS[layout];
   checkOptions(call, options, [...dateOptions, ...timeOptions]);
 
   const date = dates.indexOf(JSON.stringify(options, dateOptions));
   const time = times.indexOf(JSON.stringify(options, timeOptions));
-  if (date < 0 || time < 0) throw unsupported(call, `the options ${JSON.stringify(options)}`);
+  if (date < 0 || time < 0) throw unsupported(call, `the options ${JSON.stringify(options)}`, [SUPPORTED]);
 
   // A date has a row for each half of the pattern, and a row has an item for each time.
-  const rows = data.locales[locale].dates[layout].slice(2 * date, 2 * date + 2);
-  const codes = [...rows].flatMap((row) => [...itemOf(data.halves, itemOf(data.rows, row)[time])]);
-  return codes.map((code) => partOf(itemOf(data.parts, code)));
+  const rows = data.locales[locale].rows.split("\n");
+  const codes = [0, 1].flatMap((half) => {
+    const row = data.locales[locale].dates[layout][2 * date + half];
+    const [order, ...halves] = String(itemOf(rows, row)).split(" ");
+    return [...itemOf(halves, String(itemOf(data.orders, order))[time])];
+  });
+  return codes.map((code) => partOf(itemOf(data.parts, code), noon));
 }
 
-/** @type {(description: string) => Part} */
-function partOf(description) {
+/** @type {(description: string, noon: number) => Part} */
+function partOf(description, noon) {
   const [type, form, ...details] = description.split("|");
   const field = FIELDS[type];
   if (type === "literal") return { type, text: () => form };
@@ -98,7 +114,7 @@ function partOf(description) {
   function text(local) {
     let number = field(local);
     if (type === "month") number += 1;
-    if (details[0] === "h12") number = number % 12 || 12;
+    if (details[0] === "h12") number = number % 12 || noon;
     return form === "2" ? `0${number}`.slice(-2) : String(number);
   }
   return { type, text };
@@ -109,7 +125,7 @@ function zoneParts(call, locale, options, style) {
   const isNumericDate = ["numeric", "2-digit"].includes(options.month) && !options.hour;
   const hasPattern = locale === "en-US" && (options.minute || isNumericDate);
   if (!hasPattern || !["short", "shortOffset", "longOffset"].includes(style)) {
-    throw unsupported(call, `timeZoneName "${style}" with this locale and these options`);
+    throw unsupported(call, `timeZoneName "${style}" with this locale and these options`, ["short, shortOffset and longOffset in en-US"]);
   }
 
   return [

@@ -162,7 +162,12 @@ fn sdk(language: Language) -> Files {
             "runtime/console.js", "runtime/crypto.js", "runtime/date.js", "runtime/encoding.js", "runtime/globals.js",
             "runtime/intl.js", "runtime/intl/collation.js", "runtime/intl/data.json", "runtime/intl/dates.js",
             "runtime/intl/layouts.js", "runtime/intl/locales.js", "runtime/intl/numbers.js", "runtime/intl/zones.js",
-            "runtime/inspect.js", "runtime/random.js", "runtime/snapshot.js", "runtime/zlib.js", "stored.js", "text.js"
+            "runtime/inspect.js", "runtime/random.js", "runtime/snapshot.js", "runtime/zlib.js", "stored.js", "text.js",
+            "compiler/warnings.js", "runtime/code-pages.js", "runtime/intl/digits.js", "runtime/intl/plurals.js",
+            "runtime/intl/segments.js", "runtime/intl/words.js", "runtime/node/assert.js", "runtime/node/ciphers.js",
+            "runtime/node/equality.js", "runtime/node/mime.js", "runtime/node/net.js", "runtime/node/querystring.js",
+            "runtime/node/string-decoder.js", "runtime/node/url.js", "runtime/node/util.js", "compiler/late.js",
+            "runtime/late/aes.js", "runtime/late/graphemes.js", "runtime/late/hashes.js"
         ),
         Language::Python => sdk!("python":
             "millstream/__init__.py", "millstream/build.py", "millstream/definitions.py", "millstream/errors.py",

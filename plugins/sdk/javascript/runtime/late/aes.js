@@ -1,0 +1,3 @@
+// For compiler/late.js.
+
+export { cbc, ctr, gcm } from "@noble/ciphers/aes.js";

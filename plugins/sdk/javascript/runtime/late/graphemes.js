@@ -1,0 +1,3 @@
+// For compiler/late.js.
+
+export { splitGraphemes } from "unicode-segmenter/grapheme";
