@@ -18,14 +18,16 @@ const MODES = ["halfExpand", "halfEven", "halfTrunc", "halfCeil", "halfFloor", "
 
 /** @type {(text: string) => Decimal} The text has no sign. */
 export function decimalOf(text) {
-  const [mantissa, exponent = "0"] = text.split("e");
-  const [whole, fraction = ""] = mantissa.split(".");
-  const all = whole + fraction;
+  const power = text.indexOf("e");
+  const mantissa = power < 0 ? text : text.slice(0, power);
+  const dot = mantissa.indexOf(".");
+  const length = (dot < 0 ? mantissa.length : dot) + (power < 0 ? 0 : Number(text.slice(power + 1)));
+  const all = mantissa.replace(".", "");
 
   let start = 0;
   while (all[start] === "0") start++;
   const digits = withoutLastZeros(all.slice(start));
-  return { digits, point: digits ? whole.length + Number(exponent) - start : 1 };
+  return { digits, point: digits ? length - start : 1 };
 }
 
 /**
@@ -88,6 +90,7 @@ function shortened(decimal, length, mode, isNegative) {
 
 /** @type {(mode: string, kept: string, dropped: string, isNegative: boolean) => boolean} */
 function grows(mode, kept, dropped, isNegative) {
+  if (mode === "halfExpand") return dropped >= "5";
   if (mode.startsWith("half") && dropped !== "5") return dropped > "5";
 
   const direction = mode.replace("half", "").toLowerCase();

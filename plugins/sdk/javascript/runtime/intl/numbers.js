@@ -12,6 +12,8 @@ import { pluralOf } from "./plurals.js";
 /** @import { Decimal, Rounded } from "./digits.js" */
 /** @import { Locales, Options } from "./locales.js" */
 /** @typedef {{ type: string, value: string }} Part */
+/** @typedef {{ shift: number, forms: Record<string, string> }} Step */
+/** @typedef {{ shape: string, outer?: string, type: string, whole: string, fraction: string }} Layout `outer` is a unit's shape. */
 
 /** @type {Record<string, unknown[]>} */
 const CHOICES = {
@@ -45,52 +47,43 @@ export function numberFormat(call, locales, given) {
 
   const { code, fractionDigits, symbol = "", unit } = styleOf(call, data.locales[locale], options);
   const [group, point, groupSize, usualGroupedMin, stepCodes] = JSON.parse(itemOf(data.styles, code));
-  const steps = [...stepCodes].map((step) => JSON.parse(itemOf(data.steps, step)));
+  /** @type {Step[]} */
+  const steps = [...stepCodes].map((step) => JSON.parse(itemOf(data.steps, step))).map(([shift, forms]) => ({ shift, forms }));
   const groupedDigitsMin = groupedMinOf(options, usualGroupedMin);
   const { round, resolved } = rounding(call, options, fractionDigits[0], fractionDigits[1]);
   const plural = pluralOf(locale);
-  /** @type {Record<string, Part[]>} */
-  const shapes = {};
+  /** @type {Record<string, string>} Each shape as text, with # for the number. */
+  const texts = {};
 
-  /** @type {(magnitude: number) => [number, Record<string, string>]} */
+  /** @param {number} magnitude */
   const stepAt = (magnitude) => steps[Math.max(Math.min(magnitude, steps.length - 1), 0)];
 
-  /** @type {(decimal: Decimal, isNegative: boolean) => Rounded & { shift: number, forms: Record<string, string> }} */
-  function scaled({ digits, point: length }, isNegative) {
-    const first = stepAt(length - 1)[0];
-    let rounded = round({ digits, point: length - first }, isNegative);
+  /** @type {(decimal: Decimal, isNegative: boolean) => { rounded: Rounded, step: Step }} */
+  function scaled(decimal, isNegative) {
+    if (steps.length === 1) return { rounded: round(decimal, isNegative), step: steps[0] };
+
+    const first = stepAt(decimal.point - 1).shift;
+    const rounded = round({ digits: decimal.digits, point: decimal.point - first }, isNegative);
 
     // Rounding can reach the next step, as in 999,999.
-    const [shift, forms] = stepAt(rounded.whole.length + first - 1);
-    if (shift !== first) rounded = round({ digits: "1", point: rounded.whole.length + first - shift }, isNegative);
-    return { whole: rounded.whole, fraction: rounded.fraction, shift, forms };
+    const length = rounded.whole.length + first;
+    const step = stepAt(length - 1);
+    return { rounded: step.shift === first ? rounded : round({ digits: "1", point: length - step.shift }, isNegative), step };
   }
 
-  /** @type {(rounded: Rounded) => Part[]} */
-  function digitParts({ whole, fraction }) {
+  /** @param {string} whole */
+  function grouped(whole) {
     const digits = whole.padStart(options.minimumIntegerDigits, "0");
-    const parts = fraction ? [{ type: "decimal", value: point }, { type: "fraction", value: fraction }] : [];
+    if (digits.length < groupedDigitsMin) return digits;
 
-    let end = digits.length;
-    for (let size = 3; digits.length >= groupedDigitsMin && end > size; end -= size, size = groupSize) {
-      parts.unshift({ type: "group", value: group }, { type: "integer", value: digits.slice(end - size, end) });
-    }
-    parts.unshift({ type: "integer", value: digits.slice(0, end) });
-    return parts;
+    let end = digits.length - 3;
+    let text = group + digits.slice(end);
+    for (; end > groupSize; end -= groupSize) text = group + digits.slice(end - groupSize, end) + text;
+    return digits.slice(0, end) + text;
   }
 
-  /** @type {(shape: string, inner: Part[]) => Part[]} */
-  function surround(shape, inner) {
-    const parts = [];
-    for (const part of (shapes[shape] ??= partsOf(shape, symbol))) {
-      if (part.type === "#") parts.push(...inner);
-      else parts.push({ type: part.type, value: part.value });
-    }
-    return parts;
-  }
-
-  /** @param {number | bigint | string} value */
-  function formatToParts(value) {
+  /** @type {(value: number | bigint | string) => Layout} */
+  function layoutOf(value) {
     const number = Number(value);
     const isNegative = number < 0 || Object.is(number, -0);
     const isExact = typeof value !== "number" && /^-?\d+(\.\d+)?$/.test(String(value));
@@ -98,39 +91,58 @@ export function numberFormat(call, locales, given) {
 
     const decimal = decimalOf(isExact ? String(value).replace("-", "") : String(Math.abs(number)));
     if (options.style === "percent" && decimal.digits) decimal.point += 2;
-    const rounded = scaled(decimal, isNegative);
-    const { whole, fraction, shift, forms } = rounded;
+    const { rounded, step } = scaled(decimal, isNegative);
+    const { whole, fraction } = rounded;
 
-    const isZero = whole === "0" && !Number(fraction);
-    const isOne = whole === "1" && !Number(fraction);
-    const form = (isOne && forms[fraction ? "1.0" : "1"]) || (shift > 0 && forms[plural(rounded)]) || forms.other;
-    if (shift > 0 && whole.length > WORDED_DIGITS_MAX && Object.keys(forms).length > 1) throw unsupported(call, `${number} in words`);
-    if (isOne && isNegative && shift > 0 && !itemOf(data.shapes, form[UNSIGNED]).includes("#") && options.signDisplay === "never") {
-      throw unsupported(call, `${number} without a sign`);
+    const form = step.shift > 0 ? wordedForm(step.forms, rounded, isNegative) : step.forms.other;
+    const shape = form[signOf(options.signDisplay, isNegative, whole === "0" && !Number(fraction))];
+    return { shape, outer: unit?.[whole === "1" && !fraction && step.shift === 0 ? 0 : 1], type: "integer", whole: grouped(whole), fraction };
+  }
+
+  /** @type {(forms: Record<string, string>, rounded: Rounded, isNegative: boolean) => string} */
+  function wordedForm(forms, rounded, isNegative) {
+    const { whole, fraction } = rounded;
+    if (whole.length > WORDED_DIGITS_MAX && steps.some((step) => Object.keys(step.forms).length > 1)) {
+      throw unsupported(call, "a number this large in words");
     }
 
-    const parts = surround(form[signOf(options.signDisplay, isNegative, isZero)], digitParts(rounded));
-    return unit ? surround(unit[isOne && !fraction && shift === 0 ? 0 : 1], parts) : parts;
+    const form = (whole === "1" && !Number(fraction) && forms[fraction ? "1.0" : "1"]) || forms[plural(rounded)] || forms.other;
+    if (isNegative && options.signDisplay === "never" && !textOf(form[UNSIGNED]).includes("#")) {
+      throw unsupported(call, "this number without a sign");
+    }
+    return form;
   }
 
-  /** @param {number} number */
+  /** @type {(number: number) => Layout} */
   function notFinite(number) {
     const isNaN = Number.isNaN(number);
-    const shape = steps[0][1].other[signOf(options.signDisplay, number < 0, isNaN)];
-    const parts = surround(shape, [isNaN ? { type: "nan", value: data.locales[locale].notANumber } : { type: "infinity", value: "∞" }]);
-
+    const shape = steps[0].forms.other[signOf(options.signDisplay, number < 0, isNaN)];
     // The space after a symbol can depend on the digit that follows.
-    if (symbol && /currency=\|literal=.\|#/.test(itemOf(data.shapes, shape))) throw unsupported(call, `${number} as an amount`);
-    return unit ? surround(unit[1], parts) : parts;
+    if (/currency=\|literal=.\|#/.test(itemOf(data.shapes, shape))) throw unsupported(call, `${number} as an amount`);
+
+    return { shape, outer: unit?.[1], type: isNaN ? "nan" : "infinity", whole: isNaN ? data.locales[locale].notANumber : "∞", fraction: "" };
   }
 
+  /** @param {string} shape */
+  const textOf = (shape) => (texts[shape] ??= partsOf(shape, symbol).map(({ value = "#" }) => value).join(""));
+  /** @type {(shape: string, inner: Part[]) => Part[]} */
+  const surround = (shape, inner) => partsOf(shape, symbol).flatMap((part) => (part.type === "#" ? inner : [part]));
+
   return {
-    formatToParts,
     /** @param {number | bigint | string} value */
     format(value) {
-      let text = "";
-      for (const part of formatToParts(value)) text += part.value;
-      return text;
+      const { shape, outer, whole, fraction } = layoutOf(value);
+      const text = textOf(shape).replace("#", fraction ? whole + point + fraction : whole);
+      return outer ? textOf(outer).replace("#", text) : text;
+    },
+    /** @param {number | bigint | string} value */
+    formatToParts(value) {
+      const { shape, outer, type, whole, fraction } = layoutOf(value);
+      const groups = type === "integer" ? whole.split(group) : [whole];
+      const digits = groups.flatMap((text) => [{ type: "group", value: group }, { type, value: text }]).slice(1);
+      if (fraction) digits.push({ type: "decimal", value: point }, { type: "fraction", value: fraction });
+
+      return outer ? surround(outer, surround(shape, digits)) : surround(shape, digits);
     },
     resolvedOptions: () => ({ locale, style: options.style, currency: symbol ? options.currency.toUpperCase() : undefined, ...resolved }),
   };
