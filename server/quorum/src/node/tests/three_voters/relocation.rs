@@ -1,4 +1,4 @@
-//! A quorum's disks on other addresses. The original may still run, so the network fails a test that contacts it.
+//! A quorum's disks on other addresses. The original may still run, so nothing may be sent to the old ones.
 
 use super::*;
 
@@ -43,6 +43,7 @@ fn a_copy_stays_apart_in_any_order_of_starts_and_restarts() {
 
             voters.run(8000);
             voters.assert_whole();
+            assert_eq!(voters.strangers, BTreeSet::new(), "{order:?} {pause_ms}");
             for node in &voters.nodes {
                 assert_eq!(recorded_ports(node), NEW_PORTS, "{order:?} {pause_ms}");
             }
@@ -63,6 +64,7 @@ fn a_copy_without_the_other_addresses_changes_nothing_and_says_why() {
     voters.run(10_000);
     assert_eq!(voters.leader(), None);
     assert_eq!(voters.nodes[0].log().end(), end);
+    assert_eq!(voters.strangers, BTreeSet::new());
 
     let reason = crate::waiting::Failures::default().explain(&voters.nodes[0]).unwrap();
     assert!(
@@ -89,6 +91,7 @@ fn a_broker_of_a_copy_follows_the_leader_of_the_copy() {
     let leader = &voters.nodes[voters.leader().unwrap()];
     assert_eq!(voters.nodes[2].raft().leader(), leader.raft().leader());
     assert!(voters.nodes[2].raft().has_caught_up());
+    assert_eq!(voters.strangers, BTreeSet::new());
 }
 
 #[test]
