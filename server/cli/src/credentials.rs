@@ -29,21 +29,8 @@ pub struct Credentials {
 impl Credentials {
     /// Also returns the file's `bootstrap.servers`.
     pub(crate) fn read(path: &Path) -> anyhow::Result<(Self, Vec<String>)> {
-        let mut bytes = Vec::new();
-        std::fs::File::open(path)?
-            .take(FILE_BYTES_MAX + 1)
-            .read_to_end(&mut bytes)?;
-        ensure!(
-            bytes.len() as u64 <= FILE_BYTES_MAX,
-            "it is larger than {FILE_BYTES_MAX} bytes"
-        );
-        let properties = ServerProperties::from_file(&decode_text(&bytes)?)?;
+        let properties = read_properties(path)?;
         let security = ClientSecurity::read(properties.values())?;
-        let tls = security
-            .has_tls
-            .then(|| Tls::load(&security.tls))
-            .transpose()?
-            .map(Arc::new);
         let servers = properties
             .values()
             .get("bootstrap.servers")
@@ -52,13 +39,25 @@ impl Credentials {
         let servers = servers.map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned);
         Ok((
             Credentials {
-                security,
-                tls,
-                ignores_token: false,
                 registry: RegistryAccess::read(properties.values()).transpose(),
+                ..Credentials::load(security)?
             },
             servers.collect(),
         ))
+    }
+
+    /// What the file has for a schema registry, which may differ from what it has for brokers.
+    pub(crate) fn read_for_registry(path: &Path) -> anyhow::Result<Self> {
+        Credentials::load(ClientSecurity::read_for_registry(read_properties(path)?.values())?)
+    }
+
+    fn load(security: ClientSecurity) -> anyhow::Result<Self> {
+        let tls = security.has_tls.then(|| Tls::load(&security.tls)).transpose()?;
+        Ok(Credentials {
+            security,
+            tls: tls.map(Arc::new),
+            ..Credentials::default()
+        })
     }
 
     pub(crate) fn without_token(self) -> Self {
@@ -120,6 +119,18 @@ impl Credentials {
         };
         Ok((Connector::new(tls, None), login))
     }
+}
+
+fn read_properties(path: &Path) -> anyhow::Result<ServerProperties> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?
+        .take(FILE_BYTES_MAX + 1)
+        .read_to_end(&mut bytes)?;
+    ensure!(
+        bytes.len() as u64 <= FILE_BYTES_MAX,
+        "it is larger than {FILE_BYTES_MAX} bytes"
+    );
+    Ok(ServerProperties::from_file(&decode_text(&bytes)?)?)
 }
 
 /// No option takes it, because other users of a machine see a command's arguments.

@@ -3,6 +3,7 @@
 //! Responses are limited in size and time. An event stream may stay open indefinitely.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -11,7 +12,7 @@ use clap::Args;
 use client::http::Connection;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use model::ErrorCode;
 use serde_json::Value;
@@ -24,6 +25,9 @@ use crate::options::{ClusterArgs, Session};
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of errors shown from one problem document.
 const ERRORS_SHOWN_MAX: usize = 5;
+/// How often a client that waits for a busy server repeats one request, and its longest pause.
+const BUSY_REPEATS_MAX: u32 = 10;
+const BUSY_PAUSE_MAX: Duration = Duration::from_secs(60);
 const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
 /// HTTP connection options.
@@ -100,6 +104,7 @@ pub enum HttpError {
 }
 
 /// A request body.
+#[derive(Clone)]
 pub(crate) enum Payload {
     Nothing,
     Json(Value),
@@ -127,6 +132,7 @@ pub(crate) struct HttpClient {
     url: Uri,
     timeout: Duration,
     credentials: Credentials,
+    waits_while_busy: bool,
 }
 
 impl HttpClient {
@@ -135,6 +141,7 @@ impl HttpClient {
             url,
             timeout,
             credentials: Credentials::default(),
+            waits_while_busy: false,
         }
     }
 
@@ -156,9 +163,8 @@ impl HttpClient {
             None => Uri::from_static(URL_DEFAULT),
         };
         let api = HttpClient {
-            url,
-            timeout: Duration::from_secs(cluster.timeout),
             credentials: cluster.credentials.clone(),
+            ..HttpClient::new(url, Duration::from_secs(cluster.timeout))
         };
         if is_inherited && cluster.is_bootstrap_given {
             api.check_cluster(cluster).await?;
@@ -183,6 +189,14 @@ impl HttpClient {
     pub(crate) fn waiting_longer(self, more: Duration) -> Self {
         HttpClient {
             timeout: self.timeout.saturating_add(more),
+            ..self
+        }
+    }
+
+    /// For a command that makes so many requests that it meets a rate limit.
+    pub(crate) fn waiting_while_busy(self) -> Self {
+        HttpClient {
+            waits_while_busy: true,
             ..self
         }
     }
@@ -236,11 +250,26 @@ impl HttpClient {
         payload: Payload,
     ) -> anyhow::Result<(StatusCode, Bytes)> {
         let limit = self.timeout.saturating_add(compile_time(&payload));
-        let whole = async {
-            let response = self.exchange(method, path, payload, "application/json").await?;
-            Ok((response.status(), collect(response).await?))
-        };
-        self.within(limit, whole).await
+        let mut repeats = 0;
+
+        loop {
+            let may_repeat = self.waits_while_busy && repeats < BUSY_REPEATS_MAX;
+            let whole = async {
+                let response = self
+                    .request(method.clone(), path, payload.clone(), "application/json")
+                    .await?;
+                if may_repeat && let Some(pause) = busy_pause(&method, &response, repeats) {
+                    return Ok(ControlFlow::Continue(pause));
+                }
+                let response = self.accepted(response).await?;
+                Ok(ControlFlow::Break((response.status(), collect(response).await?)))
+            };
+            match self.within(limit, whole).await? {
+                ControlFlow::Break(answer) => return Ok(answer),
+                ControlFlow::Continue(pause) => tokio::time::sleep(pause).await,
+            }
+            repeats += 1;
+        }
     }
 
     /// For a caller that reads problem documents itself. A body that is not JSON is null.
@@ -363,7 +392,10 @@ impl HttpClient {
         payload: Payload,
         accept: &str,
     ) -> anyhow::Result<Response<Incoming>> {
-        let response = self.request(method, path, payload, accept).await?;
+        self.accepted(self.request(method, path, payload, accept).await?).await
+    }
+
+    async fn accepted(&self, response: Response<Incoming>) -> anyhow::Result<Response<Incoming>> {
         let status = response.status();
         if status.as_u16() < 400 {
             return Ok(response);
@@ -386,6 +418,20 @@ impl HttpClient {
         }
         Err(HttpError::Refused(summary).into())
     }
+}
+
+/// How long to wait before a request is repeated. A write is repeated only after 429, which says that it had no effect.
+fn busy_pause<B>(method: &Method, response: &Response<B>, repeats: u32) -> Option<Duration> {
+    let is_busy = match response.status().as_u16() {
+        429 => true,
+        502..=504 => method == Method::GET,
+        _ => false,
+    };
+    let asked = response.headers().get(RETRY_AFTER);
+    let asked = asked.and_then(|value| value.to_str().ok()?.trim().parse().ok());
+    let seconds = asked.unwrap_or(2_u64.saturating_pow(repeats));
+
+    is_busy.then_some(Duration::from_secs(seconds).min(BUSY_PAUSE_MAX))
 }
 
 async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
@@ -489,6 +535,22 @@ mod tests {
         let pipeline = Payload::Yaml(" ".repeat(BODY_BYTES));
         let error = client.send_unparsed(Method::PUT, "/", pipeline).await.unwrap_err();
         assert!(matches!(error.downcast(), Ok(HttpError::Timeout { limit, .. }) if limit == timeout));
+    }
+
+    #[test]
+    fn a_busy_server_is_given_the_time_that_it_asks_for_or_a_growing_pause() {
+        for (method, status, asked, repeats, seconds) in [
+            (Method::POST, 429, "7", 0, Some(7)),
+            (Method::GET, 429, "86400", 0, Some(60)),
+            (Method::GET, 429, "Sun, 03 Jan 2027 01:00:00 GMT", 3, Some(8)),
+            (Method::GET, 503, "", 0, Some(1)),
+            (Method::POST, 503, "1", 0, None),
+            (Method::GET, 401, "1", 0, None),
+        ] {
+            let response = Response::builder().status(status).header(RETRY_AFTER, asked);
+            let pause = busy_pause(&method, &response.body(()).unwrap(), repeats);
+            assert_eq!(pause, seconds.map(Duration::from_secs), "{method} {status} {asked}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod copy;
 mod difference;
 pub(crate) mod file;
 pub mod remote;
+mod source;
 
 use clap::{Args, Subcommand};
 use client::http::percent_encoded;

@@ -11,6 +11,7 @@ use hyper::{Method, Uri};
 use schemas::store::{context_of, in_context};
 use serde_json::{Value, json};
 
+use super::source::{Copied, Place, Setting, Source, UNPAGED_SUBJECTS_MAX};
 use super::{subject_path, version_path};
 use crate::credentials::Credentials;
 use crate::http::{HttpClient, Payload, base_url, items};
@@ -22,17 +23,19 @@ pub(super) struct CopyArgs {
     /// The URL of the other registry.
     #[arg(long, value_name = "URL", value_parser = base_url)]
     from: Uri,
-    /// Its login and trusted certificates, in a file like that of --command-config. The user and password are sent as Basic.
+    /// A client's properties file with its login and trusted certificates: basic.auth.user.info and schema.registry.ssl.*. A file
+    /// without keys for a registry is read like that of --command-config, and its user and password are sent as Basic.
     #[arg(long, value_name = "FILE")]
     from_config: Option<PathBuf>,
 }
 
-/// A subject and a version.
-type Place = (String, i64);
-
-struct Copied {
-    document: Value,
-    is_deleted: bool,
+/// What the other registry has.
+struct Contents {
+    versions: BTreeMap<Place, Copied>,
+    subjects: BTreeSet<String>,
+    /// Each with its scope. Modes come last, because a read-only subject takes no configuration.
+    settings: Vec<(Setting, String, Value)>,
+    may_lack_subjects: bool,
 }
 
 pub(super) async fn run(target: &HttpClient, cluster: &ClusterArgs, args: CopyArgs) -> anyhow::Result<()> {
@@ -43,12 +46,15 @@ pub(super) async fn run(target: &HttpClient, cluster: &ClusterArgs, args: CopyAr
     let credentials = args
         .from_config
         .as_ref()
-        .map(|it| Credentials::read(it).with_context(|| format!("cannot use {}", it.display())));
-    let credentials = credentials.transpose()?.map(|it| it.0).unwrap_or_default();
-    let source = &HttpClient::foreign(args.from.clone(), Duration::from_secs(cluster.timeout), credentials);
-    let all = read_versions(source)
+        .map(|path| Credentials::read_for_registry(path).with_context(|| format!("cannot use {}", path.display())));
+    let credentials = credentials.transpose()?.unwrap_or_default();
+    let source = HttpClient::foreign(args.from.clone(), Duration::from_secs(cluster.timeout), credentials);
+    let target = &target.clone().waiting_while_busy();
+
+    let contents = read(&Source(source.waiting_while_busy()))
         .await
         .with_context(|| format!("cannot read the registry at {}", args.from))?;
+    let all = contents.versions;
     let ordered = referenced_first(&all)?;
     let mut missing = Vec::new();
     for place in &ordered {
@@ -65,51 +71,54 @@ pub(super) async fn run(target: &HttpClient, cluster: &ClusterArgs, args: CopyAr
             target.send(Method::DELETE, &path, Payload::Nothing).await?;
         }
     }
-    let subjects = BTreeSet::from_iter(all.keys().map(|it| it.0.clone()));
-    let contexts = BTreeSet::from_iter(
-        subjects
-            .iter()
-            .map(|it| in_context(context_of(it), ""))
-            .chain([String::new()]),
-    );
-    for scope in contexts.iter().chain(&subjects) {
-        copy_settings(source, target, scope, subjects.contains(scope))
+    for (setting, scope, values) in contents.settings {
+        copy_setting(target, setting, &scope, values)
             .await
             .with_context(|| format!("cannot copy the settings of `{scope}`"))?;
     }
-    let (copied, of) = (counted(missing.len(), "version"), counted(subjects.len(), "subject"));
+
+    let copied = counted(missing.len(), "version");
+    ensure!(
+        !contents.may_lack_subjects,
+        "copied {copied}, but the list of subjects may be incomplete: the other registry lists exactly {UNPAGED_SUBJECTS_MAX} and \
+         offers no further page; raise its limit, which is registry.ccompat.max-subjects in Apicurio 2, and repeat the command"
+    );
     tell(&format!(
-        "copied {copied}; the registry now has all {} of {of}",
-        counted(all.len(), "version")
+        "copied {copied}; the registry now has all {} of {}",
+        counted(all.len(), "version"),
+        counted(contents.subjects.len(), "subject")
     ));
     Ok(())
 }
 
-async fn read_versions(source: &HttpClient) -> anyhow::Result<BTreeMap<Place, Copied>> {
-    let mut subjects = BTreeSet::new();
-    // Some registries list other contexts only with this prefix, and others take it literally.
-    for prefix in ["", "&subjectPrefix=%3A*%3A"] {
-        let listed = source.get(&format!("/subjects?deleted=true{prefix}")).await?;
-        ensure!(listed.is_array(), "/subjects is no list");
-        subjects.extend(items(&listed).iter().filter_map(Value::as_str).map(str::to_owned));
+/// The mode of a whole registry is left out, because it is often read-only during a move.
+async fn read(source: &Source) -> anyhow::Result<Contents> {
+    let listed = source.subjects().await?;
+    let mut versions = BTreeMap::new();
+    for subject in &listed.items {
+        let found = source.versions(subject).await;
+        versions.extend(found.with_context(|| format!("subject {subject}"))?);
     }
-    let mut all = BTreeMap::new();
-    for subject in subjects {
-        let versions = format!("{}/versions", subject_path(&subject));
-        let live = source.get_if_found(&versions).await?.unwrap_or_default();
-        for number in items(&source.get(&format!("{versions}?deleted=true")).await?) {
-            let document = source.get(&version_path(&subject, number)).await?;
-            let place = (subject.clone(), number.as_i64().context("a version is no number")?);
-            all.insert(
-                place,
-                Copied {
-                    document,
-                    is_deleted: !items(&live).contains(number),
-                },
-            );
-        }
+
+    let subjects = BTreeSet::from_iter(versions.keys().map(|(subject, _)| subject.clone()));
+    let contexts = subjects.iter().map(|subject| in_context(context_of(subject), ""));
+    let mut settings = Vec::new();
+    for context in BTreeSet::from_iter(contexts.chain([String::new()])) {
+        let config = source.setting(Setting::Config, &context).await?;
+        settings.extend(config.map(|values| (Setting::Config, context, values)));
     }
-    Ok(all)
+    for setting in [Setting::Config, Setting::Mode] {
+        let own = source.own_settings(setting, &subjects).await?;
+        settings.extend(own.into_iter().map(|(subject, values)| (setting, subject, values)));
+    }
+    settings.retain(|(_, _, values)| values["mode"] != "IMPORT");
+
+    Ok(Contents {
+        versions,
+        subjects,
+        settings,
+        may_lack_subjects: listed.may_be_cut,
+    })
 }
 
 fn referenced_first(all: &BTreeMap<Place, Copied>) -> anyhow::Result<Vec<&Place>> {
@@ -199,27 +208,20 @@ async fn import(target: &HttpClient, places: &[&Place], all: &BTreeMap<Place, Co
     imported.and(restored.map(drop))
 }
 
-/// The mode of a whole registry is left out, because it is often read-only during a move.
-async fn copy_settings(source: &HttpClient, target: &HttpClient, scope: &str, is_subject: bool) -> anyhow::Result<()> {
-    for what in ["config", "mode"].into_iter().take(1 + usize::from(is_subject)) {
-        let path = format!("/{what}/{}", percent_encoded(scope));
-        let path = path.trim_end_matches('/');
-        let Some(mut settings) = source.get_if_found(path).await?.filter(|it| it["mode"] != "IMPORT") else {
-            continue;
-        };
-        if let Some(members) = settings.as_object_mut() {
-            for name in ["validateFields", "validateRules"]
-                .into_iter()
-                .filter(|it| members.remove(*it) == Some(true.into()))
-            {
+async fn copy_setting(target: &HttpClient, setting: Setting, scope: &str, mut values: Value) -> anyhow::Result<()> {
+    if let Some(members) = values.as_object_mut() {
+        for name in ["validateFields", "validateRules"] {
+            if members.remove(name) == Some(true.into()) {
                 tell(&format!(
                     "warning: `{scope}` has {name}, which this registry does not support"
                 ));
             }
         }
-        if target.get_if_found(path).await?.as_ref() != Some(&settings) {
-            target.send(Method::PUT, path, Payload::Json(settings)).await?;
-        }
+    }
+
+    let path = setting.path(scope);
+    if target.get_if_found(&path).await?.as_ref() != Some(&values) {
+        target.send(Method::PUT, &path, Payload::Json(values)).await?;
     }
     Ok(())
 }

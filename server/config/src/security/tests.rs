@@ -145,3 +145,29 @@ fn a_client_file_may_have_the_keys_of_java_or_of_librdkafka() {
             .contains("security.protocol")
     );
 }
+
+#[test]
+fn a_registry_gets_the_password_for_brokers_only_if_the_file_has_nothing_else_or_says_so() {
+    let for_brokers = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=kafka\nsasl.password=k\n";
+    let read = |text: &str| {
+        let properties = ServerProperties::from_file(&format!("{for_brokers}{text}")).unwrap();
+        ClientSecurity::read_for_registry(properties.values())
+    };
+
+    for (text, expected) in [
+        ("", Some("kafka k")),
+        ("basic.auth.credentials.source=SASL_INHERIT", Some("kafka k")),
+        ("basic.auth.user.info=ada:a:b", Some("ada a:b")),
+        ("schema.registry.basic.auth.user.info=ada:a", Some("ada a")),
+        ("schema.registry.url=https://registry", None),
+    ] {
+        let login = read(text).unwrap().login;
+        let login = login.map(|login| format!("{} {}", login.user, login.password.expose()));
+        assert_eq!(login.as_deref(), expected, "{text}");
+    }
+    assert!(read("bearer.auth.credentials.source=OAUTHBEARER").is_err());
+
+    let trusted = read("ssl.ca.location=brokers\nschema.registry.ssl.ca.location=registry").unwrap();
+    let sources = trusted.tls.trust_store.unwrap().sources;
+    assert_eq!(sources, [("ssl.ca.location", Source::File("registry".into()))]);
+}
