@@ -5,12 +5,13 @@ mod compatibility;
 mod decoding;
 mod descriptors;
 mod encoding;
+mod field;
 mod options;
 mod printing;
 mod wire;
 
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
-use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{Cardinality, FileDescriptor, Kind, MessageDescriptor};
 
 use crate::framing::{Framed, read_zigzag, write_zigzag};
 use crate::limits::NESTING_MAX;
@@ -18,6 +19,7 @@ use crate::outline::{FIELDS_MAX, Outline, has_room};
 use crate::schema::Import;
 use crate::value::{Converted, refuse};
 use descriptors::Options;
+use field::Field;
 
 const DECIMAL: &str = "confluent.type.Decimal";
 const ANY: &str = "google.protobuf.Any";
@@ -158,14 +160,16 @@ impl Protobuf {
 
 fn outline_of(message: &MessageDescriptor, depth: usize, left: &mut usize) -> Outline {
     let leaf = |kind| Outline::of(kind, message.full_name());
+    let field_count = message.fields().len() + message.extensions().len();
     match (special(message), message.get_field(1)) {
-        (Some(Special::Wrapper), Some(value)) => field_outline(&value, depth, left),
+        (Some(Special::Wrapper), Some(value)) => field_outline(&Field::Own(value), depth, left),
         (Some(Special::Text), _) => leaf("string"),
         (None, _) if message.full_name() == DECIMAL => leaf("number"),
-        (None, _) if message.full_name() != ANY && has_room(left, depth, message.fields().len()) => {
-            let fields = message.fields().map(|field| Outline {
+        (None, _) if message.full_name() != ANY && has_room(left, depth, field_count) => {
+            let extensions = message.extensions().map(Field::Extension);
+            let fields = message.fields().map(Field::Own).chain(extensions).map(|field| Outline {
                 name: field.name().to_owned(),
-                is_required: field.cardinality() == Cardinality::Required,
+                is_required: matches!(&field, Field::Own(own) if own.cardinality() == Cardinality::Required),
                 ..field_outline(&field, depth + 1, left)
             });
             Outline {
@@ -177,7 +181,7 @@ fn outline_of(message: &MessageDescriptor, depth: usize, left: &mut usize) -> Ou
     }
 }
 
-fn field_outline(field: &FieldDescriptor, depth: usize, left: &mut usize) -> Outline {
+fn field_outline(field: &Field, depth: usize, left: &mut usize) -> Outline {
     let leaf = |kind| Outline::of(kind, type_name(&field.kind()));
     match field.kind() {
         _ if field.is_map() => Outline::of("json", "map"),

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
+use super::field::{Field, is_extension_number};
 use super::wire::{check_message, take};
 use super::{ANY, DECIMAL, Protobuf, Special, packed_type, special};
 use crate::decimal::Decimal;
@@ -53,6 +54,16 @@ impl Protobuf {
         let is_version =
             own.full_name() == written.full_name() && written.parent_pool().all_messages().all(keeps_numbers);
         Decoder::run(if is_version { &own } else { &written }, bytes, Style::Plain, out)
+    }
+}
+
+impl Entry<'_> {
+    fn encode(&self, out: &mut Vec<u8>) {
+        prost::encoding::encode_key(self.number, self.wire_type, out);
+        if self.wire_type == WireType::LengthDelimited {
+            prost::encoding::encode_varint(self.bytes.len() as u64, out);
+        }
+        out.extend(self.bytes);
     }
 }
 
@@ -118,7 +129,10 @@ impl Decoder<'_> {
                     .fields()
                     .filter(|it| !it.supports_presence() || !entries.of_field(it).is_empty());
                 match shown.next().filter(|it| it.name() != "null_value") {
-                    Some(only) => self.field(&only, entries.of_field(&only), depth)?,
+                    Some(only) => {
+                        let own = entries.of_field(&only);
+                        self.field(&Field::Own(only), own, depth)?;
+                    }
                     None => self.out.extend(b"null"),
                 }
                 return Ok(());
@@ -154,11 +168,7 @@ impl Decoder<'_> {
         let mut whole = DynamicMessage::new(message.clone());
         for entry in &entries.0 {
             let mut encoded = Vec::new();
-            prost::encoding::encode_key(entry.number, entry.wire_type, &mut encoded);
-            if entry.wire_type == WireType::LengthDelimited {
-                prost::encoding::encode_varint(entry.bytes.len() as u64, &mut encoded);
-            }
-            encoded.extend(entry.bytes);
+            entry.encode(&mut encoded);
             prost::Message::merge(&mut whole, &encoded[..]).map_err(refuse)?;
         }
         serde_json::to_writer(&mut *self.out, &whole).map_err(refuse)
@@ -173,13 +183,43 @@ impl Decoder<'_> {
                 } else {
                     field.json_name()
                 });
+                let field = Field::Own(field);
                 self.field(&field, own, depth).in_field(field.name())?;
+            }
+        }
+
+        if message.extension_ranges().next().is_some() {
+            self.extensions(message, entries, depth)?;
+        }
+        Ok(())
+    }
+
+    /// Only those that the value has are shown.
+    fn extensions(&mut self, message: &MessageDescriptor, entries: &Entries<'_>, depth: usize) -> Converted {
+        for own in entries.0.chunk_by(|left, right| left.number == right.number) {
+            let number = own[0].number;
+            match Field::numbered(message, number) {
+                Some(extension @ Field::Extension(_)) => {
+                    self.label(extension.name());
+                    self.field(&extension, own, depth).in_field(extension.name())?;
+                }
+                // Serializers register the file of the message, which does not import the files that extend it.
+                None if self.style == Style::Plain && is_extension_number(message, number) => {
+                    self.budget.spend(depth, self.out.len() - self.start)?;
+                    let mut encoded = Vec::new();
+                    for entry in own {
+                        entry.encode(&mut encoded);
+                    }
+                    self.label(&format!("[{number}]"));
+                    write_base64(self.out, &encoded);
+                }
+                _ => {}
             }
         }
         Ok(())
     }
 
-    fn field(&mut self, field: &FieldDescriptor, own: &[Entry<'_>], depth: usize) -> Converted {
+    fn field(&mut self, field: &Field, own: &[Entry<'_>], depth: usize) -> Converted {
         if own.is_empty() && (field.is_list() || field.is_map()) {
             self.budget.spend(depth, self.out.len() - self.start)?;
         }

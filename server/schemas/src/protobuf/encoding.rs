@@ -1,12 +1,13 @@
 //! Writes JSON as a Protobuf message. The library's own reader names no path in its errors, and writes maps in a random order.
 
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint};
+use prost::encoding::{WireType, decode_key, encode_key, encode_varint};
 use prost_reflect::prost_types::value::Kind as Json;
 use prost_reflect::{Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, prost_types};
 use serde::de::value::{Error, StrDeserializer};
 
-use super::wire::check_message;
+use super::field::{Field, extension_number};
+use super::wire::{check_message, take};
 use super::{ANY, DECIMAL, Protobuf, Special, packed_type, special, type_name};
 use crate::decimal::Decimal;
 use crate::framing::write_zigzag;
@@ -92,11 +93,13 @@ impl Encoder {
         members: impl IntoIterator<Item = &'a (String, Tree)>,
     ) -> Converted<Vec<u8>> {
         let mut given = Vec::new();
+        let mut by_number = Vec::new();
         for (name, value) in members {
-            let field = message
-                .get_field_by_name(name)
-                .or_else(|| message.get_field_by_json_name(name));
-            let field = field
+            if let Some(number) = extension_number(message, name) {
+                by_number.extend(encoded_extension(number, value).in_field(name)?);
+                continue;
+            }
+            let field = Field::named(message, name)
                 .ok_or_else(|| refuse(format_args!("message {} has no such field", message.name())))
                 .in_field(name)?;
             if *value != Tree::Null || (type_name(&field.kind()) == "google.protobuf.Value" && !field.is_list()) {
@@ -104,7 +107,7 @@ impl Encoder {
             }
         }
         given.sort_by_key(|it| it.0.number());
-        if let Some(twice) = given.windows(2).find(|it| it[0].0 == it[1].0) {
+        if let Some(twice) = given.windows(2).find(|it| it[0].0.number() == it[1].0.number()) {
             return Err(refuse("the field is given under both of its names")).in_field(twice[0].0.name());
         }
         let is_given =
@@ -129,10 +132,11 @@ impl Encoder {
         given
             .iter()
             .try_for_each(|(field, value)| self.field(field, value, &mut out).in_field(field.name()))?;
+        out.extend(by_number);
         Ok(out)
     }
 
-    fn field(self, field: &FieldDescriptor, value: &Tree, out: &mut Vec<u8>) -> Converted {
+    fn field(self, field: &Field, value: &Tree, out: &mut Vec<u8>) -> Converted {
         let (kind, number) = (field.kind(), field.number());
         match (value, &kind) {
             (Tree::Object(entries), Kind::Message(entry)) if field.is_map() => {
@@ -224,6 +228,27 @@ impl Encoder {
         }
         Ok(())
     }
+}
+
+/// The bytes of an extension that is given by its number. They must not set any other field.
+fn encoded_extension(number: u32, value: &Tree) -> Converted<Vec<u8>> {
+    if *value == Tree::Null {
+        return Ok(Vec::new());
+    }
+
+    let bytes = read_base64(value)?;
+    let mut rest = &bytes[..];
+    while !rest.is_empty() {
+        match decode_key(&mut rest) {
+            Ok((found, wire_type)) if found == number => take(wire_type, &mut rest)?,
+            _ => {
+                return Err(refuse(format_args!(
+                    "expected the encoding of field {number}, with its tag"
+                )));
+            }
+        };
+    }
+    Ok(bytes)
 }
 
 fn json(value: &Tree) -> Converted<Json> {

@@ -1,8 +1,9 @@
 //! Checks Protobuf's encoding against a message, without building values. Decoding relies on it for its limits.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
-use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{Cardinality, Kind, MessageDescriptor};
 
+use super::field::Field;
 use super::{ANY, Protobuf, packed_type};
 use crate::framing::Framed;
 use crate::value::{Budget, Converted, Located, refuse};
@@ -27,7 +28,7 @@ pub(super) fn check_message(
         budget.spend(depth, 0)?;
         let (number, wire_type) = decode_key(&mut rest).map_err(|_| refuse("the bytes are no Protobuf message"))?;
         let bytes = take(wire_type, &mut rest)?;
-        if let Some(field) = message.get_field(number) {
+        if let Some(field) = Field::numbered(message, number) {
             check_field(&field, wire_type, bytes, depth, budget).in_field(field.name())?;
             missing.retain(|it| it.number() != number);
         }
@@ -47,13 +48,7 @@ pub(super) fn check_message(
     }
 }
 
-fn check_field(
-    field: &FieldDescriptor,
-    wire_type: WireType,
-    mut bytes: &[u8],
-    depth: usize,
-    budget: &mut Budget,
-) -> Converted {
+fn check_field(field: &Field, wire_type: WireType, mut bytes: &[u8], depth: usize, budget: &mut Budget) -> Converted {
     match field.kind() {
         kind if kind.wire_type() != wire_type => {
             if wire_type != WireType::LengthDelimited || !field.is_list() {

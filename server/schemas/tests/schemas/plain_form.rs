@@ -228,6 +228,58 @@ fn a_protobuf_field_that_occurs_again_is_merged_or_replaced() {
     }
 }
 
+const TRIP: &str =
+    "syntax = 'proto2'; package transit; message Trip { optional string id = 1; extensions 100 to 199; }";
+const TRIP_EXTENSIONS: &str = "extend Trip { optional string train = 100; repeated sint32 delays = 101; }
+    message Crew { required int64 size = 1; extend Trip { optional Crew crew = 102; } }";
+const EXTENDED_TRIP: &[u8] = b"\0\0\0\0\x01\0\x0a\x01a\xa2\x06\x01t\xa8\x06\x01\xa8\x06\x04\xb2\x06\x02\x08\x03";
+
+#[test]
+fn declared_extensions_are_read_and_written_by_name() {
+    let schema = parse("PROTOBUF", &format!("{TRIP} {TRIP_EXTENSIONS}"));
+    let trip = r#"{"id":"a","[transit.train]":"t","[transit.delays]":[-1,2],"[transit.Crew.crew]":{"size":3}}"#;
+
+    assert_eq!(decode(&schema, EXTENDED_TRIP, Style::Plain).unwrap(), trip);
+    assert_eq!(schema.encode(1, trip, None, Style::Plain).unwrap(), EXTENDED_TRIP);
+    assert_eq!(
+        decode(&schema, &EXTENDED_TRIP[..9], Style::Plain).unwrap(),
+        r#"{"id":"a"}"#
+    );
+
+    let fields = schema.outline(None).unwrap().fields;
+    assert!(fields.iter().any(|field| field.name == "[transit.train]"));
+
+    let without_size = [&EXTENDED_TRIP[..9], b"\xb2\x06\x00"].concat();
+    let error = decode(&schema, &without_size, Style::Plain).unwrap_err().to_string();
+    assert!(error.contains("required field is missing"), "{error}");
+}
+
+#[test]
+fn undeclared_extensions_keep_their_bytes() {
+    let schema = parse("PROTOBUF", TRIP);
+    let trip = r#"{"id":"a","[100]":"ogYBdA==","[101]":"qAYBqAYE","[102]":"sgYCCAM="}"#;
+
+    assert_eq!(decode(&schema, EXTENDED_TRIP, Style::Plain).unwrap(), trip);
+    assert_eq!(schema.encode(1, trip, None, Style::Plain).unwrap(), EXTENDED_TRIP);
+    assert_eq!(
+        decode(&schema, EXTENDED_TRIP, Style::RestProxy).unwrap(),
+        r#"{"id":"a"}"#
+    );
+
+    let declaring = parse("PROTOBUF", &format!("{TRIP} {TRIP_EXTENSIONS}"));
+    assert_eq!(declaring.encode(1, trip, None, Style::Plain).unwrap(), EXTENDED_TRIP);
+
+    for (sent, reason) in [
+        (r#"{"[100]":"CgFh"}"#, "the encoding of field 100"),
+        (r#"{"[100]":"ogYFdA=="}"#, "end too early"),
+        (r#"{"[200]":""}"#, "no such field"),
+        (r#"{"[transit.train]":"t"}"#, "no such field"),
+    ] {
+        let error = schema.encode(1, sent, None, Style::Plain).unwrap_err().to_string();
+        assert!(error.contains(reason), "{sent}: {error}");
+    }
+}
+
 #[test]
 fn a_value_is_converted_to_another_version_by_the_rules_of_its_format() {
     let converted = |format, old: &str, new: &str, json: &str| {
