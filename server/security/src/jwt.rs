@@ -32,6 +32,8 @@ pub enum TokenError {
     Audience,
     #[error("the token lacks the claim that sasl.oauthbearer.sub.claim.name names")]
     Subject,
+    #[error("the identity provider has not verified the address or number that names the user")]
+    Unverified,
 }
 
 /// What a token must say.
@@ -156,8 +158,17 @@ impl Expectations {
             return Err(TokenError::Audience);
         }
         let user = claims[&self.subject_claim].as_str().filter(|it| !it.trim().is_empty());
+        let user = user.ok_or(TokenError::Subject)?;
+
+        // Anyone can enter another's `email` or `phone_number` (OpenID Connect Core, 5.1). Some providers send the mark as text.
+        let mark = &claims[format!("{}_verified", self.subject_claim)];
+        let is_true = *mark == true || mark.as_str().is_some_and(|text| text.eq_ignore_ascii_case("true"));
+        if !mark.is_null() && !is_true {
+            return Err(TokenError::Unverified);
+        }
+
         Ok(Verified {
-            user: user.ok_or(TokenError::Subject)?.to_owned(),
+            user: user.to_owned(),
             expires_at: Timestamp::from_millis(expires_ms),
             nonce: claims["nonce"].as_str().map(str::to_owned),
         })
@@ -192,6 +203,31 @@ mod tests {
             .join(".");
         let signature = key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
+    }
+
+    #[test]
+    fn a_claim_that_is_marked_as_unverified_names_no_user() {
+        for (subject_claim, mark, value, is_accepted) in [
+            ("email", "email_verified", json!(true), true),
+            ("email", "email_verified", json!("true"), true),
+            ("email", "email_verified", json!(null), true),
+            ("email", "email_verified", json!(false), false),
+            ("email", "email_verified", json!("false"), false),
+            ("email", "email_verified", json!(0), false),
+            ("phone_number", "phone_number_verified", json!(false), false),
+            ("sub", "email_verified", json!(false), true),
+        ] {
+            let expected = Expectations {
+                issuer: "idp".to_owned(),
+                audiences: vec!["kafka".to_owned()],
+                subject_claim: subject_claim.to_owned(),
+                clock_skew_ms: 0,
+            };
+            let claims = json!({"iss": "idp", "aud": "kafka", "exp": 1, subject_claim: "ada", mark: value});
+
+            let error = expected.check(&claims, Timestamp::from_millis(0)).err();
+            assert_eq!(error, (!is_accepted).then_some(TokenError::Unverified), "{claims}");
+        }
     }
 
     #[test]
