@@ -258,12 +258,15 @@ impl<'a> Needs<'a> {
         }
     }
 
-    /// As in Kafka, Delete on the cluster also deletes topics.
+    /// As in Kafka, Delete on the cluster also deletes topics. Without it, deleting by name also needs Describe.
     fn deletion(&mut self, name: &str, id: Uuid) {
         let is_ordinary = |name: &str| !is_reserved(Delete, Topic(name));
         let is_covered = is_ordinary(name) && (id.is_zero() || (self.names)(id).is_some_and(|it| is_ordinary(&it)));
         if !(is_covered && self.has(Delete, Cluster)) {
             self.topic(Delete, name, id);
+            if !name.is_empty() {
+                self.right(Describe, Topic(name));
+            }
         }
     }
 }

@@ -36,6 +36,8 @@ enum User {
     Mallory,
     /// May do everything that the test has not revoked.
     Ada,
+    /// Like Ada, but without rights on the cluster.
+    Bob,
 }
 
 #[derive(Default)]
@@ -57,7 +59,8 @@ impl Policy for TestPolicy {
             |(revoked, topic): &(Operation, &str)| (*revoked, Resource::Topic(topic)) == (operation, resource);
         match &*caller.principal.name {
             "Mallory" => false,
-            "Ada" => !self.revoked.lock().unwrap().iter().any(is_revoked),
+            "Bob" if resource == Resource::Cluster => false,
+            "Ada" | "Bob" => !self.revoked.lock().unwrap().iter().any(is_revoked),
             _ => true,
         }
     }
@@ -225,6 +228,7 @@ fn a_caller_without_a_right_is_refused_by_every_api_and_route_on_every_node() {
         let cluster = Cluster::start(directory.path()).await;
         kafka::every_api_refuses_mallory(&cluster).await;
         kafka::the_controller_judges_the_client_inside_an_envelope(&cluster).await;
+        kafka::a_topic_that_a_user_may_not_describe_cannot_be_deleted(&cluster).await;
         routes::every_route_refuses_mallory(&cluster).await;
         routes::a_node_judges_what_it_reads_from_another_for_its_caller(&cluster).await;
         routes::each_user_has_their_own_idempotency_keys(&cluster).await;

@@ -232,6 +232,25 @@ pub(super) async fn every_api_refuses_mallory(cluster: &Cluster) {
     }
 }
 
+pub(super) async fn a_topic_that_a_user_may_not_describe_cannot_be_deleted(cluster: &Cluster) {
+    cluster.revoke(&[(Operation::Describe, SECRET)]);
+    let bob = connect(User::Bob, &cluster.kafka[0]).await;
+
+    let request = new!(delete_topics_request::DeleteTopicsRequest {
+        topic_names: vec![SECRET.into()]
+    });
+    let Ok(Response::DeleteTopics(response)) = bob.call_version(request.into(), 5, WAIT).await else {
+        unreachable!()
+    };
+    assert_eq!(response.responses[0].error_code, 29);
+
+    let (status, _) = User::Bob
+        .http(&cluster.http[0], "DELETE /api/v1/topics/secret", Value::Null)
+        .await;
+    assert_eq!(status, 403);
+    cluster.revoke(&[]);
+}
+
 pub(super) async fn the_controller_judges_the_client_inside_an_envelope(cluster: &Cluster) {
     let broker = connect(User::Anonymous, &cluster.controller).await;
     for (name, is_refused) in [("Mallory", true), ("Ada", false)] {
