@@ -25,7 +25,7 @@ def certificate_with_key(authority):
     return str(path)
 
 
-def expect_logins(cluster, admin, client, wrong_login, wrong_certificate, denied):
+def expect_logins(cluster, admin, client, wrong_login, wrong_certificate, denied, wrong_token=None):
     """`client` runs the program with an argument and an input. The other arguments are patterns of its errors."""
     authority, ada = new_authority(cluster), User("ada")
     issuer, forger = Issuer(cluster.directory / "issuer"), Issuer(cluster.directory / "forger")
@@ -55,6 +55,8 @@ def expect_logins(cluster, admin, client, wrong_login, wrong_certificate, denied
     attempts = []
     for mechanism, (valid, wrong) in secrets.items():
         listener, refused = ("TLS", wrong_certificate) if mechanism == "certificate" else ("SASL", wrong_login)
+        if mechanism == "OAUTHBEARER" and wrong_token:
+            refused = wrong_token
         cases = [(valid, "orders", "^ok$"), (wrong, "orders", refused), (valid, "payments", denied), (valid, "invoices", denied)]
         for secret, topic, expected in cases:
             name = f"billing-{mechanism}" if (secret, topic) == (valid, "orders") else f"billing-{len(attempts)}"
@@ -97,4 +99,6 @@ def kafkajs_logs_in_with_each_mechanism(cluster, admin):
         return run("node", CLIENTS / "node" / "logins.js", authority, text=text)
 
     run(harness.TESTS / "setup", "node")
-    expect_logins(cluster, admin, client, "KafkaJSSASLAuthenticationError", "SSL alert", "Topic authorization failed")
+    # kafkajs ignores the challenge for a refused token, so its next request closes the connection.
+    errors = "KafkaJSSASLAuthenticationError", "SSL alert", "Topic authorization failed"
+    expect_logins(cluster, admin, client, *errors, wrong_token="Closed connection")

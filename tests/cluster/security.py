@@ -36,6 +36,7 @@ from steps.security import (
 )
 
 DENIED = "TOPIC_AUTHORIZATION_FAILED"
+SASL_AUTHENTICATION_FAILED = 58
 WRITES, READS = "--producer --topic orders", "--consumer --topic orders --group billing*"
 EVENTS = {"accept": "text/event-stream"}
 INSTANCE = {"name": "clerk", "format": "text", "auto.offset.reset": "earliest", "auto.commit.enable": "false"}

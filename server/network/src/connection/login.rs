@@ -16,6 +16,7 @@ use protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use protocol::{ApiKey, Request, Response, Text};
 use security::Interface;
+use security::sasl::Failure;
 use tokio::time::{sleep, timeout};
 
 use super::{Connection, ConnectionError, Decoded};
@@ -26,6 +27,9 @@ use crate::gate::{Exchange, Step};
 
 /// How long a client may take from its handshake to its last message.
 const EXCHANGE_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// What a client gets for a refused token (RFC 7628, 3.2.2). It tells the client to fetch a new one.
+const INVALID_TOKEN_CHALLENGE: &[u8] = br#"{"status":"invalid_token"}"#;
 
 /// Where a connection stands.
 #[derive(Clone, Copy)]
@@ -70,6 +74,11 @@ impl<N: Dispatch> Connection<N> {
             {
                 (&it.mechanism, settings)
             }
+            (Request::SaslAuthenticate(_), Session::Awaited, _) => {
+                return Err(ConnectionError::Login(
+                    "the client sent SaslAuthenticate without a SaslHandshake".to_owned(),
+                ));
+            }
             _ => {
                 let reason = "this listener has no SASL, or expects no login at this point";
                 let refusal = request.refusal(asked.version, ErrorCode::IllegalSaslState, Some(reason));
@@ -108,7 +117,9 @@ impl<N: Dispatch> Connection<N> {
         loop {
             let (asked, message) = self.next_message(has_headers).await?;
             let user = self.gate.claimed_user(&settings, &exchange, &message);
-            let stepped = match self.gate.step(&settings, exchange, &message).await {
+            let stepped = self.gate.step(&settings, exchange, &message).await;
+            let is_token_refused = matches!(stepped, Err(Failure::Token(_)));
+            let stepped = match stepped {
                 Ok((_, Step::Done { principal, .. }))
                     if matches!(self.session, Session::Open { .. }) && principal != self.caller.principal =>
                 {
@@ -122,7 +133,11 @@ impl<N: Dispatch> Connection<N> {
                     let reason = format!("the login with {} failed: {cause}", mechanism.name());
                     let (authorizer, address) = (self.node.authorizer(), self.caller.address.ip());
                     authorizer.record_failed_login(Interface::Kafka, address, user.as_deref(), &reason);
-                    return self.refuse_login(asked, reason, &settings).await;
+                    sleep(settings.failure_delay).await;
+                    if is_token_refused {
+                        return self.refuse_token(asked, reason).await;
+                    }
+                    return self.refuse_login(asked, reason).await;
                 }
             };
             let (principal, lifetime) = match step {
@@ -179,13 +194,18 @@ impl<N: Dispatch> Connection<N> {
         self.reply(asked, response.into()).await
     }
 
-    async fn refuse_login(
-        &mut self,
-        asked: Option<RequestIdentity>,
-        reason: String,
-        settings: &SaslSettings,
-    ) -> Result<(), ConnectionError> {
-        sleep(settings.failure_delay).await;
+    /// The client acknowledges the challenge, and then gets the error. No message of it can save the login.
+    async fn refuse_token(&mut self, asked: Option<RequestIdentity>, reason: String) -> Result<(), ConnectionError> {
+        let has_headers = asked.is_some();
+        self.send_message(asked, INVALID_TOKEN_CHALLENGE.to_vec(), None).await?;
+
+        match self.next_message(has_headers).await {
+            Ok((acknowledgement, _)) => self.refuse_login(acknowledgement, reason).await,
+            Err(_) => Err(ConnectionError::Login(reason)),
+        }
+    }
+
+    async fn refuse_login(&mut self, asked: Option<RequestIdentity>, reason: String) -> Result<(), ConnectionError> {
         if let Some(asked) = asked {
             let response = SaslAuthenticateResponse {
                 error_code: ErrorCode::SaslAuthenticationFailed.code(),
