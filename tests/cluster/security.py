@@ -5,10 +5,14 @@ import itertools
 import json
 import logging
 import re
+import shutil
+import ssl
+import struct
 import time
 
 import kafka
 import server as harness
+from broker import BROKER_RESOURCE, Broker
 from cluster import COMBINED, WAIT_SECONDS, until, until_equal
 from confluent_kafka import KafkaError, Producer
 from identity_provider import AUDIENCE, ISSUER, Issuer, in_base64
@@ -16,7 +20,7 @@ from kafka.net.sasl.oauth import AbstractTokenProvider
 from messages import SCHEMAS, schema
 from processors import at_once
 from steps import kafka_tools
-from steps.errors import Refused
+from steps.errors import Error, Refused
 from steps.load import client_config
 from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.security import (
@@ -477,6 +481,98 @@ def each_sasl_mechanism_admits_only_valid_credentials(cluster, admin):
         status = node.https({"authorization": f"Bearer {token}"}).status("GET", "topics")
         equal(401, status, f"the status for a token that is {kind}")
     at_once([(refusal, node.client("OAUTH", bearer(token))) for token in invalid.values()])
+
+
+def is_closed(connection):
+    try:
+        connection.receive()
+    except (ConnectionError, struct.error):
+        return True
+    return False
+
+
+@scenario
+def a_refused_token_gets_a_challenge_and_a_login_needs_its_handshake(cluster, admin):
+    issuer = Issuer(cluster.directory / "issuer")
+    settings = {
+        "sasl.enabled.mechanisms": "OAUTHBEARER",
+        "sasl.oauthbearer.jwks.endpoint.url": issuer.keys_file.as_uri(),
+        "sasl.oauthbearer.expected.issuer": ISSUER,
+        "sasl.oauthbearer.expected.audience": AUDIENCE,
+        "sasl.oauthbearer.sub.claim.name": "email",
+    }
+    address = Listeners(cluster, admin, new_authority(cluster), {"OAUTH": "SASL_PLAINTEXT"}, settings).addresses["OAUTH"]
+    unverified, verified = (
+        f"n,,\x01auth=Bearer {issuer.token('7', email='ada@example.com', email_verified=mark)}\x01\x01".encode()
+        for mark in (False, True)
+    )
+
+    def exchange(connection, message):
+        response = connection.call("sasl_authenticate", 2, AuthBytes=message)
+        return response["ErrorCode"], response["AuthBytes"]
+
+    with Broker(address) as connection:
+        connection.call("sasl_handshake", 1, Mechanism="OAUTHBEARER")
+        equal((0, b""), exchange(connection, verified), "the answer to a valid token")
+
+    for second in (b"\x01", verified):
+        with Broker(address) as connection:
+            connection.call("sasl_handshake", 1, Mechanism="OAUTHBEARER")
+            equal((0, b'{"status":"invalid_token"}'), exchange(connection, unverified), "the challenge")
+            equal((SASL_AUTHENTICATION_FAILED, b""), exchange(connection, second), "the answer after the challenge")
+            assert is_closed(connection), "the connection stays open after a refused token"
+
+    with Broker(address) as connection:
+        connection.send("sasl_authenticate", 2, AuthBytes=verified)
+        assert is_closed(connection), "SaslAuthenticate is answered without a handshake"
+
+
+@scenario
+def a_store_that_would_not_work_is_neither_configured_nor_loaded(cluster, admin):
+    authority = new_authority(cluster)
+    authority.issue("renewed")
+    authority.issue("server", extensions="subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth")
+    settings = {
+        "inter.broker.listener.name": "NODES",
+        "ssl.truststore.location": authority["ca.pem"],
+        "ssl.client.auth": "required",
+        "ssl.principal.mapping.rules": "RULE:^CN=.*,O=Shop$/ANONYMOUS/",
+    }
+    listeners = Listeners(cluster, admin, authority, {"NODES": "SSL"}, settings)
+    node, prefix = listeners.node, "listener.name.nodes.ssl.keystore"
+
+    def alter(key, value, broker="1", api="incremental_alter_configs"):
+        configs = [{"Name": f"{prefix}.{key}", "Value": value}]
+        resources = [{"ResourceType": BROKER_RESOURCE, "ResourceName": broker, "Configs": configs}]
+        [response] = node.call(api, 1, Resources=resources)["Responses"]
+        return response["ErrorCode"], response["ErrorMessage"] or ""
+
+    def presented():
+        host, port = listeners.addresses["NODES"].split(":")
+        return ssl.get_server_certificate((host, int(port)), timeout=WAIT_SECONDS)
+
+    for change, reason in [
+        (("location", authority["missing.p12"]), "cannot read"),
+        (("location", authority["missing.p12"], "1", "alter_configs"), "cannot read"),
+        (("location", authority["ca.pem"]), "no private key"),
+        (("location", authority.pkcs12("server")), "clientAuth"),
+        (("location", authority.pkcs12("renewed"), "2"), "this is broker 1"),
+        (("password", "wrong"), "password is wrong"),
+    ]:
+        code, message = alter(*change)
+        equal(Error.INVALID_REQUEST, code, f"the error for {change}")
+        contains(message, reason)
+
+    renewed = authority.openssl("x509 -in renewed.pem")
+    equal((Error.NONE, ""), alter("location", authority["renewed.p12"]), "the answer for a valid store")
+    until_equal(renewed, presented, "the certificate")
+
+    # Any dynamic change makes the node read its files at once.
+    shutil.move(authority["server.p12"], authority["renewed.p12"])
+    resources = [{"ResourceType": BROKER_RESOURCE, "ResourceName": "1", "Configs": [{"Name": "max.connections", "Value": "1000"}]}]
+    node.call("incremental_alter_configs", 1, Resources=resources)
+    until(node.log, "the node reports the renewal", lambda log: "keeps its earlier certificates: the new certificate lacks" in log)
+    equal(renewed, presented(), "the certificate after a renewal without clientAuth")
 
 
 def expect_certificate_logins(cluster, admin, authority, stores):

@@ -18,6 +18,7 @@ use security::{Authorizer, Operation, Resource, Verdict};
 use crate::consumer_sessions::SESSIONLESS_EPOCH;
 use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
 use crate::handlers::loggers::Loggers;
+use crate::handlers::security_configs::{SecuredListeners, refuse_unusable};
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
@@ -32,6 +33,7 @@ pub struct BrokerDispatch {
     workers: Arc<Workers>,
     report: Arc<Mutex<NodeReport>>,
     loggers: Option<&'static dyn Loggers>,
+    listeners: Option<Arc<dyn SecuredListeners>>,
     versions: Vec<ApiVersionRange>,
 }
 
@@ -81,6 +83,7 @@ impl BrokerDispatch {
             workers,
             report,
             loggers: None,
+            listeners: None,
             versions,
         }
     }
@@ -89,6 +92,13 @@ impl BrokerDispatch {
     #[must_use]
     pub fn with_loggers(mut self, loggers: &'static dyn Loggers) -> Self {
         self.loggers = Some(loggers);
+        self
+    }
+
+    /// Refuses the dynamic settings that these listeners could not use.
+    #[must_use]
+    pub fn with_listeners(mut self, listeners: Arc<dyn SecuredListeners>) -> Self {
+        self.listeners = Some(listeners);
         self
     }
 }
@@ -208,10 +218,11 @@ impl BrokerDispatch {
                 if request.resources.is_empty() {
                     return Answer::now(own);
                 }
-                Box::pin(forwarded::handle(broker, context, request.into()))
+                Box::pin(self.alter_configs(context, request.into()))
                     .await
                     .with_refusals(Box::new(own.into()))
             }
+            Request::AlterConfigs(_) => Box::pin(self.alter_configs(context, request)).await,
             Request::ListConfigResources(request) => list_config_resources::handle(broker, context, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
             Request::AlterReplicaLogDirs(request) => Box::pin(alter_replica_log_dirs::handle(workers, request)).await,
@@ -230,6 +241,20 @@ impl BrokerDispatch {
             request if forwarded::is_forwarded(&request) => Box::pin(forwarded::handle(broker, context, request)).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.
             request => Box::pin(groups::handle(workers, context, request)).await,
+        }
+    }
+
+    async fn alter_configs(&self, context: &RequestContext, mut request: Request) -> Answer {
+        let broker = &self.workers.broker;
+        let refusals = match &self.listeners {
+            Some(listeners) => refuse_unusable(broker, listeners, &mut request, context.api_version).await,
+            None => None,
+        };
+
+        let answer = forwarded::handle(broker, context, request).await;
+        match refusals {
+            Some(refusals) => answer.with_refusals(Box::new(refusals)),
+            None => answer,
         }
     }
 }

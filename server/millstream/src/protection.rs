@@ -3,23 +3,25 @@
 mod token_keys;
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
+use broker::SecuredListeners;
 use client::admin::{ClusterFault, FaultKind};
-use config::BrokerSettings;
 use config::security::{
     HTTP_LISTENER, HttpAuthentication, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings,
 };
+use config::{BrokerConfigs, BrokerSettings};
 use gateway::{Figure, Logins, SignOn};
 use model::{BrokerId, Timestamp};
 use network::{Connector, Gate, TokenVerifier};
 use security::acl::Hosts;
 use security::audit::Audit;
 use security::scram::{Algorithm, Credential, salt_from};
-use security::{Accounts, Authorizer, Principal, PrincipalRules, StandardPolicy};
-use tls::Tls;
+use security::{Accounts, Authorizer, CallContext, Operation, Principal, PrincipalRules, Resource, StandardPolicy};
+use tls::{Tls, Usage};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -42,6 +44,8 @@ pub(crate) struct Protection {
     pub(crate) to_brokers: Connector,
     pub(crate) to_controllers: Connector,
     pub(crate) http_logins: Logins,
+    /// The settings that the node started with.
+    node: BrokerSettings,
     /// By listener name.
     gates: BTreeMap<String, Arc<Gate>>,
     token_keys: Vec<Arc<TokenKeys>>,
@@ -107,6 +111,7 @@ impl Protection {
             authorizer,
             accounts,
             http_logins,
+            node: node.clone(),
             gates,
             token_keys,
             reload_failures: Mutex::default(),
@@ -194,7 +199,7 @@ impl Protection {
     }
 
     /// Applies changed files and dynamic values until the controller stops. What cannot be used changes nothing. A worker has no `changes`.
-    pub(crate) async fn follow(self: Arc<Self>, mut changes: Option<DynamicConfigs>, node: BrokerSettings) {
+    pub(crate) async fn follow(self: Arc<Self>, mut changes: Option<DynamicConfigs>) {
         if self
             .settings
             .listeners
@@ -207,7 +212,7 @@ impl Protection {
         loop {
             tokio::select! {
                 () = sleep(RELOAD_INTERVAL) => {}
-                Some(changed) = async { Some(changes.as_mut()?.next().await) } => match changed.map(|it| SecuritySettings::resolve(&it, &node)) {
+                Some(changed) = async { Some(changes.as_mut()?.next().await) } => match changed.map(|it| SecuritySettings::resolve(&it, &self.node)) {
                     Some(Ok(settings)) => wanted = Arc::new(settings),
                     Some(Err(error)) => warn!(%error, "ignoring the dynamic security settings"),
                     None => return,
@@ -235,13 +240,70 @@ impl Protection {
             if let Some(sasl) = &wanted.sasl {
                 gate.sasl.store(Some(Arc::new(sasl.clone())));
             }
-            match gate.tls.as_ref().map(|it| it.reload(wanted.tls.as_ref())) {
+            let has_node_rights = |subject: &str| self.has_node_rights(gate, subject);
+            let usage = self.usage(name, &has_node_rights);
+            match gate.tls.as_ref().map(|tls| tls.reload(wanted.tls.as_ref(), &usage)) {
                 Some(Ok(true)) => info!(listener = name, "loaded new TLS stores"),
                 Some(Err(error)) => failures.push(format!("listener {name} keeps its earlier certificates: {error}")),
                 _ => {}
             }
         }
         failures
+    }
+
+    fn usage<'a>(&self, listener: &str, has_node_rights: &'a dyn Fn(&str) -> bool) -> Usage<'a> {
+        let all = &self.node.listeners;
+        let is_to_controllers = all.controller_names.first().is_some_and(|name| name == listener);
+        let is_between_brokers = self.node.roles.broker && all.inter_broker_name == listener;
+
+        let advertised = all.advertised.iter().chain(&all.advertised_controller);
+        let advertised = advertised
+            .filter(|endpoint| endpoint.name == listener)
+            .map(|endpoint| &endpoint.address);
+        let voters = self.node.quorum.voters.iter();
+        let as_voter = voters
+            .filter(|voter| is_to_controllers && voter.id == self.node.node_id)
+            .map(|voter| &voter.address);
+
+        Usage {
+            is_served: self.node.roles.controller || !is_to_controllers,
+            is_between_nodes: is_to_controllers || is_between_brokers,
+            hosts: advertised.chain(as_voter).map(|address| address.host.clone()).collect(),
+            has_node_rights,
+        }
+    }
+
+    /// Always true if certificates name no users on the listener.
+    fn has_node_rights(&self, gate: &Gate, subject: &str) -> bool {
+        let Some(rules) = &gate.principal_rules else {
+            return true;
+        };
+        rules.user_of(subject).is_some_and(|user| {
+            let caller = CallContext::new(Principal::user(&user), (Ipv4Addr::LOCALHOST, 0).into());
+            self.authorizer
+                .grants(&caller, Operation::ClusterAction, Resource::Cluster)
+        })
+    }
+}
+
+impl SecuredListeners for Protection {
+    fn try_configs(&self, configs: &BrokerConfigs, keys: &[String]) -> Result<(), Box<dyn std::error::Error>> {
+        let settings = SecuritySettings::resolve(configs, &self.node)?;
+
+        for (name, gate) in &self.gates {
+            let prefix = format!("listener.name.{}.", name.to_ascii_lowercase());
+            let applies = |key: &String| key.starts_with("ssl.") || key.to_ascii_lowercase().starts_with(&prefix);
+            let Some((tls, wanted)) = gate.tls.as_ref().zip(settings.listeners.get(name)) else {
+                continue;
+            };
+
+            if keys.iter().any(applies) {
+                let has_node_rights = |subject: &str| self.has_node_rights(gate, subject);
+                tls.try_reload(wanted.tls.as_ref(), &self.usage(name, &has_node_rights))
+                    .map_err(|error| format!("listener {name}: {error}"))?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -255,7 +255,7 @@ impl Node {
             () = signals.received() => return mark_clean(&directories, directories.previous_broker_epoch()).map(|()| None),
         };
         let changes = DynamicConfigs::new(&quorum.handle(), &config);
-        tokio::spawn(protection.clone().follow(Some(changes), settings.clone()));
+        tokio::spawn(protection.clone().follow(Some(changes)));
         http.quorum.get_or_init(|| quorum.handle());
         let dispatch = Arc::new(ControllerDispatch::new(quorum.handle(), authorizer.clone()));
         let controller_listeners = RunningListeners::serve(std::mem::take(&mut listeners.controller), &dispatch);

@@ -72,12 +72,23 @@ impl Authority {
     /// # Errors
     /// If a host is invalid.
     pub fn issue(&self, common_name: &str, hosts: &[String], now: Timestamp) -> Result<Secret, Error> {
+        let purposes = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        self.issue_for(purposes, common_name, hosts, now)
+    }
+
+    pub(crate) fn issue_for(
+        &self,
+        purposes: Vec<ExtendedKeyUsagePurpose>,
+        common_name: &str,
+        hosts: &[String],
+        now: Timestamp,
+    ) -> Result<Secret, Error> {
         let mut wanted = parameters(common_name, now, CERTIFICATE_DAYS);
         wanted.subject_alt_names = CertificateParams::new(hosts).map_err(failed)?.subject_alt_names;
         wanted.is_ca = IsCa::ExplicitNoCa;
         wanted.use_authority_key_identifier_extension = true;
         wanted.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        wanted.extended_key_usages = purposes;
         let (key, issuer) = (
             KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?,
             Issuer::new(authority_parameters(&self.name, now), &self.key),

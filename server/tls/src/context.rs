@@ -2,13 +2,14 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use config::security::{ClientAuth, TlsSettings};
 use model::Timestamp;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
@@ -17,6 +18,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::read_ahead::ReadAhead;
+use crate::renewal::{ClientCertificate, Identity, Usage};
 use crate::store::{self, Contents};
 use crate::trust::{Trust, parse};
 use crate::{Error, Socket};
@@ -33,6 +35,9 @@ struct Loaded {
     /// `None` without a key store.
     server: Option<Arc<ServerConfig>>,
     validity: Option<Validity>,
+    identity: Option<Identity>,
+    /// Whether a server has asked for the certificate of these stores or of earlier ones.
+    was_asked: Arc<AtomicBool>,
 }
 
 /// When a certificate is valid.
@@ -59,22 +64,50 @@ impl Tls {
     /// # Errors
     /// If a store cannot be read, or lacks what it is for.
     pub fn load(settings: &TlsSettings) -> Result<Self, Error> {
-        Ok(Tls(ArcSwap::from_pointee(Loaded::new(settings, read(settings)?)?)))
+        let loaded = Loaded::new(settings, read(settings)?, Arc::default())?;
+        Ok(Tls(ArcSwap::from_pointee(loaded)))
     }
 
     /// Reads the stores again, with new settings or the present ones. Returns whether anything has changed.
     ///
     /// # Errors
-    /// See [`Tls::load`]. Nothing changes then.
-    pub fn reload(&self, settings: Option<&TlsSettings>) -> Result<bool, Error> {
+    /// See [`Tls::load`]. Also if a part of `usage` works now, and would not work with the new stores. Nothing changes then.
+    pub fn reload(&self, settings: Option<&TlsSettings>, usage: &Usage<'_>) -> Result<bool, Error> {
+        let Some(next) = self.renewed(settings, usage)? else {
+            return Ok(false);
+        };
+        self.0.store(Arc::new(next));
+        Ok(true)
+    }
+
+    /// Like [`Tls::reload`], but changes nothing.
+    ///
+    /// # Errors
+    /// If the reload would fail.
+    pub fn try_reload(&self, settings: Option<&TlsSettings>, usage: &Usage<'_>) -> Result<(), Error> {
+        self.renewed(settings, usage).map(drop)
+    }
+
+    fn renewed(&self, settings: Option<&TlsSettings>, usage: &Usage<'_>) -> Result<Option<Loaded>, Error> {
         let current = self.0.load_full();
         let settings = settings.unwrap_or(&current.settings);
         let bytes = read(settings)?;
         if (settings, &bytes) == (&current.settings, &current.bytes) {
-            return Ok(false);
+            return Ok(None);
         }
-        self.0.store(Arc::new(Loaded::new(settings, bytes)?));
-        Ok(true)
+        let next = Loaded::new(settings, bytes, current.was_asked.clone())?;
+
+        // A defect that the present stores have too evidently does no harm in this cluster.
+        let now = UnixTime::now();
+        let was_asked = current.was_asked.load(Ordering::Relaxed);
+        let [known, found] = [&*current, &next].map(|loaded| {
+            let identity = loaded.identity.as_ref();
+            identity.map_or_else(Vec::new, |identity| identity.defects(usage, was_asked, now))
+        });
+        match found.iter().find(|defect| !known.contains(defect)) {
+            Some(defect) => Err(Error(defect.to_string())),
+            None => Ok(Some(next)),
+        }
     }
 
     /// That of the own certificate which expires first.
@@ -120,7 +153,7 @@ fn read(settings: &TlsSettings) -> Result<[Vec<Vec<u8>>; 2], Error> {
 }
 
 impl Loaded {
-    fn new(settings: &TlsSettings, bytes: [Vec<Vec<u8>>; 2]) -> Result<Self, Error> {
+    fn new(settings: &TlsSettings, bytes: [Vec<Vec<u8>>; 2], was_asked: Arc<AtomicBool>) -> Result<Self, Error> {
         let provider = Arc::new(provider(&settings.cipher_suites));
         let own = settings
             .key_store
@@ -152,8 +185,11 @@ impl Loaded {
             .dangerous()
             .with_custom_certificate_verifier(trust.clone());
         let resolver = own.clone().map(|it| Arc::new(SingleCertAndKey::from(it)));
-        let mut client = match resolver.clone() {
-            Some(resolver) => client.with_client_cert_resolver(resolver),
+        let mut client = match own.clone() {
+            Some(own) => client.with_client_cert_resolver(Arc::new(ClientCertificate {
+                own,
+                was_asked: was_asked.clone(),
+            })),
             None => client.with_no_client_auth(),
         };
         // A resumed session would skip the check of a certificate that has expired or is no longer trusted.
@@ -161,7 +197,7 @@ impl Loaded {
         let server = ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions);
         let server = match settings.client_auth {
             ClientAuth::None => server.map_err(no_suite)?.with_no_client_auth(),
-            _ => server.map_err(no_suite)?.with_client_cert_verifier(trust),
+            _ => server.map_err(no_suite)?.with_client_cert_verifier(trust.clone()),
         };
         let server = resolver.map(|resolver| {
             let mut server = server.with_cert_resolver(resolver);
@@ -176,6 +212,12 @@ impl Loaded {
         });
         Ok(Loaded {
             validity: validities.min_by_key(|it| it.end),
+            identity: own.map(|own| Identity {
+                own,
+                trust,
+                asks_for_certificates: settings.client_auth != ClientAuth::None,
+            }),
+            was_asked,
             settings: settings.clone(),
             bytes,
             client: Arc::new(client),

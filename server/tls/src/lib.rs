@@ -9,6 +9,7 @@ mod jks;
 mod low_water;
 mod pem;
 mod read_ahead;
+mod renewal;
 mod socket;
 mod store;
 mod subject;
@@ -21,6 +22,7 @@ extern crate pkcs5 as _;
 
 pub use context::{Tls, Validity};
 pub use error::Error;
+pub use renewal::Usage;
 pub use socket::Socket;
 
 /// Bytes for nonces, salts and keys.

@@ -5,11 +5,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use config::security::{ClientAuth, Source, Store, TlsSettings};
 use model::{Secret, Timestamp};
 use proptest::prelude::*;
+use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth as ForClients, ServerAuth as ForServers};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::authority::Authority;
-use crate::{Tls, jks, store};
+use crate::{Tls, Usage, jks, store};
 
 fn days_ago(days: i64) -> Timestamp {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -123,14 +124,107 @@ async fn a_bad_store_changes_nothing() {
     ));
     assert!(
         server
-            .reload(Some(&bad))
+            .reload(Some(&bad), &between_nodes())
             .unwrap_err()
             .to_string()
             .contains("no certificate for its private key")
     );
-    assert_eq!((server.reload(None), end_of(&server)), (Ok(false), expiry));
+    assert_eq!(
+        (server.reload(None, &between_nodes()), end_of(&server)),
+        (Ok(false), expiry)
+    );
     assert_eq!(handshake(&server, &old, "localhost").await, "CN=node");
-    assert!(server.reload(Some(&new)).unwrap() && end_of(&server) > expiry);
+    assert!(server.reload(Some(&new), &between_nodes()).unwrap() && end_of(&server) > expiry);
+}
+
+fn between_nodes() -> Usage<'static> {
+    Usage {
+        is_served: true,
+        is_between_nodes: true,
+        hosts: vec!["localhost".to_owned()],
+        has_node_rights: &|subject| subject == "CN=node",
+    }
+}
+
+fn issue_for(authority: &Authority, purposes: Vec<ExtendedKeyUsagePurpose>) -> Secret {
+    let hosts = ["localhost".to_owned()];
+    authority.issue_for(purposes, "node", &hosts, days_ago(0)).unwrap()
+}
+
+#[test]
+fn a_renewal_that_would_break_the_next_connection_is_refused() {
+    let [ours, other] = ["ours", "other"].map(|name| Authority::new(name, days_ago(0)).unwrap());
+    let elsewhere = ours.issue("node", &["elsewhere".to_owned()], days_ago(0)).unwrap();
+    let tls = Tls::load(&settings(&issue(&ours, "node", 10), ours.certificate())).unwrap();
+    let expiry = end_of(&tls);
+
+    for (own, trusted, reason) in [
+        (issue_for(&ours, vec![ForServers]), &ours, "clientAuth"),
+        (issue_for(&ours, vec![ForClients]), &ours, "serverAuth"),
+        (issue(&ours, "node", 731), &ours, "has expired"),
+        (issue(&ours, "node", -2), &ours, "not valid yet"),
+        (issue(&other, "node", 0), &ours, "trust store"),
+        (issue(&ours, "node", 0), &other, "trust store"),
+        (elsewhere, &ours, "advertised host localhost"),
+        (issue(&ours, "renamed", 0), &ours, "super.users"),
+    ] {
+        let renewed = settings(&own, trusted.certificate());
+        let error = tls.reload(Some(&renewed), &between_nodes()).unwrap_err().to_string();
+        assert!(error.contains(reason), "{error}");
+        assert_eq!(end_of(&tls), expiry);
+    }
+
+    let moved = settings(&issue(&other, "node", 0), other.certificate());
+    assert_eq!(tls.try_reload(Some(&moved), &between_nodes()), Ok(()));
+    assert_eq!(end_of(&tls), expiry);
+    assert_eq!(tls.reload(Some(&moved), &between_nodes()), Ok(true));
+}
+
+#[test]
+fn a_renewal_may_lack_what_is_not_needed_or_was_missing_before() {
+    let [ours, other] = ["ours", "other"].map(|name| Authority::new(name, days_ago(0)).unwrap());
+    let for_clients_only = Usage {
+        is_between_nodes: false,
+        ..between_nodes()
+    };
+
+    for (old, new, usage) in [
+        (
+            issue(&ours, "node", 0),
+            issue_for(&other, vec![ForServers]),
+            for_clients_only,
+        ),
+        (issue(&other, "a", 10), issue(&other, "b", 0), between_nodes()),
+        (issue(&ours, "node", 731), issue(&ours, "node", 0), between_nodes()),
+    ] {
+        let tls = Tls::load(&settings(&old, ours.certificate())).unwrap();
+        assert_eq!(tls.reload(Some(&settings(&new, ours.certificate())), &usage), Ok(true));
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_only_connects_needs_client_auth_once_a_server_has_asked_for_it() {
+    let authority = Authority::new("ours", days_ago(0)).unwrap();
+    let outgoing = |own: &Secret| TlsSettings {
+        client_auth: ClientAuth::None,
+        ..settings(own, authority.certificate())
+    };
+    let usage = Usage {
+        is_served: false,
+        ..between_nodes()
+    };
+    let client = Tls::load(&outgoing(&issue(&authority, "node", 0))).unwrap();
+    let renewed = outgoing(&issue_for(&authority, vec![ForServers]));
+    assert_eq!(client.try_reload(Some(&renewed), &usage), Ok(()));
+
+    let server = Tls::load(&settings(&issue(&authority, "node", 0), authority.certificate())).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let accepted = listener.accept().await.unwrap().0;
+    tokio::try_join!(server.accept(accepted), client.connect(stream, "localhost")).unwrap();
+
+    let error = client.try_reload(Some(&renewed), &usage).unwrap_err();
+    assert!(error.to_string().contains("clientAuth"), "{error}");
 }
 
 proptest! {

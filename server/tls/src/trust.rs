@@ -57,6 +57,27 @@ impl Trust {
         !self.trusted.iter().any(|it| parse(it).is_ok())
     }
 
+    pub(crate) fn check_server_chain(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        if !self.accepts_beyond_rustls(leaf, intermediates, now)? {
+            let parsed = ParsedCertificate::try_from(leaf)?;
+            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms())?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_host(&self, leaf: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Error> {
+        if self.checks_host_name && !has_as_common_name(&parse(leaf)?, host) {
+            let parsed = ParsedCertificate::try_from(leaf).map_err(|_| CertificateError::NotValidForName)?;
+            verify_server_name(&parsed, host)?;
+        }
+        Ok(())
+    }
+
     fn algorithms(&self) -> &'static [&'static dyn SignatureVerificationAlgorithm] {
         self.provider.signature_verification_algorithms.all
     }
@@ -170,7 +191,7 @@ fn verifies(
             .is_ok()
 }
 
-fn check_validity(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
+pub(crate) fn check_validity(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
     let (validity, now) = (certificate.validity(), now.as_secs().cast_signed());
     match (
         validity.not_before.timestamp() <= now,
@@ -237,14 +258,8 @@ impl ServerCertVerifier for Trust {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if !self.accepts_beyond_rustls(leaf, intermediates, now)? {
-            let parsed = ParsedCertificate::try_from(leaf)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms())?;
-        }
-        if self.checks_host_name && !has_as_common_name(&parse(leaf)?, host) {
-            let parsed = ParsedCertificate::try_from(leaf).map_err(|_| CertificateError::NotValidForName)?;
-            verify_server_name(&parsed, host)?;
-        }
+        self.check_server_chain(leaf, intermediates, now)?;
+        self.check_host(leaf, host)?;
         Ok(ServerCertVerified::assertion())
     }
 

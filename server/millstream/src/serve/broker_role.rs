@@ -106,7 +106,8 @@ impl BrokerRole {
         let protection = prepared.config.protection;
         let access_log = settings.http_access_log;
         let broker_dispatch = BrokerDispatch::new(broker.workers().clone(), telemetry::report());
-        let broker_dispatch = Arc::new(broker_dispatch.with_loggers(&telemetry::LEVELS));
+        let broker_dispatch = broker_dispatch.with_loggers(&telemetry::LEVELS);
+        let broker_dispatch = Arc::new(broker_dispatch.with_listeners(protection.clone()));
         let listener = settings.listeners.inter_broker_name.as_str().into();
         let client = Client::in_process(
             broker_dispatch.clone(),

@@ -95,7 +95,7 @@ async fn serve(
         authorizer.clone(),
         protection.clone(),
     )?;
-    tokio::spawn(protection.clone().follow(None, settings.clone()));
+    tokio::spawn(protection.clone().follow(None));
     let Some(worker) = join(cluster, authorizer, &addresses, &id_file, &http, &mut signals).await? else {
         return Ok(());
     };
