@@ -13,7 +13,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use axum::body::{Body, to_bytes};
 use axum::extract::{MatchedPath, Request};
 use axum::http::header::{
-    ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ALLOW, CONTENT_TYPE, HOST, HeaderName, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -30,7 +30,7 @@ use crate::bodies::{NDJSON, unsupported};
 use crate::gateway::Shared;
 use crate::idempotency;
 use crate::problem::{PROBLEM_JSON, Problem};
-use crate::rest_proxy_errors::{V2_JSON, Version};
+use crate::rest_proxy_errors::{REGISTRY_JSON, V2_JSON, Version};
 use crate::routes::Endpoint;
 use crate::{compression, cors};
 
@@ -104,6 +104,7 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
     let logged = logged.map(|ends| (ends.caller.address, request.uri().clone()));
     let method = request.method().clone();
     let rest_proxy = Version::of(&method, request.uri().path());
+    let registry_type = (rest_proxy == Some(Version::Registry)).then(|| registry_type(request.headers()));
     let has_records = has_records(route, &method, rest_proxy);
     let preflight = origin.as_ref().and_then(|_| cors::preflight(&request));
     let is_from_page = route.starts_with(LOGIN_PATH) || request.headers().contains_key(CSRF);
@@ -145,6 +146,11 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
     }
     add_challenge(&mut response, is_from_page);
     let headers = response.headers_mut();
+    if let Some(wanted) = registry_type
+        && headers.get(CONTENT_TYPE).is_some_and(|given| given == REGISTRY_JSON)
+    {
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(wanted));
+    }
     headers.insert(X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
     headers.insert(
         CROSS_ORIGIN_RESOURCE_POLICY,
@@ -166,6 +172,21 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
     endpoint.metrics.answered(method.as_str(), status, start.elapsed());
     endpoint.metrics.count_response_bytes(response.body_mut());
     response
+}
+
+/// The registry's documents have three media types. Some clients parse only the one that they have asked for.
+fn registry_type(headers: &HeaderMap) -> &'static str {
+    let is_accepted = |kind: &&str| {
+        let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
+        values.flat_map(|value| value.split(',')).any(|range| {
+            let mut parts = range.split(';').map(str::trim);
+            let is_named = parts.next().is_some_and(|name| name.eq_ignore_ascii_case(kind));
+            is_named && !parts.any(|part| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0)))
+        })
+    };
+
+    let kinds = [REGISTRY_JSON, "application/vnd.schemaregistry+json", "application/json"];
+    kinds.into_iter().find(is_accepted).unwrap_or(REGISTRY_JSON)
 }
 
 async fn log_in(gateway: &Shared, head: &mut Parts, body: &mut Body) -> Result<(), Problem> {

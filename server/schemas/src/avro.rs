@@ -9,6 +9,7 @@ mod logical;
 mod parsing;
 mod printing;
 mod resolution;
+mod strictness;
 
 use std::collections::BTreeMap;
 
@@ -150,7 +151,7 @@ impl Avro {
         let of = &self.types[at];
         let leaf = |kind| Outline::of(kind, of.logical.map_or_else(|| self.describe(at), |it| it.to_string()));
         match &of.kind {
-            _ if matches!(of.logical, Some(Logical::Decimal { .. })) => leaf("number"),
+            _ if matches!(of.logical, Some(Logical::Decimal { .. } | Logical::BigDecimal)) => leaf("number"),
             _ if of.logical.is_some() => leaf("string"),
             Kind::Boolean => leaf("boolean"),
             Kind::Int | Kind::Long => leaf("integer"),

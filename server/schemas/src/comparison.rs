@@ -8,6 +8,8 @@ use std::fmt;
 
 use regex::{Regex, RegexBuilder};
 
+use crate::json_schema::with_escapes;
+
 const STEPS_MAX: usize = 1_000_000;
 /// Named types can form a chain that is much longer than the nesting of the text.
 const DEPTH_MAX: usize = 200;
@@ -143,7 +145,9 @@ impl<'a> Comparison<'a> {
     pub(crate) fn matches(&mut self, pattern: &str, name: &str) -> bool {
         if !self.patterns.contains_key(pattern) && self.step() {
             self.steps += STEPS_MAX / PATTERNS_MAX;
-            let compiled = RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
+            let compiled = RegexBuilder::new(&with_escapes(pattern))
+                .size_limit(PATTERN_BYTES_MAX)
+                .build();
             self.patterns.insert(pattern.to_owned(), compiled.ok());
         }
         self.step()

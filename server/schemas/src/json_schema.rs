@@ -3,6 +3,7 @@
 mod compatibility;
 mod cost;
 mod model;
+mod patterns;
 
 use std::sync::OnceLock;
 
@@ -18,6 +19,7 @@ use crate::schema::Import;
 use crate::tree::Tree;
 use crate::value::{Budget, Converted, Located, refuse};
 use model::Model;
+pub(crate) use patterns::with_escapes;
 
 /// What a schema without `$id` resolves its references against.
 const BASE: &str = "json-schema:///";
@@ -145,14 +147,20 @@ impl JsonSchema {
     fn validator(&self) -> Result<&Validator<JsonText>, &String> {
         let build = || {
             let Documents { root, draft, imports } = &self.documents;
+            let (mut root, mut imports) = (root.clone(), imports.clone());
+            patterns::rewrite(&mut root);
+            for (_, import) in &mut imports.0 {
+                patterns::rewrite(import);
+            }
+
             let options = jsonschema::options_for::<JsonText>()
                 .with_draft(*draft)
-                .with_retriever(imports.clone())
+                .with_retriever(imports)
                 .with_pattern_options(PatternOptions::regex().size_limit(PATTERN_BYTES_MAX));
-            options.build(root).map_err(|error| {
+            options.build(&root).map_err(|error| {
                 let (path, reason) = (error.instance_path(), error.to_string());
                 let hint = if reason.contains("regex") {
-                    "; a pattern cannot use lookaround or backreferences"
+                    "; a pattern cannot use backreferences, and lookaround only as lookaheads directly after a leading `^`"
                 } else {
                     ""
                 };

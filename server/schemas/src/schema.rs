@@ -71,11 +71,12 @@ impl Schema {
     /// A stored schema that fails this can still be compared and served.
     ///
     /// # Errors
-    /// If values cannot be checked against it.
+    /// If values cannot be checked against it, or Avro's libraries would refuse it.
     pub fn check_usable(&self) -> Result<(), InvalidSchema> {
         match &self.0 {
             Parsed::Json(it) => it.check_usable().map_err(InvalidSchema),
-            _ => Ok(()),
+            Parsed::Avro(avro) => avro.check_names_and_defaults().map_err(InvalidSchema),
+            Parsed::Protobuf(_) => Ok(()),
         }
     }
 

@@ -83,6 +83,20 @@ def the_registry_answers_what_clients_ask_first():
 
 
 @case
+def the_registry_answers_in_the_media_type_that_is_asked_for():
+    for accepted, expected in [
+        ("application/json", "application/json"),
+        ("application/json, text/plain, */*", "application/json"),
+        ("application/vnd.schemaregistry+json", "application/vnd.schemaregistry+json"),
+        (f"application/json, {MEDIA_TYPE}", MEDIA_TYPE),
+        ("application/json; q=0, */*", MEDIA_TYPE),
+        ("*/*", MEDIA_TYPE),
+    ]:
+        for target, status in [("/subjects", 200), (versions(unique()), 404)]:
+            equal(call("GET", target, headers={"accept": accepted}, ok=status).headers["content-type"], expected, accepted)
+
+
+@case
 def registry_errors_have_their_codes():
     subject = unique()
     path = versions(subject)

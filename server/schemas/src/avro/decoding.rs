@@ -1,5 +1,6 @@
 //! Walks Avro's binary encoding, and writes JSON as it goes. It builds no values, and allocates nothing by a length that it reads.
 
+use super::logical::{read_big_decimal, show_uuid};
 use super::{Avro, Kind, Logical, Record, Type};
 use crate::decimal::Decimal;
 use crate::framing::read_zigzag;
@@ -201,6 +202,11 @@ impl<'a> Decoder<'a> {
             (_, Some(Logical::Decimal { scale, .. })) => {
                 out.extend(Decimal::from_bytes(bytes, scale)?.to_string().bytes())
             }
+            (_, Some(Logical::BigDecimal)) => match read_big_decimal(bytes) {
+                Some(decimal) => out.extend(decimal.to_string().bytes()),
+                None => write_base64(out, bytes),
+            },
+            (_, Some(Logical::Uuid)) => write_json(out, &show_uuid(bytes)),
             _ => write_base64(out, bytes),
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! Writes JSON in Avro's binary encoding. A map keeps the order of its JSON, so the same text always gives the same bytes.
 
+use super::logical::{big_decimal_bytes, uuid_bytes};
 use super::{Avro, Field, Kind, Logical, Record, Type};
 use crate::decimal::Decimal;
 use crate::framing::write_zigzag;
@@ -212,8 +213,22 @@ fn bytes(of: &Type, value: &Tree, is_plain: bool) -> Converted<Vec<u8>> {
         let bytes = text.chars().map(u8::try_from).collect::<Result<_, _>>();
         return bytes.map_err(|_| refuse("a character of the string is no byte, because it is above \\u00ff"));
     }
-    let Some(Logical::Decimal { precision, scale }) = of.logical else {
-        return read_base64(value);
+    // Base64 stays valid for a UUID and a big-decimal, because programs for earlier releases send it.
+    let (precision, scale) = match of.logical {
+        Some(Logical::Decimal { precision, scale }) => (precision, scale),
+        Some(Logical::BigDecimal) => {
+            return match Decimal::read(value) {
+                Ok(decimal) => big_decimal_bytes(&decimal),
+                Err(error) => read_base64(value).map_err(|_| error),
+            };
+        }
+        Some(Logical::Uuid) => {
+            let bytes = value.text().and_then(uuid_bytes).map(Vec::from);
+            return bytes
+                .or_else(|| read_base64(value).ok())
+                .ok_or_else(|| refuse("expected a UUID such as 123e4567-e89b-12d3-a456-426614174000"));
+        }
+        _ => return read_base64(value),
     };
     let scaled = Decimal::read(value)?
         .with_scale(scale.into())

@@ -1,4 +1,4 @@
-//! The logical types that the plain form shows as decimals and times. An invalid one counts as its base type, as in Avro.
+//! The logical types that the plain form shows as decimals, UUIDs and times. An invalid one counts as its base type, as in Avro.
 
 use std::fmt;
 
@@ -7,9 +7,14 @@ use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 
 use super::Kind;
+use crate::decimal::Decimal;
+use crate::framing::{read_zigzag, write_zigzag};
 use crate::tree::Tree;
 use crate::value::{Converted, refuse};
 
+const UUID_BYTES: usize = 16;
+/// The number of digits between the dashes of a UUID.
+const UUID_GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
 const NANOS_PER_DAY: i128 = 86_400_000_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,6 +23,10 @@ pub(super) enum Logical {
         precision: usize,
         scale: i32,
     },
+    /// Each value has its own scale.
+    BigDecimal,
+    /// On a fixed. On a string it changes nothing.
+    Uuid,
     Date,
     /// These have the digits of a second that they count.
     Time(usize),
@@ -40,6 +49,8 @@ impl Logical {
                     scale,
                 }
             }
+            ("big-decimal", Kind::Bytes) => Logical::BigDecimal,
+            ("uuid", Kind::Fixed(UUID_BYTES)) => Logical::Uuid,
             ("date", Kind::Int) => Logical::Date,
             ("time-millis", Kind::Int) => Logical::Time(3),
             ("time-micros", Kind::Long) => Logical::Time(6),
@@ -108,9 +119,50 @@ impl Logical {
             Logical::Time(digits) | Logical::Timestamp(digits) | Logical::LocalTimestamp(digits) => {
                 10_i128.pow(9 - digits as u32)
             }
-            Logical::Date | Logical::Decimal { .. } => NANOS_PER_DAY,
+            Logical::Date | Logical::Decimal { .. } | Logical::BigDecimal | Logical::Uuid => NANOS_PER_DAY,
         }
     }
+}
+
+/// The bytes hold Avro's encoding of the unscaled value as bytes, and of the scale as an int.
+pub(super) fn read_big_decimal(mut bytes: &[u8]) -> Option<Decimal> {
+    let length = usize::try_from(read_zigzag(&mut bytes)?).ok()?;
+    let unscaled = bytes.split_off(..length)?;
+    let scale = i32::try_from(read_zigzag(&mut bytes)?).ok()?;
+
+    Decimal::from_bytes(unscaled, scale).ok().filter(|_| bytes.is_empty())
+}
+
+pub(super) fn big_decimal_bytes(decimal: &Decimal) -> Converted<Vec<u8>> {
+    let scale = i32::try_from(decimal.scale()).map_err(|_| refuse("the exponent is too large"))?;
+    let unscaled = decimal.to_bytes();
+
+    let mut bytes = Vec::new();
+    write_zigzag(&mut bytes, unscaled.len() as i64);
+    bytes.extend(unscaled);
+    write_zigzag(&mut bytes, scale.into());
+    Ok(bytes)
+}
+
+pub(super) fn show_uuid(bytes: &[u8]) -> String {
+    let number = bytes.iter().fold(0, |sum, byte| sum << 8 | u128::from(*byte));
+    let mut text = format!("{number:032x}");
+
+    let mut end = text.len();
+    for digits in UUID_GROUPS[1..].iter().rev() {
+        end -= digits;
+        text.insert(end, '-');
+    }
+    text
+}
+
+pub(super) fn uuid_bytes(text: &str) -> Option<[u8; UUID_BYTES]> {
+    let has_groups = text.split('-').map(str::len).eq(UUID_GROUPS);
+    if !has_groups || text.contains('+') {
+        return None;
+    }
+    let number = u128::from_str_radix(&text.replace('-', ""), 16).ok()?;
+    Some(number.to_be_bytes())
 }
 
 fn epoch() -> DateTime {
@@ -122,6 +174,8 @@ impl fmt::Display for Logical {
         let unit = |digits: &usize| ["millis", "micros", "nanos"][digits / 3 - 1];
         match self {
             Logical::Decimal { precision, scale } => write!(f, "decimal({precision}, {scale})"),
+            Logical::BigDecimal => f.write_str("big-decimal"),
+            Logical::Uuid => f.write_str("uuid"),
             Logical::Date => f.write_str("date"),
             Logical::Time(digits) => write!(f, "time-{}", unit(digits)),
             Logical::Timestamp(digits) => write!(f, "timestamp-{}", unit(digits)),

@@ -1,4 +1,4 @@
-//! Reads an Avro schema. Like Confluent's registry, it checks neither defaults nor the letters of names.
+//! Reads an Avro schema. It checks neither defaults nor the letters of names, so that every stored schema stays usable.
 
 use std::collections::{BTreeMap, BTreeSet};
 

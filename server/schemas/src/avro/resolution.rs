@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use super::compatibility::{has_name_of, is_promotion};
+use super::logical::{Logical, uuid_bytes};
 use super::{Avro, Kind, Record};
 use crate::tree::{Members, Tree};
 use crate::value::{Converted, Located, read_base64, refuse};
@@ -61,6 +62,11 @@ impl Resolver<'_> {
             }
             (Kind::Bytes, Kind::String, Tree::Text(text)) if read.logical.is_none() => {
                 Tree::Text(STANDARD.encode(text))
+            }
+            (Kind::Fixed(_), _, Tree::Text(text))
+                if read.logical.is_none() && written.logical == Some(Logical::Uuid) =>
+            {
+                Tree::Text(uuid_bytes(&text).map_or(text, |bytes| STANDARD.encode(bytes)))
             }
             (Kind::String, Kind::Bytes, value) if is_raw => {
                 Tree::Text(String::from_utf8(read_base64(&value)?).map_err(|_| refuse("the bytes are not UTF-8"))?)

@@ -229,6 +229,23 @@ impl<'r> Builder<'r> {
         self.nodes.len() - 1
     }
 
+    /// A lookup has applied the `$id` of its target already. Applied again, `shop/order.json` would become `shop/shop/order.json`.
+    fn enter(&self, value: &Value, resolver: &Resolver<'r>) -> Result<Resolver<'r>, String> {
+        let resource = self.draft.create_resource_ref(value);
+        let base = resolver.base_uri();
+        let is_applied = resource.id().is_some_and(|id| {
+            let folder = base
+                .as_str()
+                .strip_suffix(id.trim_start_matches("./").trim_end_matches('#'));
+            folder.is_some_and(|folder| folder.ends_with('/'))
+        });
+
+        if is_applied {
+            return Ok(resolver.clone());
+        }
+        resolver.in_subresource(resource).map_err(|error| error.to_string())
+    }
+
     fn node(&mut self, value: &'r Value, resolver: &Resolver<'r>) -> Result<Node, String> {
         let keywords = match value {
             Value::Object(keywords) => keywords,
@@ -240,9 +257,7 @@ impl<'r> Builder<'r> {
                 ));
             }
         };
-        let resolver = &resolver
-            .in_subresource(self.draft.create_resource_ref(value))
-            .map_err(|error| error.to_string())?;
+        let resolver = &self.enter(value, resolver)?;
         let (source, mut parts) = (Source { keywords, resolver }, Vec::<Node>::new());
         if let Some(reference) = source
             .text("$ref")

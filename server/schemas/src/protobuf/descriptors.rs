@@ -18,6 +18,7 @@ use super::{built_in, options, printing};
 
 /// The name that Confluent's registry gives the file.
 pub(super) const OWN_NAME: &str = "default";
+const NO_EDITIONS: &str = "Protobuf editions are not supported; use `syntax = \"proto3\";`";
 const DESCRIPTOR_FILE: &str = "google/protobuf/descriptor.proto";
 
 /// The options that a linked file keeps.
@@ -45,7 +46,7 @@ pub(super) fn read(name: &str, text: &str, imports: &[FileDescriptorProto]) -> R
     };
     let mut file = protox_parse::parse(name, text).map_err(|error| {
         if error.span().and_then(|it| text.get(it)) == Some("edition") {
-            return "Protobuf editions are not supported; use `syntax = \"proto3\";`".to_owned();
+            return NO_EDITIONS.to_owned();
         }
         let line = error
             .span()
@@ -74,6 +75,15 @@ pub(super) fn read(name: &str, text: &str, imports: &[FileDescriptorProto]) -> R
 fn text_of_descriptor(bytes: &[u8], imports: &[FileDescriptorProto]) -> Result<String, String> {
     let unreadable = |error| format!("it is neither Protobuf text nor a file descriptor: {error}");
     let mut plain = FileDescriptorProto::decode(bytes).map_err(unreadable)?;
+
+    // The library panics while it reports an unknown syntax.
+    match plain.syntax() {
+        "proto2" | "proto3" => {}
+        "" => plain.syntax = None,
+        "editions" => return Err(NO_EDITIONS.to_owned()),
+        other => return Err(format!("the descriptor has the unknown syntax `{other:.40}`")),
+    }
+
     plain.name = Some(OWN_NAME.to_owned());
     plain.source_code_info = None;
     plain.dependency.push(DESCRIPTOR_FILE.to_owned());

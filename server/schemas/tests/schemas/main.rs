@@ -12,3 +12,4 @@ mod plain_form;
 mod recorded;
 mod subjects;
 mod topic;
+mod validity;

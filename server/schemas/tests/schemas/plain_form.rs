@@ -123,6 +123,38 @@ fn avro_refuses_what_it_would_have_to_change_and_names_the_field() {
 }
 
 #[test]
+fn big_decimals_and_fixed_uuids_are_shown_as_numbers_and_text() {
+    let uuid = r#""00112233-4455-6677-8899-aabbccddeeff""#;
+    let uuid_bytes = Vec::from_iter((0..16).map(|index| index * 0x11));
+
+    for (of, shown, bytes, in_base64) in [
+        (
+            logical("bytes", "big-decimal"),
+            "-12.50",
+            &b"\x08\x04\xfb\x1e\x04"[..],
+            r#""BPseBA==""#,
+        ),
+        (
+            logical("fixed", "uuid"),
+            uuid,
+            &uuid_bytes[..],
+            r#""ABEiM0RVZneImaq7zN3u/w==""#,
+        ),
+    ] {
+        let schema = parse("AVRO", &of);
+        for sent in [shown, in_base64] {
+            let written = schema.encode(1, sent, None, Style::Plain).unwrap();
+            assert_eq!(&written[5..], bytes);
+            assert_eq!(decode(&schema, &written, Style::Plain).unwrap(), shown);
+        }
+    }
+
+    assert_eq!(avro(&logical("bytes", "big-decimal"), "1E+3"), "1E+3");
+    assert_eq!(avro(&logical("bytes", "big-decimal"), r#""/w==""#), r#""/w==""#);
+    assert!(avro(&logical("fixed", "uuid"), r#""0011-2233-!""#).contains("expected a UUID"));
+}
+
+#[test]
 fn a_protobuf_message_comes_back_as_it_was_written() {
     let order =
         r#"{"total_cents":9007199254740993,"price":-12.30,"at":"2026-01-01T00:00:00.500Z","lines":{"a":{"count":0},
@@ -198,36 +230,6 @@ fn an_avro_file_may_have_a_byte_order_mark_and_comments() {
     );
 }
 
-#[test]
-fn a_protobuf_field_that_occurs_again_is_merged_or_replaced() {
-    let text = "syntax = 'proto3'; message M { oneof o { M m = 1; sint32 s = 2; } repeated sfixed32 r = 3; map<sint64, int32> p = 4; int32 i = 5; }";
-    let schema = parse("PROTOBUF", text);
-    let minus_one = b"\x28\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
-    for (bytes, expected) in [
-        (
-            &b"\x0a\x02\x10\x03\x0a\x02\x28\x01"[..],
-            r#"{"m":{"s":-2,"r":[],"p":{},"i":1},"r":[],"p":{},"i":0}"#,
-        ),
-        (
-            b"\x0a\x02\x28\x01\x10\x03\x0a\x00",
-            r#"{"m":{"r":[],"p":{},"i":0},"r":[],"p":{},"i":0}"#,
-        ),
-        (b"\x0a\x00\x10\x00", r#"{"s":0,"r":[],"p":{},"i":0}"#),
-        (
-            b"\x1d\xfe\xff\xff\xff\x28\x01\x1a\x04\x02\0\0\0\x1a\x00\x28\x02",
-            r#"{"r":[-2,2],"p":{},"i":2}"#,
-        ),
-        (
-            b"\x22\x04\x08\x14\x10\x01\x22\x02\x08\x01\x22\x00\x22\x04\x08\x14\x10\x02",
-            r#"{"r":[],"p":{"-1":0,"0":0,"10":2},"i":0}"#,
-        ),
-        (minus_one, r#"{"r":[],"p":{},"i":-1}"#),
-    ] {
-        let framed = [b"\0\0\0\0\x01\0", bytes].concat();
-        assert_eq!(decode(&schema, &framed, Style::Plain).unwrap(), expected);
-    }
-}
-
 const TRIP: &str =
     "syntax = 'proto2'; package transit; message Trip { optional string id = 1; extensions 100 to 199; }";
 const TRIP_EXTENSIONS: &str = "extend Trip { optional string train = 100; repeated sint32 delays = 101; }
@@ -277,6 +279,36 @@ fn undeclared_extensions_keep_their_bytes() {
     ] {
         let error = schema.encode(1, sent, None, Style::Plain).unwrap_err().to_string();
         assert!(error.contains(reason), "{sent}: {error}");
+    }
+}
+
+#[test]
+fn a_protobuf_field_that_occurs_again_is_merged_or_replaced() {
+    let text = "syntax = 'proto3'; message M { oneof o { M m = 1; sint32 s = 2; } repeated sfixed32 r = 3; map<sint64, int32> p = 4; int32 i = 5; }";
+    let schema = parse("PROTOBUF", text);
+    let minus_one = b"\x28\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+    for (bytes, expected) in [
+        (
+            &b"\x0a\x02\x10\x03\x0a\x02\x28\x01"[..],
+            r#"{"m":{"s":-2,"r":[],"p":{},"i":1},"r":[],"p":{},"i":0}"#,
+        ),
+        (
+            b"\x0a\x02\x28\x01\x10\x03\x0a\x00",
+            r#"{"m":{"r":[],"p":{},"i":0},"r":[],"p":{},"i":0}"#,
+        ),
+        (b"\x0a\x00\x10\x00", r#"{"s":0,"r":[],"p":{},"i":0}"#),
+        (
+            b"\x1d\xfe\xff\xff\xff\x28\x01\x1a\x04\x02\0\0\0\x1a\x00\x28\x02",
+            r#"{"r":[-2,2],"p":{},"i":2}"#,
+        ),
+        (
+            b"\x22\x04\x08\x14\x10\x01\x22\x02\x08\x01\x22\x00\x22\x04\x08\x14\x10\x02",
+            r#"{"r":[],"p":{"-1":0,"0":0,"10":2},"i":0}"#,
+        ),
+        (minus_one, r#"{"r":[],"p":{},"i":-1}"#),
+    ] {
+        let framed = [b"\0\0\0\0\x01\0", bytes].concat();
+        assert_eq!(decode(&schema, &framed, Style::Plain).unwrap(), expected);
     }
 }
 

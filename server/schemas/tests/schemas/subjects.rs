@@ -451,7 +451,7 @@ fn the_refusal_of_a_renamed_field_suggests_an_alias() {
 }
 
 #[test]
-fn a_default_of_the_wrong_type_is_compatible_with_a_warning() {
+fn a_default_of_the_wrong_type_is_invalid_and_a_misleading_one_gets_a_warning() {
     let (mut topic, record) = (
         Topic::default(),
         |fields| json!({"schema": {"type": "record", "name": "R", "fields": fields}}),
@@ -460,18 +460,20 @@ fn a_default_of_the_wrong_type_is_compatible_with_a_warning() {
     let time = json!({"type": "long", "logicalType": "timestamp-millis"});
     let money = json!({"type": "bytes", "logicalType": "decimal", "precision": 12, "scale": 2});
     for (kind, default, warnings) in [
-        (&time, json!(0), 0),
-        (&time, json!(null), 1),
-        (&time, json!("2026-01-01T00:00:00Z"), 1),
-        (&money, json!("\0"), 0),
-        (&money, json!("0.00"), 1),
-        (&money, json!(0), 1),
+        (&time, json!(0), Ok(0)),
+        (&time, json!(null), Err(Code::InvalidSchema)),
+        (&time, json!("2026-01-01T00:00:00Z"), Err(Code::InvalidSchema)),
+        (&money, json!("\0"), Ok(0)),
+        (&money, json!("0.00"), Ok(1)),
+        (&money, json!(0), Err(Code::InvalidSchema)),
     ] {
         let new = candidate(record(json!([{"name": "due", "type": kind, "default": default}])));
-        let found = topic.store.check("a", &new, Some(Which::Latest)).unwrap();
+        let found = topic.store.check("a", &new, Some(Which::Latest));
         assert_eq!(
-            (found.incompatible.len(), found.warnings.len()),
-            (0, warnings),
+            found
+                .map(|found| (found.incompatible.len(), found.warnings.len()))
+                .map_err(|error| error.code),
+            warnings.map(|warnings| (0, warnings)),
             "{default}"
         );
     }
