@@ -123,6 +123,38 @@ fn avro_refuses_what_it_would_have_to_change_and_names_the_field() {
 }
 
 #[test]
+fn big_decimals_and_fixed_uuids_are_shown_as_numbers_and_text() {
+    let uuid = r#""00112233-4455-6677-8899-aabbccddeeff""#;
+    let uuid_bytes = Vec::from_iter((0..16).map(|index| index * 0x11));
+
+    for (of, shown, bytes, in_base64) in [
+        (
+            logical("bytes", "big-decimal"),
+            "-12.50",
+            &b"\x08\x04\xfb\x1e\x04"[..],
+            r#""BPseBA==""#,
+        ),
+        (
+            logical("fixed", "uuid"),
+            uuid,
+            &uuid_bytes[..],
+            r#""ABEiM0RVZneImaq7zN3u/w==""#,
+        ),
+    ] {
+        let schema = parse("AVRO", &of);
+        for sent in [shown, in_base64] {
+            let written = schema.encode(1, sent, None, Style::Plain).unwrap();
+            assert_eq!(&written[5..], bytes);
+            assert_eq!(decode(&schema, &written, Style::Plain).unwrap(), shown);
+        }
+    }
+
+    assert_eq!(avro(&logical("bytes", "big-decimal"), "1E+3"), "1E+3");
+    assert_eq!(avro(&logical("bytes", "big-decimal"), r#""/w==""#), r#""/w==""#);
+    assert!(avro(&logical("fixed", "uuid"), r#""0011-2233-!""#).contains("expected a UUID"));
+}
+
+#[test]
 fn a_protobuf_message_comes_back_as_it_was_written() {
     let order =
         r#"{"total_cents":9007199254740993,"price":-12.30,"at":"2026-01-01T00:00:00.500Z","lines":{"a":{"count":0},
@@ -196,6 +228,58 @@ fn an_avro_file_may_have_a_byte_order_mark_and_comments() {
         parse("AVRO", text).text(false),
         r#"{"type":"enum","name":"E","doc":"\"//","symbols":["A"]}"#
     );
+}
+
+const TRIP: &str =
+    "syntax = 'proto2'; package transit; message Trip { optional string id = 1; extensions 100 to 199; }";
+const TRIP_EXTENSIONS: &str = "extend Trip { optional string train = 100; repeated sint32 delays = 101; }
+    message Crew { required int64 size = 1; extend Trip { optional Crew crew = 102; } }";
+const EXTENDED_TRIP: &[u8] = b"\0\0\0\0\x01\0\x0a\x01a\xa2\x06\x01t\xa8\x06\x01\xa8\x06\x04\xb2\x06\x02\x08\x03";
+
+#[test]
+fn declared_extensions_are_read_and_written_by_name() {
+    let schema = parse("PROTOBUF", &format!("{TRIP} {TRIP_EXTENSIONS}"));
+    let trip = r#"{"id":"a","[transit.train]":"t","[transit.delays]":[-1,2],"[transit.Crew.crew]":{"size":3}}"#;
+
+    assert_eq!(decode(&schema, EXTENDED_TRIP, Style::Plain).unwrap(), trip);
+    assert_eq!(schema.encode(1, trip, None, Style::Plain).unwrap(), EXTENDED_TRIP);
+    assert_eq!(
+        decode(&schema, &EXTENDED_TRIP[..9], Style::Plain).unwrap(),
+        r#"{"id":"a"}"#
+    );
+
+    let fields = schema.outline(None).unwrap().fields;
+    assert!(fields.iter().any(|field| field.name == "[transit.train]"));
+
+    let without_size = [&EXTENDED_TRIP[..9], b"\xb2\x06\x00"].concat();
+    let error = decode(&schema, &without_size, Style::Plain).unwrap_err().to_string();
+    assert!(error.contains("required field is missing"), "{error}");
+}
+
+#[test]
+fn undeclared_extensions_keep_their_bytes() {
+    let schema = parse("PROTOBUF", TRIP);
+    let trip = r#"{"id":"a","[100]":"ogYBdA==","[101]":"qAYBqAYE","[102]":"sgYCCAM="}"#;
+
+    assert_eq!(decode(&schema, EXTENDED_TRIP, Style::Plain).unwrap(), trip);
+    assert_eq!(schema.encode(1, trip, None, Style::Plain).unwrap(), EXTENDED_TRIP);
+    assert_eq!(
+        decode(&schema, EXTENDED_TRIP, Style::RestProxy).unwrap(),
+        r#"{"id":"a"}"#
+    );
+
+    let declaring = parse("PROTOBUF", &format!("{TRIP} {TRIP_EXTENSIONS}"));
+    assert_eq!(declaring.encode(1, trip, None, Style::Plain).unwrap(), EXTENDED_TRIP);
+
+    for (sent, reason) in [
+        (r#"{"[100]":"CgFh"}"#, "the encoding of field 100"),
+        (r#"{"[100]":"ogYFdA=="}"#, "end too early"),
+        (r#"{"[200]":""}"#, "no such field"),
+        (r#"{"[transit.train]":"t"}"#, "no such field"),
+    ] {
+        let error = schema.encode(1, sent, None, Style::Plain).unwrap_err().to_string();
+        assert!(error.contains(reason), "{sent}: {error}");
+    }
 }
 
 #[test]
