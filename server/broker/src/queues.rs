@@ -1,6 +1,7 @@
 //! The queues of share groups in the partitions that this broker leads, and the sessions of their consumers.
 
 mod dead_letters;
+mod gaps;
 mod queue;
 mod reading;
 mod sessions;

@@ -3,7 +3,7 @@
 //! Each receive locks records under a new random member id. A record's [`Receipt`] has that id, so any client can acknowledge it.
 //!
 //! A fetch that locks records is never cancelled or repeated, because each lost response costs its records a delivery. All waiting is
-//! done by fetches of 0 records.
+//! done by fetches of 0 records. Locked records that reach no worker are given back, and that delivery does not count.
 
 mod acknowledge;
 mod receipt;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::record_batch::Record;
+use model::record_batch::{Batches, Record};
 use model::{BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, TopicName, Uuid};
 use network::quotas::part_of_request;
 use protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
@@ -48,10 +48,11 @@ pub struct Queue {
     pub group: GroupId,
 }
 
-/// The result of asking the leaders once.
+/// The result of asking the leaders once. Dropping it gives back the records that were not taken out of it.
 #[derive(Default)]
 pub struct Received {
     pub records: Vec<LockedRecord>,
+    queue: Option<Queue>,
     /// Present if there are records.
     pub lock_duration: Option<Duration>,
     pub failures: BTreeMap<PartitionIndex, Error>,
@@ -102,9 +103,9 @@ impl Queue {
     }
 
     /// Waits until a partition that had nothing for `last` may have records. It is safe to cancel.
-    pub fn await_records(&self, last: Received, wait: Duration) -> Boxed<'static, ()> {
+    pub fn await_records(&self, mut last: Received, wait: Duration) -> Boxed<'static, ()> {
         let mut waiting = JoinSet::new();
-        for (leader, mut request) in last.idle {
+        for (leader, mut request) in std::mem::take(&mut last.idle) {
             request.max_wait_ms = wire_millis(wait);
             let queue = self.clone();
             waiting.spawn(part_of_request(async move { drop(queue.fetch(leader, request).await) }));
@@ -124,6 +125,7 @@ impl Queue {
 
     async fn ask_leaders(&self, topic: &Topic, records_max: usize) -> Received {
         let (mut received, member) = (Received::default(), new_member());
+        received.queue = Some(self.clone());
         let mut by_leader = BTreeMap::<_, Vec<_>>::new();
         for partition in &topic.partitions {
             if let Some(leader) = partition.leader {
@@ -269,10 +271,18 @@ impl Received {
             let Some(index) = PartitionIndex::from_wire(row.partition_index) else {
                 continue;
             };
+            let receipt = |offset| Receipt {
+                member,
+                topic_id: topic.id,
+                partition: topic.name.partition(index),
+                offset,
+            };
             let (records, decoded_end) = match decode(topic, index, row, room_bytes.max(1)) {
                 Ok(decoded) => decoded,
                 Err(error) => {
                     self.failures.insert(index, error);
+                    let others = behind_first_batch(row).map(|offset| (receipt(offset), AcknowledgeType::Undelivered));
+                    undelivered.extend(others);
                     continue;
                 }
             };
@@ -280,12 +290,7 @@ impl Received {
             let mut records = records.into_iter().peekable();
             for range in &row.acquired_records {
                 for offset in (range.first_offset..=range.last_offset).filter_map(Offset::from_wire) {
-                    let receipt = Receipt {
-                        member,
-                        topic_id: topic.id,
-                        partition: topic.name.partition(index),
-                        offset,
-                    };
+                    let receipt = receipt(offset);
                     while records.next_if(|it| it.offset < offset).is_some() {}
                     match records.next_if(|it| it.offset == offset) {
                         Some(record) => self.records.push(LockedRecord {
@@ -294,7 +299,7 @@ impl Received {
                             delivery_count: range.delivery_count,
                         }),
                         None if offset < decoded_end => undelivered.push((receipt, AcknowledgeType::Gap)),
-                        None => undelivered.push((receipt, AcknowledgeType::Release)),
+                        None => undelivered.push((receipt, AcknowledgeType::Undelivered)),
                     }
                 }
             }
@@ -307,6 +312,31 @@ impl Received {
         }
         undelivered
     }
+}
+
+impl Drop for Received {
+    fn drop(&mut self) {
+        if !self.records.is_empty()
+            && let Some(queue) = self.queue.take()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let receipts = self.records.drain(..).map(|record| record.receipt);
+            let undelivered = Vec::from_iter(receipts.map(|receipt| (receipt, AcknowledgeType::Undelivered)));
+            // If this fails, the records come again when their locks expire.
+            runtime.spawn(async move { drop(queue.acknowledge(&undelivered).await) });
+        }
+    }
+}
+
+/// The locked offsets after a first batch that cannot be decoded. That batch keeps its locks, so it uses up its deliveries and the
+/// queue moves on.
+fn behind_first_batch(row: &PartitionData) -> impl Iterator<Item = Offset> {
+    let first = Batches::new(&row.records).next().and_then(Result::ok);
+    let end = first.map_or(i64::MAX, |batch| batch.header.next_offset().get());
+
+    let ranges = row.acquired_records.iter();
+    let offsets = ranges.flat_map(move |range| range.first_offset.max(end)..=range.last_offset);
+    offsets.filter_map(Offset::from_wire)
 }
 
 /// Returns the records from the first locked offset on, and the offset up to which they are complete.

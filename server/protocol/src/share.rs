@@ -17,6 +17,8 @@ pub const RECORD_LIMIT_MODE: i8 = 1;
 /// - Send it with [`CLOSING_EPOCH`], so that Apache Kafka answers SHARE_SESSION_NOT_FOUND.
 pub const SESSIONLESS_TAG: u32 = 0x4d51;
 const IN_FLIGHT_TAG: u32 = 0x4d52;
+/// Marks a ShareAcknowledge whose releases mean [`AcknowledgeType::Undelivered`]. A leader that ignores it counts the deliveries.
+pub const UNDELIVERED_TAG: u32 = 0x4d56;
 
 /// What a consumer says about a record that it has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub enum AcknowledgeType {
     Release = 2,
     Reject = 3,
     Renew = 4,
+    /// The record has not reached a worker, so this delivery does not count. It is sent as a release with [`UNDELIVERED_TAG`].
+    Undelivered,
 }
 
 impl AcknowledgeType {
@@ -34,6 +38,14 @@ impl AcknowledgeType {
     pub fn from_wire(code: i8) -> Option<Self> {
         let all = [Self::Gap, Self::Accept, Self::Release, Self::Reject, Self::Renew];
         all.into_iter().find(|it| *it as i8 == code)
+    }
+
+    #[must_use]
+    pub fn to_wire(self) -> i8 {
+        match self {
+            Self::Undelivered => Self::Release as i8,
+            other => other as i8,
+        }
     }
 }
 

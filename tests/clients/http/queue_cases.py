@@ -106,6 +106,20 @@ def a_record_that_fills_its_batch_gets_its_dead_letter():
 
 
 @case
+def records_that_do_not_fit_a_response_keep_their_deliveries():
+    # The batches fit into one fetch, but their records are more than the 64 MiB that a receive decodes.
+    name, count = topic(**{"compression.type": "zstd"}), 72
+    for first in range(0, count, 4):
+        write(name, [{"key": str(number), "value": "x" * 1_000_000} for number in range(first, first + 4)])
+    queue, found = Queue(name, delivery_limit=2, lock_ms=60_000), []
+    while len(found) < count:
+        records = queue.receive()
+        assert 0 < len(records) < count and queue.acknowledge(accept=records) == {}
+        found += [(record["offset"], record["delivery_count"]) for record in records]
+    assert found == [(offset, 1) for offset in range(count)], found
+
+
+@case
 def the_backlog_includes_a_partition_that_no_worker_has_seen():
     queue = filled(1)
     queue.acknowledge(accept=queue.receive())
@@ -158,6 +172,21 @@ def a_queue_decodes_schemas_and_has_an_isolation_level():
 
 
 @case
+def values_beyond_the_decoding_limit_come_with_the_next_response():
+    # JSON has six bytes for each of these characters, so 12 values exceed the 64 MiB of one response.
+    name, _ = topic_with('"string"', **{"compression.type": "zstd"})
+    value, count = "\x01" * 1_000_000, 14
+    for _ in range(count):
+        write(name, [{"value": value}], "?value_format=schema")
+    queue, found = Queue(name, lock_ms=60_000), []
+    while len(found) < count:
+        records = queue.receive(value_format="schema")
+        assert queue.acknowledge(accept=records) == {}
+        found += [(record["value"] == value, record["delivery_count"]) for record in records]
+    assert found == [(True, 1)] * count, found
+
+
+@case
 def the_waiting_count_is_exact_or_an_upper_bound():
     with mixed_topic() as (name, producer):
         producer.commit()
@@ -187,6 +216,7 @@ def locks_expire_and_compacted_offsets_are_passed():
         queue = Queue(name)
         assert deliveries(queue.receive(limit=1) + queue.receive(limit=1)) == [(2, 1), (4, 1)]
         queue.expect(in_flight=2)
+        assert deliveries(Queue(name).receive(limit=2)) == [(2, 1), (4, 1)]
 
         assert deliveries(brief.receive()) == [(0, 2)]
         assert brief.acknowledge(accept=first["records"]) == {0: "not_locked"}

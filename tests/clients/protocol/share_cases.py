@@ -157,6 +157,15 @@ def share_group_delivers_only_released_records_again_up_to_the_limit(broker):
 
 
 @CASES.case("groups")
+def share_group_halves_a_batch_that_keeps_failing(broker):
+    with Queue(broker, 20, configs={"share.delivery.count.limit": "7"}) as queue:
+        session = queue.session()
+        for delivery, size in enumerate([20, 20, 20, 20, 10, 5, 1], 1):
+            equal(dict.fromkeys(range(size), delivery), session.take_through(0), f"delivery {delivery}")
+            equal(Error.NONE, session.acknowledge([(0, size - 1, [RELEASE])]), "releasing")
+
+
+@CASES.case("groups")
 def share_acknowledgements_are_validated_and_apply_together(broker):
     with Queue(broker, 4) as queue:
         session, other = queue.session(), queue.session()

@@ -9,6 +9,7 @@ use model::record_batch::{BatchHeader, Batches};
 use model::{ErrorCode, Offset};
 use storage::Wait;
 
+use super::gaps;
 use super::queue::{Queue, isolation};
 use crate::partitions::Slice;
 
@@ -46,10 +47,19 @@ impl Queue {
             Ordering::Relaxed,
         );
         self.sizes[1].store(largest, Ordering::Relaxed);
-        let batches = Vec::from_iter(headers.iter().map(|it| LogBatch {
+        let mut batches = Vec::from_iter(headers.iter().map(|it| LogBatch {
             offsets: it.base_offset..it.next_offset().get(),
             is_hidden: is_hidden(it, &slice),
         }));
+
+        let has_gaps = |(header, batch): (&BatchHeader, &LogBatch)| !batch.is_hidden && gaps::has_gaps(header);
+        if !room.wanted.completes_batch && headers.iter().zip(&batches).any(has_gaps) {
+            let records = slice.records.clone();
+            let records_max = room.wanted.records_max.min(options.locks_max);
+            let splitting = tokio::task::spawn_blocking(move || gaps::split(&records, batches, from, records_max));
+            batches = splitting.await.or(Err(ErrorCode::NotLeaderOrFollower))?;
+        }
+
         let acquired = self
             .change(|it| it.acquire(&room.wanted, from, &batches, self.clock.monotonic()))
             .unwrap_or_default();

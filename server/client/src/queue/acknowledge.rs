@@ -11,7 +11,7 @@ use network::quotas::part_of_request;
 use protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use protocol::share::{CLOSING_EPOCH, SESSIONLESS_TAG};
+use protocol::share::{CLOSING_EPOCH, SESSIONLESS_TAG, UNDELIVERED_TAG};
 use protocol::{ApiKey, Text};
 use security::Operation;
 use tokio::task::JoinSet;
@@ -27,7 +27,8 @@ type Acknowledgement = (Receipt, AcknowledgeType);
 type Outcomes = Vec<Result<(), Error>>;
 
 impl Queue {
-    /// Returns the outcome of each acknowledgement, once it is durable. No receipt may be named twice.
+    /// Returns the outcome of each acknowledgement, once it is durable. No receipt may be named twice, and
+    /// [`AcknowledgeType::Undelivered`] must not come together with releases.
     ///
     /// INVALID_RECORD_STATE means that the receipt has no lock. After any other error the outcome is unknown.
     ///
@@ -109,7 +110,7 @@ impl Queue {
     fn acknowledgement(&self, all: &[Acknowledgement], part: &[usize]) -> ShareAcknowledgeRequest {
         let mut batches = Vec::<AcknowledgementBatch>::new();
         for (receipt, kind) in part.iter().map(|at| &all[*at]) {
-            let (offset, types) = (receipt.offset.get(), [*kind as i8]);
+            let (offset, types) = (receipt.offset.get(), [kind.to_wire()]);
             match batches.last_mut() {
                 Some(last) if last.last_offset == offset - 1 && last.acknowledge_types == types => {
                     last.last_offset = offset
@@ -141,6 +142,9 @@ impl Queue {
             ..Default::default()
         };
         request.unknown_tagged_fields.push(SESSIONLESS_TAG, Bytes::new());
+        if part.iter().any(|at| all[*at].1 == AcknowledgeType::Undelivered) {
+            request.unknown_tagged_fields.push(UNDELIVERED_TAG, Bytes::new());
+        }
         request
     }
 

@@ -7,6 +7,9 @@
 //!   release or timeout
 //! ```
 //!
+//! A record that crashes its workers must not take its neighbours to the dead letters. As in Kafka, records that have had half of their
+//! deliveries therefore come in ever smaller parts, and the last delivery is alone.
+//!
 //! A change takes effect at once and is never undone. The caller stores [`SharePartition::unsaved`] until that succeeds, and confirms an
 //! acknowledgement only afterwards.
 
@@ -74,6 +77,13 @@ enum State {
     Archived,
 }
 
+/// The records that one fetch has delivered for the first time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FirstDelivery {
+    start: i64,
+    record_count: i64,
+}
+
 #[derive(Debug)]
 pub struct SharePartition {
     pub limits: Limits,
@@ -82,6 +92,8 @@ pub struct SharePartition {
     start: i64,
     /// The delivery count and the state. An offset from `start` on without them is available.
     records: Runs<(i16, State)>,
+    /// For each record that may be delivered again. A new leader takes each stored run for one delivery.
+    first_deliveries: Runs<FirstDelivery>,
     /// What has changed, with the version of its last change.
     unsaved: Runs<(u64, (i16, i8))>,
     version: u64,
@@ -94,6 +106,7 @@ impl SharePartition {
     #[must_use]
     pub fn load(stored: &StoredState, leader_epoch: i32, first_start: i64, limits: Limits) -> Self {
         let mut records = Runs::default();
+        let mut first_deliveries = Runs::default();
         for (offsets, &(deliveries, code)) in stored.records.iter() {
             let state = match code {
                 ACCEPTED => State::Accepted,
@@ -103,6 +116,13 @@ impl SharePartition {
                 ARCHIVED => State::Archived,
                 _ => State::Available,
             };
+            if state == State::Available && deliveries > 0 {
+                let delivery = FirstDelivery {
+                    start: offsets.start,
+                    record_count: offsets.end - offsets.start,
+                };
+                first_deliveries.set(offsets.clone(), delivery);
+            }
             records.set(offsets, (deliveries, state));
         }
         let mut partition = SharePartition {
@@ -115,6 +135,7 @@ impl SharePartition {
                 stored.start.max(0)
             },
             records,
+            first_deliveries,
             unsaved: Runs::default(),
             version: (stored.start == NO_START).into(),
             saved_version: 0,
@@ -140,19 +161,23 @@ impl SharePartition {
     }
 
     /// Locks available records. `batches` is what a read from the offset `from` has returned.
-    pub fn acquire(
-        &mut self,
-        wanted: &Wanted<'_>,
-        mut from: i64,
-        batches: &[LogBatch],
-        now: Monotonic,
-    ) -> Vec<Acquired> {
+    pub fn acquire(&mut self, wanted: &Wanted<'_>, from: i64, batches: &[LogBatch], now: Monotonic) -> Vec<Acquired> {
+        let acquired = self.lock(wanted, from, batches, now);
+
+        let new = acquired.iter().filter(|range| range.deliveries == 1);
+        self.note_first_delivery(&Vec::from_iter(new.map(|range| range.offsets.clone())));
+        acquired
+    }
+
+    fn lock(&mut self, wanted: &Wanted<'_>, mut from: i64, batches: &[LogBatch], now: Monotonic) -> Vec<Acquired> {
         let (mut room, mut acquired) = (wanted.records_max.min(self.room()), Vec::<Acquired>::new());
         let lock = State::Locked {
             member: wanted.member.clone(),
             until: now.plus(self.limits.lock_duration),
         };
         let extra = if wanted.completes_batch { EXTRA_RECORDS_MAX } else { 0 };
+        // What is left of the part, if the first records have failed so often that they come in parts.
+        let mut part_left: Option<i64> = None;
         for batch in batches {
             // A marker behind the last record must not be left to count as waiting.
             if (room <= 0 && !batch.is_hidden) || (self.records.len() >= RUNS_MAX && from >= self.end()) {
@@ -172,15 +197,22 @@ impl SharePartition {
                 deliveries,
             } in Vec::from_iter(self.available(batch.offsets.clone()))
             {
-                // A record that crashes its consumers must not take its neighbours to the dead letters, so its last delivery is alone.
-                let is_alone = deliveries >= self.limits.deliveries_max.max(3);
-                if room + extra <= 0 || (is_alone && !acquired.is_empty()) {
+                let part = self.part_size(offsets.start, deliveries);
+                match acquired.first() {
+                    None => part_left = part,
+                    Some(first) if first.deliveries != deliveries && part.or(part_left).is_some() => return acquired,
+                    Some(_) => {}
+                }
+
+                let count = (offsets.end - offsets.start).min(room + extra);
+                let count = part_left.map_or(count, |left| left.min(count));
+                if count <= 0 {
                     return acquired;
                 }
-                offsets.end = offsets
-                    .end
-                    .min(offsets.start.saturating_add(if is_alone { 1 } else { room + extra }));
-                room -= offsets.end - offsets.start;
+
+                offsets.end = offsets.start + count;
+                room -= count;
+                part_left = part_left.map(|left| left - count);
                 self.records.set(offsets.clone(), (deliveries, lock.clone()));
                 match acquired
                     .last_mut()
@@ -189,7 +221,7 @@ impl SharePartition {
                     Some(last) => last.offsets.end = offsets.end,
                     None => acquired.push(Acquired { offsets, deliveries }),
                 }
-                if is_alone {
+                if part_left == Some(0) {
                     return acquired;
                 }
             }
@@ -229,11 +261,18 @@ impl SharePartition {
                 }
             }
         }
-        for (offsets, deliveries, kind) in changes {
+        for (offsets, mut deliveries, kind) in changes {
             let state = match kind {
                 AcknowledgeType::Gap => State::Archived,
                 AcknowledgeType::Accept => State::Accepted,
                 AcknowledgeType::Release => self.released(deliveries),
+                AcknowledgeType::Undelivered => {
+                    deliveries -= 1;
+                    if deliveries == 0 {
+                        self.leave_first_delivery(offsets.clone());
+                    }
+                    State::Available
+                }
                 AcknowledgeType::Reject => self.failed(true),
                 AcknowledgeType::Renew => State::Locked {
                     member: member.clone(),
@@ -366,6 +405,42 @@ impl SharePartition {
             })
     }
 
+    /// The most records that may come together in this delivery of `offset`. `None` during the first half of the deliveries.
+    fn part_size(&self, offset: i64, deliveries: i16) -> Option<i64> {
+        let whole_deliveries = (self.limits.deliveries_max - self.limits.deliveries_max / 2).max(2);
+        if deliveries <= whole_deliveries {
+            return None;
+        }
+        if deliveries >= self.limits.deliveries_max {
+            return Some(1);
+        }
+
+        let halvings = u32::from(deliveries.abs_diff(whole_deliveries));
+        let whole = self.first_deliveries.get(offset).map_or(1, |first| first.record_count);
+        Some(whole.checked_shr(halvings).unwrap_or(0).max(1))
+    }
+
+    fn note_first_delivery(&mut self, ranges: &[Range<i64>]) {
+        let Some(first) = ranges.first() else { return };
+        let delivery = FirstDelivery {
+            start: first.start,
+            record_count: ranges.iter().map(|range| range.end - range.start).sum(),
+        };
+        for range in ranges {
+            self.first_deliveries.set(range.clone(), delivery);
+        }
+    }
+
+    /// Counts a first delivery again, without these offsets.
+    fn leave_first_delivery(&mut self, offsets: Range<i64>) {
+        let delivery = self.first_deliveries.get(offsets.start).copied();
+        self.first_deliveries.remove(offsets);
+
+        let runs = self.first_deliveries.iter();
+        let others = runs.filter(|(_, other)| Some(**other) == delivery);
+        self.note_first_delivery(&Vec::from_iter(others.map(|(range, _)| range)));
+    }
+
     /// Dead letters count, so that a queue stops if they cannot be written.
     fn room(&self) -> i64 {
         self.limits.locks_max - self.count(State::is_in_flight)
@@ -404,6 +479,9 @@ impl SharePartition {
             self.version += 1;
             self.unsaved.set(offsets.clone(), (self.version, (deliveries, code)));
         }
+        if state.is_finished() {
+            self.first_deliveries.remove(offsets.clone());
+        }
         self.records.set(offsets, (deliveries, state));
         self.advance();
     }
@@ -438,3 +516,6 @@ impl State {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

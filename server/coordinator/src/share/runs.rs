@@ -22,6 +22,11 @@ impl<T: Clone + PartialEq> Runs<T> {
         self.0.iter().map(|(start, (end, value))| (*start..*end, value))
     }
 
+    pub(super) fn get(&self, offset: i64) -> Option<&T> {
+        let (_, (end, value)) = self.0.range(..=offset).next_back()?;
+        (offset < *end).then_some(value)
+    }
+
     /// Divides the offsets into runs and the gaps between them.
     pub(super) fn within(&self, mut offsets: Range<i64>) -> impl Iterator<Item = (Range<i64>, Option<&T>)> {
         std::iter::from_fn(move || {

@@ -138,7 +138,7 @@ pub(crate) async fn receive(
     if wait_ms > WAIT_MS_MAX {
         return Err(Problem::field("wait", format!("must be at most {WAIT_MS_MAX}")));
     }
-    // Records that cannot be shown would use up their deliveries without reaching a worker.
+    // Nothing is locked while the records cannot be shown.
     if [wanted.key_format, wanted.value_format].contains(&Some(ReadFormat::Schema)) {
         Box::pin(gateway.plugins.registry.catch_up()).await?;
     }
@@ -148,25 +148,26 @@ pub(crate) async fn receive(
         group,
     };
     let (pass, wait) = (pass.map(|it| it.0), Duration::from_millis(wait_ms));
-    let received = lock_records(&gateway, pass.as_deref(), &queue, &topic, limit, wait).await?;
+    let mut received = lock_records(&gateway, pass.as_deref(), &queue, &topic, limit, wait).await?;
     let stored = Vec::from_iter(
         received
             .records
             .iter()
             .map(|it| (it.receipt.partition.partition, it.record.clone())),
     );
-    // If this fails, the locks expire. A release would let a worker that retries use up the deliveries at once.
+    // If this fails or the caller goes away, dropping `received` gives the records back.
     let formats = Formats::new(wanted.key_format, wanted.value_format);
     let shown = Box::pin(formats.show(&gateway, &queue.context, &topic, &stored)).await?;
-    let records = received
-        .records
-        .iter()
-        .zip(shown)
-        .map(|(locked, record)| ReceivedRecord {
-            receipt: locked.receipt.to_string(),
-            delivery_count: locked.delivery_count.into(),
-            record,
-        });
+
+    // Values beyond the decoding limits of one response wait for the next. The first record always comes, so the queue moves on.
+    let fitting = shown.iter().skip(1).take_while(|record| !record.is_value_unchecked);
+    let count = shown.len().min(1 + fitting.count());
+    let delivered = Vec::from_iter(received.records.drain(..count));
+    let records = delivered.into_iter().zip(shown).map(|(locked, record)| ReceivedRecord {
+        receipt: locked.receipt.to_string(),
+        delivery_count: locked.delivery_count.into(),
+        record,
+    });
     Ok(Json(ReceivedRecords {
         records: records.collect(),
         lock_ms: received.lock_duration.and_then(|it| it.as_millis().try_into().ok()),

@@ -10,7 +10,7 @@ use protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest;
 use protocol::messages::share_acknowledge_response::*;
 use protocol::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest};
 use protocol::messages::share_fetch_response::ShareFetchResponse;
-use protocol::share::{AcknowledgeType, InFlight};
+use protocol::share::{AcknowledgeType, InFlight, UNDELIVERED_TAG};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Exchange, named};
@@ -71,7 +71,13 @@ impl Exchange<'_> {
         id: PartitionId,
         batches: &[AcknowledgementBatch],
     ) -> Result<Option<Unsaved>, ErrorCode> {
-        let all = read(batches, self.request.is_renew_ack).ok_or(ErrorCode::InvalidRequest)?;
+        let mut all = read(batches, self.request.is_renew_ack).ok_or(ErrorCode::InvalidRequest)?;
+        if self.request.unknown_tagged_fields.get(UNDELIVERED_TAG).is_some() {
+            for (_, kind) in all.iter_mut().filter(|(_, kind)| *kind == AcknowledgeType::Release) {
+                *kind = AcknowledgeType::Undelivered;
+            }
+        }
+
         let partition = self.partition(id)?;
         let queue = self.workers.queues.find(self.group_id, &partition);
         if all.is_empty() {
