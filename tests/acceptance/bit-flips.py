@@ -7,6 +7,7 @@ index, time index, producer snapshot, epochs) or in the directory's checkpoints.
 partition with raw Fetch requests and compares the bytes with the original files:
 
 - Undamaged batches are identical. A damaged batch fails with CORRUPT_MESSAGE, and a client can seek past it.
+- A lookup by time fails too if its record may be in a damaged batch.
 - The log end offset is unchanged, and a new record is appended there.
 - Only the last batch of a killed log may be lost, and only if it is past the recorded recovery point.
 - Damage to the other files changes no response. The metrics count the damage.
@@ -367,7 +368,10 @@ def judge(client, partition, hit, may_be_cut, is_appended):
         later = [batch for batch in partition.batches if batch is not hit and batch.time >= time]
         # Compaction takes records out and leaves the batch its time.
         is_exact = not partition.topic.startswith("compacted") and later
-        if error != 0 or is_exact and not later[0].first <= offset <= later[0].last:
+        if is_damaged and error == CORRUPT_MESSAGE and (not later or hit.first < later[0].first or not is_exact):
+            continue
+        is_passed = is_damaged and is_exact and hit.time >= time and hit.first < later[0].first
+        if error != 0 or is_passed or is_exact and not later[0].first <= offset <= later[0].last:
             wrong.append(f"time {time} is looked up as {error}, {offset}")
     if is_appended(partition) != high_watermark:
         wrong.append("a new record is not appended at the end")

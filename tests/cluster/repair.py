@@ -248,6 +248,11 @@ def health_names_records_that_no_replica_has_until_they_are_trimmed(cluster, adm
         return [it["partitions"] for it in faults if it["code"] == "corrupt_records"]
 
     until(corrupt, "health names the partition", lambda it: ["orders-0"] in it)
+
+    def seek():
+        return nodes[0].request("GET", "topics/orders/records?from=time:0")
+
+    until(seek, "a seek by time names the range", lambda it: it[0] == 500 and "corrupt ones from offset 0 on" in it[1])
     trim = [harness.binary(), "--bootstrap", cluster.bootstrap, "topic", "trim", "orders", "--yes"]
     subprocess.run([*trim, "--before", str(max(ends))], check=True, capture_output=True)
     until_equal([], corrupt, "the partitions with corrupt records")

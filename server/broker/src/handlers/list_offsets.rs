@@ -14,11 +14,14 @@
 //! syncs the records that it has acknowledged.
 //!
 //! For a `read_committed` consumer the latest offset is the last stable offset, and no record from there on is found.
+//!
+//! A lookup by time fails with CORRUPT_MESSAGE if its record may be corrupt. From version 6, a tagged field names the offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use client::admin::OffsetSpec;
 use model::{ErrorCode, LeaderEpoch, Timestamp};
 use network::{Answer, RequestContext};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -35,6 +38,7 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=11;
 
 const FIRST_WITH_LEADER_EPOCHS: i16 = 4;
 const FIRST_WITH_OFFSET_NOT_AVAILABLE: i16 = 5;
+const FIRST_WITH_TAGGED_FIELDS: i16 = 6;
 /// Any other replica id gets the log end offset as the latest, not the high watermark.
 const CONSUMER_REPLICA_ID: i32 = -1;
 
@@ -181,7 +185,17 @@ fn render(
                 response.leader_epoch = found.leader_epoch.map_or(-1, LeaderEpoch::get);
             }
         }
-        Err(refusal) => response.error_code = refusal.code.code(),
+        Err(refusal) => {
+            response.error_code = refusal.code.code();
+            if let Some(message) = refusal.message
+                && refusal.code == ErrorCode::CorruptMessage
+                && version >= FIRST_WITH_TAGGED_FIELDS
+            {
+                response
+                    .unknown_tagged_fields
+                    .push(OffsetSpec::MESSAGE_TAG, message.into());
+            }
+        }
     }
     response
 }

@@ -39,6 +39,9 @@ pub enum OffsetSpec {
 }
 
 impl OffsetSpec {
+    /// The tagged field in which a partition of a ListOffsets response explains its error, in UTF-8.
+    pub const MESSAGE_TAG: u32 = 0x4d45;
+
     fn wire(self) -> i64 {
         match self {
             OffsetSpec::Latest => -1,
@@ -313,7 +316,11 @@ fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> List
 }
 
 fn found(row: &ListOffsetsPartitionResponse, partition: &TopicPartition) -> Result<Option<ListedOffset>, Error> {
-    Error::check(row.error_code, None, || format!("looking up an offset of {partition}"))?;
+    let message = row.unknown_tagged_fields.get(OffsetSpec::MESSAGE_TAG);
+    let message = message.and_then(|bytes| std::str::from_utf8(bytes).ok());
+    Error::check(row.error_code, message, || {
+        format!("looking up an offset of {partition}")
+    })?;
     Ok(Offset::from_wire(row.offset).map(|offset| ListedOffset {
         offset,
         timestamp: Timestamp::from_wire(row.timestamp),

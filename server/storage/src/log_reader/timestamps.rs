@@ -1,4 +1,7 @@
 //! Looks up offsets by timestamp (ListOffsets). Finds the batch by its header, then the record within that batch.
+//!
+//! A lookup fails if the record that it wants may be in a corrupt range. It passes a range only if the next intact record is too old,
+//! and what is left of the range's own header agrees.
 
 use std::sync::Arc;
 
@@ -6,8 +9,9 @@ use bytes::BytesMut;
 use model::record_batch::{Batch, DecompressionLimit, RecordReader};
 use model::{LeaderEpoch, Offset, Timestamp};
 
-use super::{LogReader, LookupFailure, ReadError, fill, sound};
+use super::{DamagedRange, LogReader, LookupFailure, ReadError, ReadRequest, fill, sound};
 use crate::disk::Disk;
+use crate::scan::{Check, Window};
 use crate::segment::{Found, Segment, Wait};
 
 /// A record found by its time.
@@ -27,32 +31,102 @@ impl<D: Disk> LogReader<D> {
     /// times every search would end at the first marker.
     ///
     /// # Errors
-    /// As [`LogReader::read`].
+    /// [`ReadError::Corrupt`] with the start of a corrupt range that may have the record. Otherwise as [`LogReader::read`].
     pub fn offset_for_timestamp(
         &self,
         timestamp: Timestamp,
         limit: DecompressionLimit,
         wait: Wait,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        self.looking(self.log_start_offset(), wait, || self.find_time(timestamp, limit, wait))
+        let log_start = self.log_start_offset();
+        let found = self.looking(log_start, wait, || self.find_time(timestamp, log_start, limit, wait))?;
+
+        let end = found.map_or(self.log_end_offset(), |found| found.offset);
+        self.check_passed(timestamp, end, limit, wait)?;
+        Ok(found)
     }
 
+    /// Fails if a corrupt range before `end` may have a record of this time or a later one. All intact records there are older.
+    fn check_passed(
+        &self,
+        timestamp: Timestamp,
+        end: Offset,
+        limit: DecompressionLimit,
+        wait: Wait,
+    ) -> Result<(), ReadError> {
+        self.verify_batch_before(end, wait)?;
+
+        let log_start = self.log_start_offset();
+        let damage = self.damage();
+        for range in damage.iter().filter(|range| range.to > log_start && range.from < end) {
+            let find_next = || self.find_time(Timestamp::from_millis(0), range.to, limit, wait);
+            let next = self.looking(range.to, wait, find_next)?;
+            let precedes_older = next.is_some_and(|next| next.offset < end);
+
+            if !precedes_older || self.claimed_time(range, wait)? >= Some(timestamp) {
+                return Err(ReadError::Corrupt(range.from.max(log_start)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Quarantines the batch before `end` if it is corrupt. A lookup has passed it by a header whose checksum it has not seen.
+    fn verify_batch_before(&self, end: Offset, wait: Wait) -> Result<(), ReadError> {
+        let Some(from) = Offset::from_wire(end.get() - 1) else {
+            return Ok(());
+        };
+        let request = ReadRequest {
+            from,
+            max_bytes: 0,
+            up_to: end,
+            min_one: true,
+            wait,
+        };
+        match self.read(request) {
+            Ok(_) | Err(ReadError::Corrupt(_) | ReadError::OutOfRange { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The largest timestamp in the header with which a corrupt range begins, if there is one. It may be wrong.
+    fn claimed_time(&self, range: &DamagedRange, wait: Wait) -> Result<Option<Timestamp>, ReadError> {
+        for segment in self.shared.segments.load_full().iter() {
+            let holes = segment.holes();
+            let Some(hole) = holes
+                .iter()
+                .find(|hole| hole.from == range.from && !hole.bytes.is_empty())
+            else {
+                continue;
+            };
+
+            let mut window = Window::new(&segment.log, segment.size(), Check::Headers).nowait(wait == Wait::Refused);
+            // The disk may be unable to read these bytes at all.
+            return match window.header(hole.bytes.start).map_err(ReadError::from) {
+                Ok(header) => Ok(header.and_then(|header| Timestamp::from_wire(header.max_timestamp))),
+                Err(ReadError::WouldBlock) => Err(ReadError::WouldBlock),
+                Err(_) => Ok(None),
+            };
+        }
+        Ok(None)
+    }
+
+    /// The first intact record from `start` on that has this time or a later one.
     fn find_time(
         &self,
         timestamp: Timestamp,
+        start: Offset,
         limit: DecompressionLimit,
         wait: Wait,
     ) -> Result<Option<TimestampOffset>, LookupFailure<D::File>> {
-        let log_start = self.log_start_offset();
-        let mut from = log_start;
+        let mut from = start;
         for segment in self.shared.segments.load_full().iter() {
             if self.ends_below(segment, from, wait)? || self.is_older(segment, timestamp, wait)? {
                 continue;
             }
-            // The matching records of a batch may be below the log start offset. If so, try the next batch.
+            // The matching records of a batch may be below the start. If so, try the next batch.
             while let Some(found) = sound(segment, segment.find_timestamp(timestamp.millis(), from, true, wait))? {
                 let hit = self.record_in(segment, found, limit, wait, |record_offset, record_timestamp| {
-                    record_timestamp >= timestamp && record_offset >= log_start
+                    record_timestamp >= timestamp && record_offset >= start
                 })?;
                 if hit.is_some() {
                     return Ok(hit);
@@ -67,13 +141,17 @@ impl<D: Disk> LogReader<D> {
     /// offset while its segment exists.
     ///
     /// # Errors
-    /// See [`LogReader::read`].
+    /// As [`LogReader::offset_for_timestamp`].
     pub fn offset_of_max_timestamp(
         &self,
         limit: DecompressionLimit,
         wait: Wait,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        self.looking(self.log_start_offset(), wait, || self.find_greatest(limit, wait))
+        let found = self.looking(self.log_start_offset(), wait, || self.find_greatest(limit, wait))?;
+
+        let later = found.map_or(0, |found| found.timestamp.millis().saturating_add(1));
+        self.check_passed(Timestamp::from_millis(later), self.log_end_offset(), limit, wait)?;
+        Ok(found)
     }
 
     fn find_greatest(

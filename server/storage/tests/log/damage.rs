@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use model::record_batch::{BatchBuilder, BatchOptions};
+use model::record_batch::{BatchBuilder, BatchOptions, DecompressionLimit};
 use model::{LeaderEpoch, Offset, Timestamp};
 use storage::compaction::{CleanError, CleaningLimits};
 use storage::disk::{File, OpenMode};
@@ -310,4 +310,58 @@ fn file_size(disk: &SimDisk, base: u64) -> u64 {
         .unwrap()
         .size_bytes()
         .unwrap()
+}
+
+/// The offset of the first record of this day or a later one, or else where the corrupt range begins.
+fn seek(log: &PartitionLog<SimDisk>, day: i64) -> Result<Option<i64>, i64> {
+    let reader = log.reader();
+    match reader.offset_for_timestamp(at(day), DecompressionLimit::DEFAULT, Wait::Allowed) {
+        Ok(found) => Ok(found.map(|found| found.offset.get())),
+        Err(ReadError::Corrupt(offset)) => Err(offset.get()),
+        Err(error) => panic!("looking up day {day}: {error}"),
+    }
+}
+
+#[test]
+fn a_lookup_by_time_fails_only_if_its_record_may_be_corrupt() {
+    // Byte 37 is in the largest timestamp, which this bit makes earlier. Byte 70 is in the record.
+    for (byte, bit) in [(70, 1), (37, 0)] {
+        for damaged in 0..12 {
+            let (disk, log) = filled(options());
+            let position = damaged as usize % 4 * BATCH_BYTES + byte;
+            assert!(disk.flip_bit(&log_file(damaged as u64 / 4 * 4), position, bit));
+
+            // The first lookup finds the corruption.
+            assert_eq!(seek(&log, damaged), Err(damaged), "byte {byte}");
+            for day in 0..=12 {
+                let expected = if day == damaged || day == damaged + 1 {
+                    Err(damaged)
+                } else {
+                    Ok((day < 12).then_some(day))
+                };
+                assert_eq!(seek(&log, day), expected, "byte {byte} of batch {damaged}, day {day}");
+            }
+
+            let reader = log.reader();
+            let greatest = reader.offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed);
+            assert_eq!(greatest.is_err(), damaged == 11);
+        }
+    }
+}
+
+#[test]
+fn a_lookup_by_time_does_not_pass_a_corrupt_batch_that_is_newer_than_its_neighbours() {
+    let disk = SimDisk::new(1);
+    let mut log = open(&disk, options(), false, 0);
+    let role = AppendAs::Leader {
+        epoch: LeaderEpoch::new(0),
+        origin: Origin::Quorum,
+    };
+    for day in [0, 5, 1, 9] {
+        log.append(&batch(day), role, at(0)).unwrap();
+    }
+    log.sync_now().unwrap();
+    assert!(disk.flip_bit(&log_file(0), BATCH_BYTES + 70, 1));
+
+    assert_eq!([4, 6].map(|day| seek(&log, day)), [Err(1), Ok(Some(3))]);
 }

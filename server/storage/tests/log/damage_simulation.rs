@@ -54,8 +54,10 @@ struct Answers {
     /// By first offset.
     batches: BTreeMap<i64, Bytes>,
     times: Vec<(i64, Option<(i64, i64)>)>,
-    /// The offset and timestamp of the record with the largest timestamp.
-    greatest: Option<(i64, i64)>,
+    /// The times whose lookup has failed at a corrupt range.
+    refused_times: Vec<i64>,
+    /// The offset and timestamp of the record with the largest timestamp. It is an error at a corrupt range.
+    greatest: Result<Option<(i64, i64)>, ()>,
     epochs: Vec<Option<(i32, i64)>>,
 }
 
@@ -380,21 +382,33 @@ fn answers(log: &PartitionLog<SimDisk>, now: i64) -> Answers {
             .collect();
         assert_eq!(behind, expected, "read from {offset} on");
     }
-    let times = (1_700_000_000_000 - 10..=now + 1)
-        .map(|time| {
-            let found =
-                reader.offset_for_timestamp(Timestamp::from_millis(time), DecompressionLimit::DEFAULT, Wait::Allowed);
-            (
-                time,
-                found
-                    .unwrap()
-                    .map(|found| (found.offset.get(), found.timestamp.millis())),
-            )
-        })
-        .collect();
-    let greatest = reader
-        .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)
-        .unwrap();
+
+    let outcome = |found: Result<Option<storage::TimestampOffset>, ReadError>| match found {
+        Ok(found) => Ok(found.map(|found| (found.offset.get(), found.timestamp.millis()))),
+        Err(ReadError::Corrupt(offset))
+            if log
+                .damage()
+                .iter()
+                .any(|range| (range.from..range.to).contains(&offset)) =>
+        {
+            Err(())
+        }
+        Err(error) => panic!("looking up a time: {error}"),
+    };
+    let mut times = Vec::new();
+    let mut refused_times = Vec::new();
+    for time in 1_700_000_000_000 - 10..=now + 1 {
+        match outcome(reader.offset_for_timestamp(
+            Timestamp::from_millis(time),
+            DecompressionLimit::DEFAULT,
+            Wait::Allowed,
+        )) {
+            Ok(found) => times.push((time, found)),
+            Err(()) => refused_times.push(time),
+        }
+    }
+    let greatest = outcome(reader.offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed));
+
     let epochs = (0..40).map(|epoch| {
         let end = reader.end_of_epoch(LeaderEpoch::new(epoch))?;
         Some((end.epoch.get(), end.end_offset.get()))
@@ -404,7 +418,8 @@ fn answers(log: &PartitionLog<SimDisk>, now: i64) -> Answers {
         end: log.log_end_offset(),
         batches,
         times,
-        greatest: greatest.map(|found| (found.offset.get(), found.timestamp.millis())),
+        refused_times,
+        greatest,
         epochs: epochs.collect(),
     }
 }
@@ -448,7 +463,7 @@ fn without(before: &Answers, hit: &Range<i64>, cut: bool) -> Answers {
             let header = Batch::split_first(bytes).unwrap().0.header;
             (header.record_count > 0).then_some((header.base_offset, header.max_timestamp))
         });
-        expected.greatest = times.max_by_key(|(_, time)| *time);
+        expected.greatest = Ok(times.max_by_key(|(_, time)| *time));
     }
     expected
 }
@@ -501,6 +516,11 @@ fn run(seed: u64) -> &'static str {
     if is_cut {
         expected.epochs = after.epochs.clone();
     }
+    if hit.is_some() && !is_cut {
+        expected.times.retain(|(time, _)| !after.refused_times.contains(time));
+        expected.refused_times.clone_from(&after.refused_times);
+        expected.greatest = after.greatest.and(expected.greatest);
+    }
     compare(&after, &expected, &what);
     if let Some(hit) = hit
         .as_ref()
@@ -537,6 +557,7 @@ fn compare(after: &Answers, expected: &Answers, what: &str) {
         .find(|(first, bytes)| expected.batches[first] != *bytes);
     assert_eq!(changed, None, "{what}: bytes");
     assert_eq!(after.epochs, expected.epochs, "{what}: epochs");
+    assert_eq!(after.refused_times, expected.refused_times, "{what}: refused times");
     let differing: Vec<_> = after
         .times
         .iter()
@@ -545,8 +566,8 @@ fn compare(after: &Answers, expected: &Answers, what: &str) {
         .collect();
     assert_eq!(differing, [], "{what}: look-ups by time");
     // As in Kafka, a record below the log start offset counts while its segment exists.
-    if after.greatest.is_none_or(|(offset, _)| offset >= after.start.get()) {
-        let time = |answers: &Answers| answers.greatest.map(|(_, time)| time);
+    if !matches!(after.greatest, Ok(Some((offset, _))) if offset < after.start.get()) {
+        let time = |answers: &Answers| answers.greatest.map(|found| found.map(|(_, time)| time));
         assert_eq!(time(after), time(expected), "{what}: greatest time");
     }
 }

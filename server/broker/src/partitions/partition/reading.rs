@@ -157,7 +157,8 @@ impl Partition {
     pub(crate) fn offset_at(&self, time: Timestamp, isolation: Isolation) -> Result<Option<FoundOffset>, Refusal> {
         let found = self
             .reader()
-            .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)?;
+            .offset_for_timestamp(time, DecompressionLimit::DEFAULT, Wait::Allowed)
+            .map_err(|error| self.failed_lookup(error))?;
         Ok(self.readable(found, isolation))
     }
 
@@ -165,7 +166,8 @@ impl Partition {
     pub(crate) fn offset_of_greatest_time(&self, isolation: Isolation) -> Result<Option<FoundOffset>, Refusal> {
         let found = self
             .reader()
-            .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)?;
+            .offset_of_max_timestamp(DecompressionLimit::DEFAULT, Wait::Allowed)
+            .map_err(|error| self.failed_lookup(error))?;
         Ok(self.readable(found, isolation))
     }
 
@@ -246,6 +248,21 @@ impl Partition {
         let mut state = self.lock();
         state.waiting.remove(&waiter);
         state.replica.forget(waiter);
+    }
+
+    /// Names the corrupt range that a lookup by time cannot pass.
+    fn failed_lookup(&self, error: storage::ReadError) -> Refusal {
+        let damage = self.reader().damage();
+        if let storage::ReadError::Corrupt(offset) = error
+            && let Some(range) = damage.iter().find(|range| (range.from..range.to).contains(&offset))
+        {
+            let message = format!(
+                "the record of that time may be among the corrupt ones from offset {offset} on; the intact ones go on at offset {}",
+                range.to
+            );
+            return Refusal::new(ErrorCode::CorruptMessage, message);
+        }
+        error.into()
     }
 
     fn readable(&self, found: Option<storage::TimestampOffset>, isolation: Isolation) -> Option<FoundOffset> {
