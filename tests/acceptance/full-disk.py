@@ -4,7 +4,8 @@
 The data is on a small file system with filler files that are deleted to free space. Records are produced with acks=all
 to partitions with small segments until the disk is full. Each acknowledged record must be at its offset on the full
 disk, after space is freed without a restart, and after a kill -9 or a stop on the full disk. A start on a full disk
-either succeeds or reports the reason. Topics are also created while the metadata log cannot grow.
+either succeeds or reports the reason. Topics are also created while the metadata log cannot grow. Health must name
+the full disk, and lower retention or a trim must free even a topic's only segment.
 Needs root or sudo.
 
     full-disk.py [--set KEY=VALUE]
@@ -12,6 +13,7 @@ Needs root or sudo.
 
 import argparse
 import collections
+import json
 import pathlib
 import subprocess
 import sys
@@ -38,6 +40,7 @@ BALLASTS = 3
 SEGMENT_BYTES = 1 << 20
 # Large ones fill the disk, small ones its last corners.
 VALUE_BYTES = (20_000, 300)
+LARGE_VALUE_BYTES = 500_000
 # So many refusals in a row, and the disk is full for records of that size.
 REFUSALS_IN_A_ROW = 20
 TOPICS_MAX = 2000
@@ -75,7 +78,8 @@ class Disk:
 class Records:
     """Produces numbered records one by one and knows what became of each."""
 
-    def __init__(self):
+    def __init__(self, topic=TOPIC):
+        self.topic = topic
         self.next = 0
         self.acknowledged = {}
         self.refused = collections.Counter()
@@ -106,7 +110,7 @@ class Records:
 
         while not enough(done, in_a_row):
             value = f"{self.next}.".encode().ljust(size, b".")
-            producer.produce(TOPIC, value, partition=self.next % PARTITIONS, on_delivery=delivered)
+            producer.produce(self.topic, value, partition=self.next % PARTITIONS, on_delivery=delivered)
             self.next += 1
             producer.flush(WAIT_SECONDS)
         return done
@@ -223,9 +227,35 @@ class Run:
         self.server.kill()
         self.check("starts_on_the_full_disk_or_says_why_not", wrong)
 
+    def command(self, *arguments):
+        command = [harness.binary(), "--bootstrap", self.server.bootstrap, *arguments]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    def full_disk_faults(self):
+        faults = json.loads(self.command("cluster", "health", "-o", "json"))["faults"]
+        return [fault for fault in faults if fault["code"] == "full_disk"]
+
+    def recovers_by(self, remedy, *command):
+        """Fills the disk with a topic whose partitions have one segment each, and runs the command."""
+        bootstrap = self.server.bootstrap
+        acknowledged.create_topic(bootstrap, remedy, PARTITIONS, {})
+        Records(remedy).produce(bootstrap, LARGE_VALUE_BYTES, lambda _, in_a_row: in_a_row >= REFUSALS_IN_A_ROW)
+
+        faults = self.full_disk_faults()
+        is_named = [(fault["severity"], f"{TOPIC}-0" in fault["partitions"]) for fault in faults] == [("critical", True)]
+        self.check(f"health_names_the_full_disk_before_{remedy}", [] if is_named else [str(faults)])
+
+        self.command(*command)
+        harness.wait_for(lambda: not self.full_disk_faults(), f"{remedy} frees the disk")
+        self.check(f"writes_resume_after_{remedy}", [] if self.records.more(bootstrap, 3) else ["records are refused"])
+        self.command("topic", "delete", remedy, "--yes")
+
     def all_of_it(self):
         server, disk = self.server, self.disk
         acknowledged.create_topic(server.bootstrap, TOPIC, PARTITIONS, {"segment.bytes": str(SEGMENT_BYTES)})
+
+        self.recovers_by("retention", "config", "set", "--topic", "retention", "retention.ms=1")
+        self.recovers_by("trim", "topic", "trim", "trim", "--before", "end", "--yes")
 
         error = self.fill()
         self.refused_clearly("records_are_refused_clearly", self.records.refused)
@@ -272,7 +302,7 @@ def main():
 
 def run_in(directory: pathlib.Path, settings: dict[str, str]) -> int:
     disk = Disk(directory / "disk")
-    server = harness.make("millstream", directory / "node", settings)
+    server = harness.make("millstream", directory / "node", {"log.retention.check.interval.ms": "200", **settings})
     server.data_directory = disk.folder / "data"
     server.log_directory = server.data_directory / "log"
     run = Run(disk, server)

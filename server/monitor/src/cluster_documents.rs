@@ -333,11 +333,7 @@ impl ClusterHealth {
     pub fn new(faults: Vec<admin::ClusterFault>) -> Self {
         let faults = faults.into_iter().map(|fault| ClusterFault {
             code: fault.kind.code(),
-            severity: if fault.kind.is_critical() {
-                "critical"
-            } else {
-                "warning"
-            },
+            severity: if fault.is_critical() { "critical" } else { "warning" },
             detail: fault.detail,
             remedy: fault.remedy,
             nodes: numbers(&fault.nodes),

@@ -108,6 +108,13 @@ impl<D: Disk> PartitionLog<D> {
     fn count_below_log_start(&self) -> usize {
         let log_start = self.log_start_offset();
         let segments = self.segments();
+
+        // The active segment usually waits for its roll, but a full disk takes no records that would cause one.
+        let has_active_data = segments.last().is_some_and(|active| active.size() > 0);
+        if log_start == self.log_end_offset() && has_active_data && !self.disk().accepts_new_data() {
+            return segments.len();
+        }
+
         segments
             .iter()
             .skip(1)

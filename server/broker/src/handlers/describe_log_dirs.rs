@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use client::admin::{ClusterFault, NodeReport};
+use client::admin::{ClusterFault, FaultKind, NodeReport};
 use model::{ErrorCode, TopicPartition};
 use network::Answer;
 use protocol::Text;
@@ -33,7 +33,13 @@ pub(crate) async fn handle(
     let wants_report = request.unknown_tagged_fields.get(NodeReport::TAG).is_some();
     let wants_faults = request.unknown_tagged_fields.get(ClusterFault::TAG).is_some();
     let answering = broker.clone();
-    let mut done = tokio::task::spawn_blocking(move || answer(&answering, &request)).await;
+    let mut done = tokio::task::spawn_blocking(move || {
+        if wants_faults {
+            answering.faults().set(FaultKind::FullDisk, full_disks(&answering));
+        }
+        answer(&answering, &request)
+    })
+    .await;
     if let Ok(response) = &mut done {
         let fields = &mut response.unknown_tagged_fields;
         if wants_report {
@@ -67,6 +73,33 @@ fn answer(broker: &Broker, request: &DescribeLogDirsRequest) -> DescribeLogDirsR
         results: results.collect(),
         ..Default::default()
     }
+}
+
+/// A full directory has released its reserve, so its free space does not show that it takes no records.
+fn full_disks(broker: &Broker) -> Vec<ClusterFault> {
+    let id = broker.id();
+    let faults = broker.directories().shortages().into_iter().map(|(path, shortage)| {
+        let mut led = broker.partitions().all();
+        led.retain(|partition| partition.is_leader() && partition.log_directory() == path);
+
+        let consequence = if led.is_empty() {
+            "Its replicas fall behind"
+        } else {
+            "Writes fail on the partitions that it leads"
+        };
+        let missing_bytes = shortage.needed_bytes.saturating_sub(shortage.available_bytes);
+        ClusterFault {
+            kind: FaultKind::FullDisk,
+            detail: format!("Log directory {} of broker {id} is full. {consequence}.", shown(&path)),
+            remedy: format!(
+                "Free {} MiB: lower retention, trim or delete topics, move partitions away or enlarge the disk.",
+                missing_bytes.div_ceil(1 << 20).max(1)
+            ),
+            nodes: vec![id],
+            partitions: led.iter().map(|partition| partition.topic_partition()).collect(),
+        }
+    });
+    faults.collect()
 }
 
 fn is_asked(topics: Option<&[DescribableLogDirTopic]>, topic_partition: &TopicPartition) -> bool {

@@ -104,6 +104,12 @@ pub struct ClusterFault {
 }
 
 impl ClusterFault {
+    /// As [`FaultKind::is_critical`]. A full disk is critical too if it lists partitions, because writes to them fail.
+    #[must_use]
+    pub fn is_critical(&self) -> bool {
+        self.kind.is_critical() || (self.kind == FaultKind::FullDisk && !self.partitions.is_empty())
+    }
+
     fn new(kind: FaultKind, nodes: &[BrokerId], detail: String, remedy: impl Into<String>) -> Self {
         ClusterFault {
             kind,
@@ -135,7 +141,9 @@ impl ClusterState {
             if broker.fenced {
                 faults.push(self.fenced_fault(broker.node.id));
             } else {
-                faults.extend(broker_faults(broker));
+                let is_full = self.full_disks().any(|fault| fault.nodes == [broker.node.id]);
+                let found = broker_faults(broker).into_iter();
+                faults.extend(found.filter(|fault| !is_full || fault.kind != FaultKind::FullDisk));
             }
         }
         faults.extend(self.address_faults());
@@ -178,6 +186,17 @@ impl ClusterState {
         faults
     }
 
+    /// The directories that take no records, as their brokers report them.
+    fn full_disks(&self) -> impl Iterator<Item = &ClusterFault> {
+        self.reported_faults
+            .iter()
+            .filter(|fault| fault.kind == FaultKind::FullDisk)
+    }
+
+    fn is_led_on_full_disk(&self, name: &TopicPartition) -> bool {
+        self.full_disks().any(|fault| fault.partitions.contains(name))
+    }
+
     fn is_fenced(&self, id: BrokerId) -> bool {
         self.brokers.get(&id).is_some_and(|broker| broker.fenced)
     }
@@ -201,7 +220,9 @@ impl ClusterState {
     /// A node that is down, with its consequences for the partitions and the quorum.
     fn fenced_fault(&self, id: BrokerId) -> ClusterFault {
         let hosted = || self.partitions.iter().filter(|(_, it)| it.replicas.contains(&id));
-        let failing = hosted().filter(|(_, it)| self.diagnose(it).is_some_and(|(kind, _)| kind.is_critical()));
+        let failing = hosted().filter(|(name, partition)| {
+            self.is_led_on_full_disk(name) || self.diagnose(partition).is_some_and(|(kind, _)| kind.is_critical())
+        });
         let mut partitions: Vec<TopicPartition> = hosted().map(|(name, _)| name.clone()).collect();
         sort_for_reports(&mut partitions);
         let mut detail = format!("Broker {id} is fenced: it is stopped, starting, or cut off from the controller.");
@@ -316,6 +337,9 @@ impl ClusterState {
                 FaultKind::UnderMinInSync => {
                     "below min.insync.replicas, so writes with acks=all fail and reads can lack the latest records. \
                      Replicas are out of sync on"
+                }
+                _ if partitions.iter().any(|name| self.is_led_on_full_disk(name)) => {
+                    "under-replicated. Replicas are out of sync on"
                 }
                 _ => "under-replicated. Reads and writes still work. Replicas are out of sync on",
             };
@@ -597,6 +621,29 @@ mod tests {
             state.partitions.values_mut().next().unwrap().min_in_sync = Some(3);
             assert_eq!(found(&state), ["under_min_isr_partitions [3]", "fenced_broker [3]"]);
             assert!(state.faults()[1].detail.contains("Writes fail on 1 of them"));
+        }
+    }
+
+    #[test]
+    fn a_full_disk_is_critical_and_no_other_fault_says_that_its_writes_work() {
+        for is_fenced in [false, true] {
+            let mut state = cluster("aaa", &[&[1, 2, 3]]);
+            state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
+            state.brokers.get_mut(&BrokerId::new(3)).unwrap().fenced = is_fenced;
+            state.brokers.get_mut(&BrokerId::new(1)).unwrap().directories = Some(vec![LogDirectory {
+                total_bytes: Some(1000),
+                usable_bytes: Some(0),
+                ..Default::default()
+            }]);
+            assert!(!state.faults()[0].is_critical());
+
+            state.reported_faults.push(ClusterFault {
+                partitions: state.partitions.keys().cloned().collect(),
+                ..ClusterFault::new(FaultKind::FullDisk, &ids(&[1]), String::new(), "")
+            });
+            let [full, other] = <[_; 2]>::try_from(state.faults()).unwrap();
+            assert!(full.is_critical());
+            assert!(!other.detail.contains("writes still work"), "{}", other.detail);
         }
     }
 

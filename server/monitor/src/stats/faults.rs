@@ -122,7 +122,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         state.is_running(*id) && started_at.is_some_and(|time| now - time < CATCH_UP_MS_MAX)
     };
     let severity = match fault.kind {
-        kind if kind.is_critical() => Severity::Critical,
+        _ if fault.is_critical() => Severity::Critical,
         FaultKind::UnderReplicated if fault.nodes.iter().all(has_just_started) => Severity::Recovering,
         _ => Severity::Warning,
     };

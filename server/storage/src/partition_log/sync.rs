@@ -91,6 +91,8 @@ impl<D: Disk> SyncHandle<D> {
 pub(crate) struct SyncState<F> {
     /// The unsynced files of rolled segments.
     files: Vec<F>,
+    /// Whether `files` may keep a segment open that retention or compaction deletes.
+    holds_segments: bool,
     directory_changed: bool,
     is_new: bool,
     in_flight: bool,
@@ -107,6 +109,7 @@ impl<F> SyncState<F> {
     /// directory itself may be new.
     pub(crate) fn new(recorded: Offset, files: Vec<F>, directory_changed: bool) -> Self {
         SyncState {
+            holds_segments: !files.is_empty(),
             files,
             directory_changed,
             is_new: recorded == Offset::ZERO,
@@ -131,6 +134,7 @@ impl<F> SyncState<F> {
 
     pub(super) fn note_roll(&mut self, log: F, others: Vec<F>) {
         self.files.push(log);
+        self.holds_segments = true;
         self.note_files(others);
     }
 
@@ -163,10 +167,10 @@ impl<D: Disk> PartitionLog<D> {
         self.sync.directory_changed = true;
     }
 
-    /// Starts a sync of all records appended so far. Returns `None` if they are already durable or a sync is running.
+    /// Starts a sync of all records and rolled segments so far. Returns `None` if they are already durable or a sync is running.
     /// Call again after reporting the running sync.
     pub fn begin_sync(&mut self) -> Option<SyncHandle<D>> {
-        if self.sync.in_flight || self.is_offline() || self.synced_offset() >= self.log_end_offset() {
+        if self.sync.in_flight || self.is_offline() || (self.is_synced() && !self.sync.holds_segments) {
             return None;
         }
         Some(self.take_sync())
@@ -177,6 +181,7 @@ impl<D: Disk> PartitionLog<D> {
             self.write_indexes();
         }
         let mut files = std::mem::take(&mut self.sync.files);
+        self.sync.holds_segments = false;
         files.push(self.active.segment.log.clone());
         let has_changed = std::mem::take(&mut self.sync.directory_changed);
         let is_new = std::mem::take(&mut self.sync.is_new);
@@ -224,9 +229,14 @@ impl<D: Disk> PartitionLog<D> {
         self.synced(done).map(|_| ())
     }
 
-    /// Whether `flush.messages` or `flush.ms` requires a sync, even if no request is waiting for one.
+    /// Whether `flush.messages` or `flush.ms` requires a sync, even if no request is waiting for one. So do the files of a rolled segment:
+    /// they stay open until then, and deleting them would free no space.
     #[must_use]
     pub fn sync_is_due(&self, now: Timestamp) -> bool {
+        if self.sync.holds_segments {
+            return true;
+        }
+
         let unsynced = self.log_end_offset().since(self.synced_offset());
         let waited = self
             .sync

@@ -769,6 +769,23 @@ fn a_segment_of_the_future_behind_the_others_stays_and_is_told_of() {
 }
 
 #[test]
+fn a_roll_without_a_later_record_makes_a_sync_due_that_lets_go_of_the_old_files() {
+    let (_, mut log) = sim_log(LogOptions {
+        retention_ms: Some(1_000),
+        ..LogOptions::default()
+    });
+    log.append(&batch(&["a"]), CLIENT, NOW).unwrap();
+    log.sync_now().unwrap();
+    assert!(!log.sync_is_due(NOW));
+
+    assert_eq!(log.enforce_retention(at(5_000), Offset::new(1)).unwrap().segments, 1);
+    assert!(log.sync_is_due(NOW));
+    let done = log.begin_sync().unwrap().run();
+    log.synced(done).unwrap();
+    assert!(!log.sync_is_due(NOW) && !log.sync.is_pending());
+}
+
+#[test]
 fn a_sync_is_due_when_the_clock_was_set_back() {
     let (_, mut log) = sim_log(LogOptions {
         flush_ms: 1_000,

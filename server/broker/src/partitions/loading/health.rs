@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use model::DirectoryId;
 use storage::Disk;
-use storage::disk::{DirectoryFailure, DiskSpace, DiskStatistics};
+use storage::disk::{DirectoryFailure, DiskSpace, DiskStatistics, Shortage};
 
 use super::{Directory, LogDirectories};
 use crate::partitions::LogDisk;
@@ -98,6 +98,21 @@ impl LogDirectories {
         if !full.is_empty() {
             self.unlink_where(|_, path| full.iter().any(|disk| path.starts_with(disk.directory())));
         }
+    }
+
+    /// Returns the directories that take no records for lack of space. May block on the disk.
+    pub(crate) fn shortages(&self) -> Vec<(PathBuf, Shortage)> {
+        let state = self.lock();
+        let disks = Vec::from_iter(
+            state
+                .directories
+                .iter()
+                .map(|directory| directory.log_directory.disk().clone()),
+        );
+        drop(state);
+
+        let shortage = |disk: &LogDisk| Some((disk.directory().to_owned(), disk.shortage()?));
+        disks.iter().filter_map(shortage).collect()
     }
 
     /// Returns the disk metrics, summed over all directories.
