@@ -7,6 +7,8 @@
 //! - After a retriable refusal, the producer's later batches are refused until the refused one returns.
 //! - Where this broker may have missed such a refusal, it refuses a first batch with a sequence above 0 once. Clients
 //!   retry in order, so the lowest sequence that comes a second time has no predecessor left.
+//! - The same rule applies once the refused batch has stayed away for [`RETRY_PAUSE_MAX`]. Its producer may have given it up, as
+//!   librdkafka does when a topic is deleted.
 //!
 //! These refusals must be retriable. OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to a librdkafka producer that only continues
 //! its sequence in a recreated topic.
@@ -20,7 +22,9 @@ use model::{Monotonic, ProducerEpoch, ProducerId, Sequence};
 /// The longest default request timeout of the clients. A batch that was sent before a refusal or an election arrives
 /// within this time.
 pub(crate) const IN_FLIGHT_MAX: Duration = Duration::from_mins(1);
-/// The most refusals that are kept, in about 10 MB.
+/// Several times the longest default pause of the clients between two attempts.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The most refusals that are kept, in about 15 MB.
 const REFUSALS_MAX: usize = 100_000;
 
 /// What a leader's log knows about the earlier batches of a producer.
@@ -53,9 +57,18 @@ struct Sender {
 /// The lowest refused sequence of each producer and partition on one broker.
 #[derive(Debug, Default)]
 pub struct RefusedBatches {
-    lowest: BTreeMap<Sender, (Sequence, Monotonic)>,
+    lowest: BTreeMap<Sender, Awaited>,
     /// When refusals were last dropped for lack of room.
     overflowed_at: Option<Monotonic>,
+}
+
+/// A refused batch that its producer is expected to send again.
+#[derive(Clone, Copy, Debug)]
+struct Awaited {
+    first: Sequence,
+    refused_at: Monotonic,
+    /// The lowest later batch that was refused since this one is overdue, and when.
+    successor: Option<(Sequence, Monotonic)>,
 }
 
 impl BatchSequence {
@@ -90,26 +103,37 @@ impl RefusedBatches {
         let has_forgotten = self.overflowed_at.is_some_and(|at| is_recent(at, now));
         match (history, self.awaited(batch, now)) {
             (ProducerHistory::Known, _) => true,
-            (_, Some(awaited)) if awaited == batch.first => true,
-            (_, Some(awaited)) if precedes(awaited, batch.first) => false,
+            (_, Some(awaited)) if awaited.first == batch.first => true,
+            (_, Some(awaited)) if precedes(awaited.first, batch.first) => {
+                awaited.successor.is_some_and(|(first, _)| first == batch.first)
+            }
             _ => batch.first == Sequence::ZERO || (history == ProducerHistory::Unknown && !has_forgotten),
         }
     }
 
     /// The batch was refused with a retriable error.
     pub fn on_refused(&mut self, batch: BatchSequence, now: Monotonic) {
-        if self.awaited(batch, now).is_some_and(|it| precedes(it, batch.first)) {
+        if let Some(mut awaited) = self.awaited(batch, now)
+            && precedes(awaited.first, batch.first)
+        {
+            awaited.note_later(batch.first, now);
+            self.lowest.insert(batch.sender, awaited);
             return;
         }
         if self.lowest.len() >= REFUSALS_MAX {
-            self.lowest.retain(|_, (_, at)| is_recent(*at, now));
+            self.lowest.retain(|_, awaited| is_recent(awaited.refused_at, now));
             // Freeing only a few places would repeat this scan for every batch.
             if self.lowest.len() > REFUSALS_MAX / 2 {
                 self.lowest.clear();
                 self.overflowed_at = Some(now);
             }
         }
-        self.lowest.insert(batch.sender, (batch.first, now));
+        let awaited = Awaited {
+            first: batch.first,
+            refused_at: now,
+            successor: None,
+        };
+        self.lowest.insert(batch.sender, awaited);
     }
 
     /// The log has the batch, and so all earlier ones. Another leader may have appended the one that was refused here.
@@ -123,14 +147,31 @@ impl RefusedBatches {
     }
 
     fn forget_if(&mut self, batch: BatchSequence, is_over: impl FnOnce(Sequence, Monotonic) -> bool) {
-        if self.lowest.get(&batch.sender).is_some_and(|it| is_over(it.0, it.1)) {
+        if self
+            .lowest
+            .get(&batch.sender)
+            .is_some_and(|awaited| is_over(awaited.first, awaited.refused_at))
+        {
             self.lowest.remove(&batch.sender);
         }
     }
 
-    fn awaited(&self, batch: BatchSequence, now: Monotonic) -> Option<Sequence> {
-        let (sequence, at) = self.lowest.get(&batch.sender)?;
-        is_recent(*at, now).then_some(*sequence)
+    fn awaited(&self, batch: BatchSequence, now: Monotonic) -> Option<Awaited> {
+        let awaited = self.lowest.get(&batch.sender)?;
+        is_recent(awaited.refused_at, now).then_some(*awaited)
+    }
+}
+
+impl Awaited {
+    fn note_later(&mut self, first: Sequence, now: Monotonic) {
+        let is_overdue = |refused_at| now.since(refused_at) >= RETRY_PAUSE_MAX;
+        let is_next = match self.successor {
+            None => is_overdue(self.refused_at),
+            Some((successor, refused_at)) => !precedes(successor, first) || is_overdue(refused_at),
+        };
+        if is_next {
+            self.successor = Some((first, now));
+        }
     }
 }
 
@@ -203,6 +244,26 @@ mod tests {
         refused.on_refused(batch(0, 0), START);
         refused.on_refused(batch(0, 1), Monotonic::from_millis(1000));
         assert!(refused.admits(batch(0, 1), Unknown, START.plus(IN_FLIGHT_MAX)));
+    }
+
+    #[test]
+    fn once_a_batch_is_overdue_the_lowest_one_that_comes_twice_replaces_it() {
+        let offers = |sequences: [i32; 4]| {
+            let mut refused = RefusedBatches::default();
+            refused.on_refused(batch(0, 3), START);
+
+            let now = START.plus(RETRY_PAUSE_MAX);
+            sequences.map(|first| {
+                let is_admitted = refused.admits(batch(0, first), Doubtful, now);
+                if !is_admitted {
+                    refused.on_refused(batch(0, first), now);
+                }
+                is_admitted
+            })
+        };
+        assert_eq!(offers([8, 9, 9, 8]), [false, false, false, true]);
+        assert_eq!(offers([9, 8, 9, 8]), [false, false, false, true]);
+        assert_eq!(offers([8, 9, 10, 3]), [false, false, false, true]);
     }
 
     #[test]
