@@ -5,7 +5,7 @@ import contextlib
 import http.client
 import json
 
-from cluster import until
+from cluster import BROKER, until
 from steps.scenario import equal, scenario
 from steps.topic import NO_LEADER, Topic
 from steps.transaction import STATE_TOPIC, V2, RawProducer
@@ -15,6 +15,7 @@ KEYS_TOPIC = "__millstream_requests"
 # Covers a failover, and then the timeout of the killed node's transactions.
 RETRY_SECONDS_MAX = 180
 WRITERS, WRITES_EACH = 6, 10
+BLOCKED_WRITES, WRITES_TO_ONE_TOPIC_MAX = 80, 32
 
 
 def post(node, topics, key, **commit):
@@ -83,6 +84,32 @@ def a_transaction_that_waits_for_an_offline_partition_blocks_no_other_write(clus
     answer = post(first, [healthy], "after")
     assert "writes" in answer, answer
     healthy.expect_committed(["before", "after"])
+
+
+@scenario
+def many_writes_to_a_degraded_topic_block_no_other_write(cluster, admin):
+    settings = {f"transaction.state.log.{key}": 1 for key in ("num.partitions", "replication.factor", "min.isr")}
+    [first] = cluster.form(combined=1, settings=settings)
+    healthy = admin.create("orders", [1])
+
+    def write(topic):
+        return first.request("POST", "transactions", {"writes": [{"topic": topic.name, "records": [{"value": 1}]}]})[0]
+
+    until(lambda: write(healthy) == 200, "atomic writes work")
+    absent = cluster.add(2, BROKER)
+    cluster.start(absent)
+    degraded = admin.create("audit", [first.id, absent.id], configs={"min.insync.replicas": 2})
+    absent.stop()
+    degraded.expect(isr={first.id})
+
+    def producer_count():
+        return len(first.api("GET", "transactions")["transactions"])
+
+    with concurrent.futures.ThreadPoolExecutor(BLOCKED_WRITES) as pool:
+        writes = [pool.submit(write, degraded) for _ in range(BLOCKED_WRITES)]
+        until(lambda: producer_count() >= WRITES_TO_ONE_TOPIC_MAX or all(write.done() for write in writes), "the writes wait")
+        equal(200, write(healthy), "the status of a write to the healthy topic")
+        first.kill()
 
 
 @scenario

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from cluster import until, until_equal
 from http_logins import with_token
 from security import READS
-from steps.scenario import equal, extended_scenario, scenario
+from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
 from steps.security import Secured
 
 QUEUE = "queues/billing"
@@ -85,3 +85,23 @@ def a_frozen_leader_does_not_stop_the_other_partitions_of_a_queue(cluster, admin
     third.start()
     until_equal(["not_locked"], failures, "an acknowledgement after a restart")
     equal(["away"], [it["value"] for it in first.api("POST", RECEIVE, ORDERS)["records"]], "the records after a restart")
+
+
+@extended_scenario
+def requests_that_wait_for_a_frozen_leader_block_no_other_topic(cluster, admin):
+    first, frozen = cluster.form(combined=1, brokers=1, settings=NO_TIMEOUTS | {"share.coordinator.state.topic.replication.factor": 1})
+    frozen.stop()
+    admin.create("orders", [first.id]).write("1", "2")
+    first.api("POST", RECEIVE, ORDERS)
+    cluster.start(frozen)
+    admin.create("audit", [frozen.id]).write("1")
+    frozen.freeze()
+
+    with ThreadPoolExecutor(160) as pool:
+        waiting = [pool.submit(first.request, "POST", RECEIVE, {"topic": "audit"}) for _ in range(80)]
+        waiting += [pool.submit(first.request, "GET", "topics/audit/records") for _ in range(80)]
+        for _ in range(20):
+            equal(2, len(first.api("GET", "topics/orders/records")["records"]), "the records of the healthy topic")
+            first.api("POST", RECEIVE, ORDERS | {"wait": 0})
+        equal(0, sum(request.done() for request in waiting), "the requests for the frozen leader that have ended")
+        first.kill()

@@ -12,7 +12,8 @@
 //!   duplicates.
 //! - All records of a call share one deadline. If delivery to a partition is abandoned, the call's remaining records
 //!   for it fail too, so none is written without its predecessors.
-//! - [`ProducerOptions::buffer_bytes_max`] limits the queued records. A sender waits while the buffer is full.
+//! - [`ProducerOptions::buffer_bytes_max`] limits the queued records. While the buffer is full, each lane still takes one group of
+//!   records at a time, so a stalled partition does not stop the others.
 //!
 //! A [`TransactionalProducer`] uses the same lanes. There, a batch that fails takes its transaction with it.
 
@@ -382,15 +383,23 @@ impl Inner {
         groups
     }
 
-    /// Waits for buffer space. Records that are larger than the buffer reserve all of it.
-    async fn make_room(&self, size_bytes: usize, deadline: Instant) -> Option<OwnedSemaphorePermit> {
+    /// Waits for space in the buffer or the lane. Records that are larger than the buffer reserve all of it.
+    async fn make_room(&self, lane: &Lane, size_bytes: usize, deadline: Instant) -> Option<OwnedSemaphorePermit> {
         let total = (self.options.buffer_bytes_max / PERMIT_BYTES).clamp(1, Semaphore::MAX_PERMITS);
         let wanted = size_bytes.div_ceil(PERMIT_BYTES).clamp(1, total);
         let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
         if let Ok(room) = self.room.clone().try_acquire_many_owned(wanted) {
             return Some(room);
         }
-        let waiting = Box::pin(timeout_at(deadline, self.room.clone().acquire_many_owned(wanted)));
+
+        let either = async {
+            tokio::select! {
+                biased;
+                room = self.room.clone().acquire_many_owned(wanted) => room,
+                room = lane.own_room.clone().acquire_owned() => room,
+            }
+        };
+        let waiting = Box::pin(timeout_at(deadline, either));
         Some(waiting.await.ok()?.expect("the semaphore is never closed"))
     }
 
@@ -401,11 +410,12 @@ impl Inner {
         Group { contents, records }: Group,
         collector: &Arc<Collector>,
     ) {
+        let lane = self.lane(topic.partition(partition));
         let size_bytes = records.iter().map(Encoded::size_bytes).sum();
         let room = match collector.abort_reason(partition) {
             Some(error) => Err(error),
             None => self
-                .make_room(size_bytes, collector.deadline)
+                .make_room(&lane, size_bytes, collector.deadline)
                 .await
                 .ok_or_else(|| RecordError::not_sent_in_time(partition)),
         };
@@ -413,7 +423,6 @@ impl Inner {
             Ok(room) => Arc::new(Ticket::new(collector.clone(), contents, room)),
             Err(error) => return collector.settle(records.iter().map(|it| (it.index, Err(error.clone())))),
         };
-        let lane = self.lane(topic.partition(partition));
         let pending = records.into_iter().map(|record| Pending {
             record,
             ticket: ticket.clone(),

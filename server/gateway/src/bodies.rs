@@ -290,7 +290,7 @@ async fn await_memory(gateway: &Gateway, pool: &Arc<Semaphore>, permits: u32) ->
     let mut acquiring = pin!(pool.clone().acquire_many_owned(permits));
     let until = Instant::now() + MEMORY_WAIT_MAX;
     while Instant::now() < until {
-        let is_sending = gateway.producer.shed_stalled();
+        let is_sending = gateway.producer.shed_stalled() | gateway.transactional_producers.shed_stalled();
         match timeout(SHED_INTERVAL, &mut acquiring).await {
             Ok(permit) => return Ok(permit.expect("the semaphore is never closed")),
             Err(_) if is_sending => {}

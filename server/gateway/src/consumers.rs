@@ -23,8 +23,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::{CallContext, Client};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
+use crate::turns::Turns;
 use catalog::Catalog;
 use consumer::{Consumer, Lease};
 
@@ -48,7 +49,7 @@ pub(crate) struct Consumers {
     client: Client,
     running: watch::Sender<BTreeMap<ConsumerId, Arc<Consumer>>>,
     catalog: Arc<Catalog>,
-    fetches: Arc<Semaphore>,
+    fetches: Arc<Turns>,
     stop: watch::Receiver<bool>,
     pub(crate) peers: Peers,
 }
@@ -58,7 +59,7 @@ impl Consumers {
         Consumers {
             running: watch::Sender::default(),
             catalog: Arc::default(),
-            fetches: Arc::new(Semaphore::new(FETCHES_MAX)),
+            fetches: Arc::new(Turns::new(FETCHES_MAX)),
             peers,
             client,
             stop,

@@ -55,6 +55,7 @@ mod stream_permit;
 mod streaming_produce;
 mod task_state;
 mod topic_rules;
+mod turns;
 mod web_ui;
 
 #[cfg(test)]

@@ -2,8 +2,12 @@
 //!
 //! Their ids contain the node's id, so a node that starts again can end what it left open. A producer is used again only after
 //! its transaction has certainly ended. Otherwise its id gets a new producer, which ends that transaction first.
+//!
+//! A write to a partition that takes no records keeps its id busy even after its abort, because the marker waits too. The writes with the
+//! same *subject*, which names their topics and group, therefore get only a part of the ids.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,13 +15,20 @@ use std::time::Duration;
 use client::{CallContext, Client, ProducerOptions, TransactionError, TransactionalProducer};
 use futures_util::future::join_all;
 use model::{BrokerId, ErrorCode};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::problem::Problem;
+use crate::turns::SubjectLimit;
 
 /// Maximum concurrent atomic writes on one node.
-const PRODUCERS_MAX: u32 = 32;
+const PRODUCERS_MAX: u32 = 512;
+/// Maximum concurrent writes with one subject. They get no further id while as many wait for the markers of failed ones.
+const SUBJECT_PRODUCERS_MAX: usize = 32;
+/// The most ids that one write passes over because they cannot begin.
+const PASSED_IDS_MAX: usize = 32;
+/// A write that has waited this long for a producer gives way if other requests need the memory of its body.
+const STALLED_AFTER: Duration = Duration::from_secs(2);
 const PRODUCER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// An id whose coordinator does not answer within this time is passed over.
 const STATE_WAIT_MAX: Duration = Duration::from_millis(300);
@@ -39,9 +50,19 @@ pub(crate) struct ProducerPool {
     /// A transactional id continues with the number of its slot.
     prefix: String,
     /// The slots that no request has. The next request takes the first.
-    free: Mutex<VecDeque<(u32, Option<Idle>)>>,
+    free: Mutex<VecDeque<FreeSlot>>,
     /// Never more than there are free slots.
     permits: Semaphore,
+    subjects: SubjectLimit,
+    memory_needed: Notify,
+}
+
+#[derive(Default)]
+struct FreeSlot {
+    number: u32,
+    idle: Option<Idle>,
+    /// The subject of the last write, unless that was committed.
+    failed_subject: Option<String>,
 }
 
 struct Idle {
@@ -53,13 +74,13 @@ struct Idle {
 pub(crate) struct PooledProducer<'a> {
     slot: Slot<'a>,
     producer: TransactionalProducer,
+    _of_subject: OwnedSemaphorePermit,
 }
 
 /// The use of one transactional id. It returns to the pool when dropped.
 struct Slot<'a> {
     pool: &'a ProducerPool,
-    number: u32,
-    idle: Option<Idle>,
+    id: FreeSlot,
     has_committed: bool,
     _permit: SemaphorePermit<'a>,
 }
@@ -72,46 +93,111 @@ impl ProducerPool {
         ProducerPool {
             client,
             prefix: format!("millstream-http-{node}-"),
-            free: Mutex::new((0..PRODUCERS_MAX).map(|number| (number, None)).collect()),
+            free: Mutex::new((0..PRODUCERS_MAX).map(FreeSlot::unused).collect()),
             permits: Semaphore::new(PRODUCERS_MAX as usize),
+            subjects: SubjectLimit::new(SUBJECT_PRODUCERS_MAX),
+            memory_needed: Notify::new(),
         }
     }
 
     /// Waits for a free producer. Fails with the cause if the cluster has no transactions.
-    pub(crate) async fn take(&self) -> Result<PooledProducer<'_>, Problem> {
-        let Ok(permit) = timeout(PRODUCER_WAIT_MAX, self.permits.acquire()).await else {
-            let detail =
-                format!("this node is busy with its limit of {PRODUCERS_MAX} atomic writes; nothing was written");
-            return Err(Problem::unavailable("overloaded", detail));
-        };
-        let permit = permit.expect("the semaphore is never closed");
-        let (number, idle) = self.free().pop_front().expect("there is a slot for each permit");
-        let mut slot = self.slot(number, permit);
-        slot.idle = idle;
-        let others = self.free().len();
+    pub(crate) async fn take(&self, subject: &str) -> Result<PooledProducer<'_>, Problem> {
+        let (of_subject, permit) = self.await_permits(subject).await?;
+        self.check_failed_writes(subject).await?;
+
+        let id = self.free().pop_front().expect("there is a slot for each permit");
+        let mut slot = self.slot(id, permit);
+        let others = self.free().len().min(PASSED_IDS_MAX);
         for _ in 0..others {
-            if self.can_begin(slot.number).await {
+            if self.can_begin(slot.id.number).await {
                 break;
             }
             let mut free = self.free();
-            free.push_back((slot.number, slot.idle.take()));
-            (slot.number, slot.idle) = free.pop_front().expect("a slot was just added");
+            free.push_back(std::mem::take(&mut slot.id));
+            slot.id = free.pop_front().expect("a slot was just added");
         }
-        let producer = match slot.idle.take().filter(|it| it.since.elapsed() < IDLE_MAX) {
+
+        let producer = match slot.id.idle.take().filter(|it| it.since.elapsed() < IDLE_MAX) {
             Some(idle) => idle.producer,
             None => self
-                .start_producer(slot.number)
+                .start_producer(slot.id.number)
                 .await
                 .map_err(|error| match error.code() {
-                    ErrorCode::ConcurrentTransactions => {
-                        let detail =
-                            "earlier atomic writes wait for a partition that accepts no writes; nothing was written";
-                        Problem::unavailable("transaction_aborted", detail)
-                    }
+                    ErrorCode::ConcurrentTransactions => markers_missing(),
                     _ => Problem::from(error),
                 })?,
         };
-        Ok(PooledProducer { slot, producer })
+        slot.id.failed_subject = Some(subject.to_owned());
+        Ok(PooledProducer {
+            slot,
+            producer,
+            _of_subject: of_subject,
+        })
+    }
+
+    /// Makes the writes that wait for a stalled partition fail, so that their bodies are freed. Returns whether any write is under way.
+    pub(crate) fn shed_stalled(&self) -> bool {
+        self.memory_needed.notify_waiters();
+        self.permits.available_permits() < PRODUCERS_MAX as usize
+    }
+
+    /// Fails the records of this producer's stalled partitions whenever memory is needed. It never returns.
+    pub(crate) async fn keep_shedding(&self, producer: &TransactionalProducer) -> Infallible {
+        loop {
+            self.memory_needed.notified().await;
+            let _is_sending = producer.producer().shed_stalled();
+        }
+    }
+
+    async fn await_permits(&self, subject: &str) -> Result<(OwnedSemaphorePermit, SemaphorePermit<'_>), Problem> {
+        let acquiring = async {
+            let of_subject = self.subjects.acquire(subject.to_owned()).await;
+            let permit = self.permits.acquire().await.expect("the semaphore is never closed");
+            (of_subject, permit)
+        };
+        let giving_up = async {
+            sleep(STALLED_AFTER).await;
+            timeout(PRODUCER_WAIT_MAX - STALLED_AFTER, self.memory_needed.notified()).await
+        };
+
+        tokio::select! {
+            permits = acquiring => Ok(permits),
+            _ = giving_up => {
+                let detail = format!(
+                    "this node is busy with its limit of {SUBJECT_PRODUCERS_MAX} atomic writes to the same topics, or \
+                     {PRODUCERS_MAX} in all; nothing was written"
+                );
+                Err(Problem::unavailable("overloaded", detail))
+            }
+        }
+    }
+
+    /// Fails if too many ids still wait for the markers of this subject's failed writes. The others are used first again.
+    async fn check_failed_writes(&self, subject: &str) -> Result<(), Problem> {
+        let failed = Vec::from_iter(
+            self.free()
+                .iter()
+                .filter(|id| id.has_failed_for(subject))
+                .map(|id| id.number),
+        );
+        if failed.len() < SUBJECT_PRODUCERS_MAX {
+            return Ok(());
+        }
+
+        let have_ended = join_all(failed.iter().map(|number| self.can_begin(*number))).await;
+        let mut free = self.free();
+        for (number, _) in failed.iter().zip(have_ended).filter(|(_, has_ended)| *has_ended) {
+            let at = free.iter().position(|id| id.number == *number);
+            if let Some(mut id) = at.and_then(|at| free.remove(at)) {
+                id.failed_subject = None;
+                free.push_front(id);
+            }
+        }
+
+        if free.iter().filter(|id| id.has_failed_for(subject)).count() >= SUBJECT_PRODUCERS_MAX {
+            return Err(markers_missing());
+        }
+        Ok(())
     }
 
     /// False while the markers of the id's last transaction are missing. They may wait for an offline partition.
@@ -177,16 +263,14 @@ impl ProducerPool {
     fn take_unstarted(&self, number: u32) -> Option<Slot<'_>> {
         let permit = self.permits.try_acquire().ok()?;
         let mut free = self.free();
-        let at = free.iter().position(|(its, idle)| *its == number && idle.is_none())?;
-        free.remove(at);
-        Some(self.slot(number, permit))
+        let at = free.iter().position(|id| id.number == number && id.idle.is_none())?;
+        Some(self.slot(free.remove(at)?, permit))
     }
 
-    fn slot<'a>(&'a self, number: u32, permit: SemaphorePermit<'a>) -> Slot<'a> {
+    fn slot<'a>(&'a self, id: FreeSlot, permit: SemaphorePermit<'a>) -> Slot<'a> {
         Slot {
             pool: self,
-            number,
-            idle: None,
+            id,
             has_committed: false,
             _permit: permit,
         }
@@ -208,7 +292,7 @@ impl ProducerPool {
         .await
     }
 
-    fn free(&self) -> MutexGuard<'_, VecDeque<(u32, Option<Idle>)>> {
+    fn free(&self) -> MutexGuard<'_, VecDeque<FreeSlot>> {
         self.free.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -221,12 +305,17 @@ impl PooledProducer<'_> {
 
     /// The number in its transactional id.
     pub(crate) fn number(&self) -> u32 {
-        self.slot.number
+        self.slot.id.number
     }
 
     pub(crate) async fn commit(self) -> Result<(), TransactionError> {
-        let PooledProducer { mut slot, mut producer } = self;
+        let PooledProducer {
+            mut slot,
+            mut producer,
+            _of_subject,
+        } = self;
         producer.commit().await?;
+        slot.id.failed_subject = None;
         slot.has_committed = true;
         slot.keep(producer);
         Ok(())
@@ -234,7 +323,11 @@ impl PooledProducer<'_> {
 
     /// If the coordinator cannot be told, it aborts the transaction at its timeout.
     pub(crate) async fn abort(self) {
-        let PooledProducer { mut slot, mut producer } = self;
+        let PooledProducer {
+            mut slot,
+            mut producer,
+            _of_subject,
+        } = self;
         let aborted = producer.abort().await;
         match aborted {
             Ok(()) => slot.keep(producer),
@@ -243,9 +336,22 @@ impl PooledProducer<'_> {
     }
 }
 
+impl FreeSlot {
+    fn unused(number: u32) -> Self {
+        FreeSlot {
+            number,
+            ..FreeSlot::default()
+        }
+    }
+
+    fn has_failed_for(&self, subject: &str) -> bool {
+        self.failed_subject.as_deref() == Some(subject)
+    }
+}
+
 impl Slot<'_> {
     fn keep(&mut self, producer: TransactionalProducer) {
-        self.idle = Some(Idle {
+        self.id.idle = Some(Idle {
             producer,
             since: Instant::now(),
         });
@@ -254,7 +360,7 @@ impl Slot<'_> {
 
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
-        let (entry, mut free) = ((self.number, self.idle.take()), self.pool.free());
+        let (entry, mut free) = (std::mem::take(&mut self.id), self.pool.free());
         // An id whose write has failed may still have an open transaction.
         if self.has_committed {
             free.push_front(entry);
@@ -264,9 +370,18 @@ impl Drop for Slot<'_> {
     }
 }
 
+fn markers_missing() -> Problem {
+    let detail = "earlier atomic writes wait for a partition that accepts no writes; nothing was written";
+    Problem::unavailable("transaction_aborted", detail)
+}
+
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use client::Options;
+    use network::{ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
+    use protocol::{ApiKey, Request};
 
     use super::*;
     use crate::fake_node::{FakeNode, NODE_ID};
@@ -285,16 +400,60 @@ mod tests {
         let slots: Vec<_> = (0..PRODUCERS_MAX)
             .map(|number| pool.take_unstarted(number).unwrap())
             .collect();
-        assert!(pool.take().await.err().unwrap().text().contains("overloaded"));
+        assert!(pool.take("orders").await.err().unwrap().text().contains("overloaded"));
         drop(slots);
         pool.idle().await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_subject_at_its_limit_holds_back_no_other_and_gives_way_for_memory() {
+        let pool = pool();
+        let held = join_all((0..SUBJECT_PRODUCERS_MAX).map(|_| pool.subjects.acquire("audit".to_owned()))).await;
+        let mut waiting = Box::pin(pool.take("audit"));
+        assert!(timeout(STALLED_AFTER * 2, &mut waiting).await.is_err());
+
+        // This cluster has no transactions, so the write has got as far as its producer.
+        assert_eq!(pool.take("orders").await.err().unwrap().status().as_u16(), 501);
+
+        pool.shed_stalled();
+        let refusal = futures_util::FutureExt::now_or_never(waiting).unwrap();
+        assert!(refusal.err().unwrap().text().contains("overloaded"));
+        drop(held);
+    }
+
+    /// Never answers, so no transaction is known to have ended.
+    struct SilentNode([ApiVersionRange; 1]);
+
+    impl Dispatch for SilentNode {
+        fn api_versions(&self) -> &[ApiVersionRange] {
+            &self.0
+        }
+
+        fn dispatch(self: Arc<Self>, _: RequestContext, _: Request) -> DispatchFuture {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_subject_gets_no_further_id_until_its_failed_transactions_have_ended() {
+        let id = BrokerId::new(NODE_ID);
+        let silent = Arc::new(SilentNode([ApiVersionRange::plain(ApiKey::FindCoordinator, 4..=4)]));
+        let waiting = ProducerPool::new(Client::in_process(silent, id, Options::default()), Some(id));
+
+        for (pool, have_ended) in [(waiting, false), (pool(), true)] {
+            for slot in pool.free().iter_mut().rev().take(SUBJECT_PRODUCERS_MAX) {
+                slot.failed_subject = Some("audit".to_owned());
+            }
+            assert!(pool.check_failed_writes("orders").await.is_ok());
+            assert_eq!(pool.check_failed_writes("audit").await.is_ok(), have_ended);
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_cluster_without_transactions_refuses_each_write_and_uses_up_no_slot() {
         let pool = pool();
         for _ in 0..=PRODUCERS_MAX {
-            assert_eq!(pool.take().await.err().unwrap().status().as_u16(), 501);
+            assert_eq!(pool.take("orders").await.err().unwrap().status().as_u16(), 501);
         }
     }
 }

@@ -16,11 +16,12 @@ use monitor::Monitor;
 use plugin::calendar::parse_millis;
 use plugin::given_time;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
 use crate::shutdown::stopped;
+use crate::turns::Turns;
 pub(crate) use error::Error;
 
 /// Maximum reads that collect records concurrently.
@@ -167,9 +168,9 @@ pub(crate) struct Reads {
     client: Client,
     monitor: Arc<Monitor>,
     /// Held while records are collected.
-    pub(crate) turns: Semaphore,
+    pub(crate) turns: Turns,
     /// The same for queues. They can wait for a coordinator, which must not delay other reads.
-    pub(crate) queue_turns: Semaphore,
+    pub(crate) queue_turns: Turns,
     /// Becomes true at shutdown, which ends the waits.
     pub(crate) stop: watch::Receiver<bool>,
 }
@@ -179,8 +180,8 @@ impl Reads {
         Reads {
             client,
             monitor,
-            turns: Semaphore::new(READS_MAX),
-            queue_turns: Semaphore::new(QUEUE_READS_MAX),
+            turns: Turns::new(READS_MAX),
+            queue_turns: Turns::new(QUEUE_READS_MAX),
             stop,
         }
     }
@@ -507,11 +508,23 @@ impl<'a> Reader<'a> {
         Ok(self.client().tail(self.context, starts.collect(), options).await?)
     }
 
+    /// What a read of these partitions takes its turn for.
+    pub(crate) fn subject(&self, mut partitions: impl Iterator<Item = PartitionIndex>) -> String {
+        match (partitions.next(), partitions.next()) {
+            (Some(only), None) => self.partition(only).to_string(),
+            _ => self.topic.to_string(),
+        }
+    }
+
     /// Reads up to `limit` records. If there are none, waits up to `wait` for the first.
     pub(crate) async fn gather(&self, cursor: Cursor, limit: usize, wait: Duration) -> Result<RecordPage, Error> {
         let until = Instant::now() + wait;
         let there = {
-            let _turn = self.reads.turns.acquire().await.expect("the semaphore is never closed");
+            let _turn = self
+                .reads
+                .turns
+                .take(self.subject(cursor.positions.keys().copied()))
+                .await;
             let mut tail = self.tail(&cursor, limit, Duration::ZERO).await?;
             let mut gathering = PageBuilder::new(cursor, limit);
             let gathered = timeout(GATHER_WAIT_MAX, gathering.take_all(&mut tail)).await;

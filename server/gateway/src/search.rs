@@ -27,6 +27,7 @@ use utoipa::ToSchema;
 
 use crate::cursor::{Epochs, Positions, TopicMark};
 use crate::read::{Cursor, Error, From, Reader};
+use crate::turns::Turns;
 pub(crate) use matcher::{Conditions, Matcher};
 use scan::{PartitionScan, Room};
 
@@ -50,7 +51,7 @@ pub(crate) enum Order {
 
 /// What all searches of a node share.
 pub(crate) struct Searches {
-    pages: Semaphore,
+    pages: Turns,
     /// Threads that evaluate conditions. Half of the cores stay free for producers and consumers.
     threads: Arc<Semaphore>,
     coders: Arc<Coders>,
@@ -200,7 +201,8 @@ impl Search {
         wait: Duration,
     ) -> Result<Page, Error> {
         let limit = records_max.unwrap_or(usize::MAX);
-        let _turn = self.matcher.searches.pages.acquire().await;
+        let subject = reader.subject(remaining.scans.iter().map(PartitionScan::index));
+        let _turn = self.matcher.searches.pages.take(subject).await;
         let (deadline, offsets_before) = (Instant::now() + wait, remaining.offsets());
         let rank = |(at, scan): (usize, &PartitionScan)| Some((scan.rank()?, at));
         let mut turns: BinaryHeap<_> = remaining.scans.iter().enumerate().filter_map(rank).collect();
@@ -285,7 +287,7 @@ impl Searches {
         Searches {
             coders,
             exported_keys: Arc::new(Semaphore::new(EXPORTED_KEYS_MAX)),
-            pages: Semaphore::new(PAGES_MAX),
+            pages: Turns::new(PAGES_MAX),
             threads: Arc::new(Semaphore::new(cores.div_ceil(2))),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::{PartitionIndex, Sequence, TopicPartition};
-use tokio::sync::{Notify, OwnedSemaphorePermit};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::delivery::Identity;
@@ -65,6 +65,8 @@ pub(super) struct Lane {
     pub(super) position: tokio::sync::Mutex<Option<ProducerPosition>>,
     /// Tells the draining task to fail all records.
     pub(super) shed: Notify,
+    /// One permit, with which a group of records may queue although the producer's buffer is full.
+    pub(super) own_room: Arc<Semaphore>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -88,6 +90,7 @@ impl Lane {
             queue: Mutex::default(),
             position: tokio::sync::Mutex::default(),
             shed: Notify::new(),
+            own_room: Arc::new(Semaphore::new(1)),
         }
     }
 

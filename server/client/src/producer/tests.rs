@@ -140,7 +140,7 @@ async fn what_a_call_brings_after_a_failure_is_not_written_without_what_failed()
             ..small_batches()
         },
     );
-    // One fault per attempt of the first record. The second record gets buffer space only afterwards, and would
+    // One fault per attempt of the first record. The last record gets buffer space only afterwards, and would
     // succeed.
     let refusals = std::iter::repeat_n(Fault::Refuse(ErrorCode::KafkaStorageError), 7);
     node.fail_next(ApiKey::Produce, refusals);
@@ -149,6 +149,34 @@ async fn what_a_call_brings_after_a_failure_is_not_written_without_what_failed()
     assert_eq!(node.asked(ApiKey::Produce), 7);
     assert_eq!(node.values(0), Vec::<String>::new());
     assert_eq!(offsets(&send(&producer, &["d"]).await), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_partition_that_fills_the_buffer_does_not_stop_another() {
+    let node = FakeNode::with_partitions(2);
+    let options = ProducerOptions {
+        buffer_bytes_max: 1,
+        ..small_batches()
+    };
+    let producer = producer_with(&node, options);
+    node.fail_next(ApiKey::Produce, [Fault::Delay(Duration::from_secs(4))]);
+    let mut stalled = Box::pin(send(&producer, &["a", "b", "c"]));
+    assert!(
+        tokio::time::timeout(Duration::from_secs(1), &mut stalled)
+            .await
+            .is_err()
+    );
+
+    let to_other = |value| ProduceRecord {
+        partition: Some(PartitionIndex::new(1)),
+        ..record(value)
+    };
+    let outcomes = producer
+        .send(&topic("first"), ["x", "y", "z"].map(to_other).into())
+        .await;
+    assert_eq!(offsets(&outcomes.unwrap()), [0, 1, 2]);
+    assert_eq!(node.values(0), Vec::<String>::new());
+    assert_eq!(offsets(&stalled.await), [0, 1, 2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use client::admin::OffsetSpec;
 use client::group_member::{Commit, Membership};
 use client::{CallContext, Client, Start};
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
-use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::definition::{ConsumerId, Delivery, Reset, Settings};
@@ -20,6 +20,7 @@ use super::last_page::{Fate, LastPage};
 use super::progress::{Offsets, Progress};
 use super::reading::Page;
 use super::source::Source;
+use crate::turns::Turns;
 
 /// How long a request other than a read waits for a rebalance.
 pub(super) const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -32,7 +33,7 @@ pub(crate) struct Consumer {
     pub(crate) settings: Settings,
     pub(super) client: Client,
     pub(super) context: CallContext,
-    pub(super) fetches: Arc<Semaphore>,
+    pub(super) fetches: Arc<Turns>,
     /// Held while the group's offsets are read or written, so that an older commit cannot overtake a newer one.
     pub(super) offsets_turn: Mutex<()>,
     state: watch::Sender<State>,
@@ -102,7 +103,7 @@ impl Consumer {
         settings: Settings,
         client: Client,
         context: CallContext,
-        fetches: Arc<Semaphore>,
+        fetches: Arc<Turns>,
     ) -> Self {
         Consumer {
             id,

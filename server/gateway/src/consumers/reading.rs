@@ -312,7 +312,7 @@ impl Consumer {
         start: Start,
         limits: &ReadLimits,
     ) -> Result<(), client::Error> {
-        let _turn = self.fetches.acquire().await.expect("the semaphore is never closed");
+        let _turn = self.fetches.take(partition.to_string()).await;
         let room = FetchLimits {
             records_max: limits.records_max.saturating_sub(page.count),
             bytes_max: limits.bytes_max.saturating_sub(page.bytes).clamp(1, FETCH_BYTES_MAX),

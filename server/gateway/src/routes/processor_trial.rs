@@ -124,8 +124,13 @@ pub(crate) async fn test(
     let partition = partition.ok_or_else(|| Problem::invalid("`partition` must not be negative"))?;
     let limit = checked_limit(wanted.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     gateway.plugins.check_module(&deployment)?;
-    let turn = gateway.trials.clone().lock_owned().await;
+
+    // The samples may wait for a partition, so they are read before the node's only turn for trials is taken.
+    let reading = gateway.reads.turns.take(format!("trial of {}", deployment.input)).await;
     let (rows, is_table_cut) = samples(&gateway, &context, &deployment, partition, limit).await?;
+    let turn = gateway.trials.clone().lock_owned().await;
+    drop(reading);
+
     let records = rows.iter().map(Batch::len).sum();
     let report = gateway
         .plugins

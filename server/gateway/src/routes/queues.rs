@@ -185,7 +185,7 @@ async fn lock_records(
 ) -> Result<Received, Problem> {
     let (start, mut stop) = (Instant::now(), gateway.stop.clone());
     loop {
-        let turn = gateway.reads.queue_turns.acquire().await;
+        let turn = gateway.reads.queue_turns.take(format!("{topic} {}", queue.group)).await;
         pass.map(|it| it.check(gateway)).transpose()?;
         let received = queue.receive(topic, limit).await.map_err(|error| match error.code() {
             ErrorCode::GroupIdNotFound => {

@@ -168,7 +168,7 @@ pub(crate) async fn list(
     let client = &gateway.client;
     let status = gateway.plugins.status(&name).ok_or_else(|| unknown(&name))?;
     let backlog = Backlog::find(&gateway.plugins, &context, &name).await?;
-    let _permit = gateway.reads.turns.acquire().await;
+    let _permit = gateway.reads.turns.take(name.dead_letter_topic().to_string()).await;
     let (mut reasons, latest) = group(client, &context, &backlog).await?;
     let pending = backlog.count(client, &context).await;
     let scanned = reasons.iter().map(|it| it.count).sum();

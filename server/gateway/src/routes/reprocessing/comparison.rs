@@ -137,7 +137,7 @@ pub(crate) async fn compare(
         gateway.plugins.find_primary(&name)?,
         gateway.plugins.find_shadow(&name)?,
     );
-    let _permit = gateway.reads.turns.acquire().await;
+    let _permit = gateway.reads.turns.take(shadow.name.to_string()).await;
     // A task writes its results before it commits, so those of the positions seen here are in the outputs.
     let positions = [&name, &shadow.name].map(|name| positions(&gateway, name));
     let old = reader.results(&primary).await?;

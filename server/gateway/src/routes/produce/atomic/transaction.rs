@@ -85,7 +85,8 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
         (Some(consumer), Some(offsets)) => Some(consumer.take_turn(&offsets.starts, &offsets.offsets).await?),
         _ => None,
     };
-    let producer = gateway.transactional_producers.take().await?;
+    let pool = &gateway.transactional_producers;
+    let producer = pool.take(&subject(&records, offsets.as_ref())).await?;
     let steps = Steps {
         producer: producer.get(),
         caller: &caller,
@@ -93,7 +94,10 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
         turn: turn.as_ref(),
     };
     let awaited_id = summary.is_some().then(|| producer.number());
-    let written = timeout(WRITES_WAIT_MAX, steps.write(records, summary, key.as_deref_mut())).await;
+    let written = tokio::select! {
+        written = timeout(WRITES_WAIT_MAX, steps.write(records, summary, key.as_deref_mut())) => written,
+        never = pool.keep_shedding(producer.get()) => match never {},
+    };
     let problem = match written.unwrap_or_else(|_| Err(aborted("its writes were not acknowledged in time"))) {
         Err(problem) => {
             producer.abort().await;
@@ -104,7 +108,7 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
                 turn.iter().for_each(CommitTurn::note_committed);
                 key.iter().for_each(|key| key.note_committed());
                 if let Some(number) = awaited_id {
-                    gateway.transactional_producers.await_markers(number).await;
+                    pool.await_markers(number).await;
                 }
                 return Ok(answer);
             }
@@ -119,6 +123,14 @@ async fn run(gateway: &Shared, write: Write, mut key: Option<&mut TransactionalK
         key.release().await;
     }
     Err(problem)
+}
+
+/// Names what a write may have to wait for: its topics and its group.
+fn subject(records: &[(TopicName, Vec<Drafted>)], offsets: Option<&GroupOffsets>) -> String {
+    let mut names = Vec::from_iter(records.iter().map(|(topic, _)| topic.as_str()));
+    names.sort_unstable();
+    names.extend(offsets.map(|offsets| offsets.group.as_str()));
+    names.join(" ")
 }
 
 impl Steps<'_> {
