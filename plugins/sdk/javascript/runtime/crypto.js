@@ -9,6 +9,7 @@ import { sha224, sha256, sha384, sha512, sha512_224, sha512_256 } from "@noble/h
 import { unavailable } from "../errors.js";
 import { Buffer, bytesOf } from "./buffer.js";
 import rare from "./late/hashes.js?late";
+import { withCode } from "./node/codes.js";
 import { random, systemBytes } from "./random.js";
 
 /** @import { Data } from "./buffer.js" */
@@ -97,7 +98,9 @@ export function getHashes() {
 export function timingSafeEqual(left, right) {
   const leftBytes = bytesOf(left);
   const rightBytes = bytesOf(right);
-  if (leftBytes.length !== rightBytes.length) throw new RangeError("timingSafeEqual needs inputs of the same length");
+  if (leftBytes.length !== rightBytes.length) {
+    throw withCode(new RangeError("timingSafeEqual needs inputs of the same length"), "ERR_CRYPTO_TIMING_SAFE_EQUAL_LENGTH");
+  }
 
   return leftBytes.reduce((difference, byte, index) => difference | (byte ^ rightBytes[index]), 0) === 0;
 }

@@ -4,6 +4,7 @@ import { textOrBytes } from "../text.js";
 import { Buffer, bytesOf, lossyText } from "./buffer.js";
 import { CODE_PAGES } from "./code-pages.js";
 import { unsupported } from "./intl/locales.js";
+import { withCode } from "./node/codes.js";
 
 /** @import { Data } from "./buffer.js" */
 
@@ -66,7 +67,9 @@ export class TextDecoder {
     }
 
     const text = this.#convert(bytes);
-    if (typeof text !== "string") throw new TypeError(`TextDecoder.decode got bytes that are not ${this.encoding}`);
+    if (typeof text !== "string") {
+      throw withCode(new TypeError(`TextDecoder.decode got bytes that are not ${this.encoding}`), "ERR_ENCODING_INVALID_ENCODED_DATA");
+    }
 
     const hasMark = text[0] === "\ufeff" && !this.ignoreBOM && !this.#hasBegun;
     this.#hasBegun = stream && (this.#hasBegun || text !== "");

@@ -1,11 +1,6 @@
 // Gives QuickJS the globals and the built-in modules that code written for Node expects.
 
 import "core-js/modules/web.structured-clone.js";
-import "core-js/modules/web.url.js";
-import "core-js/modules/web.url.can-parse.js";
-import "core-js/modules/web.url.parse.js";
-import "core-js/modules/web.url.to-json.js";
-import "core-js/modules/web.url-search-params.js";
 import EventEmitter from "events";
 import path from "path-browserify";
 import punycode from "punycode/punycode.js";
@@ -27,12 +22,13 @@ import { StringDecoder } from "./node/string-decoder.js";
 import * as url from "./node/url.js";
 import * as util from "./node/util.js";
 import { random } from "./random.js";
+import { URL, URLSearchParams } from "./url.js";
 import * as zlib from "./zlib.js";
 
 /** The plugin's own frames must be among them, also below those of a library. */
 const STACK_FRAMES_MAX = 32;
 
-const { URL, URLSearchParams, atob, btoa, performance } = /** @type {any} */ (globalThis);
+const { atob, btoa, performance } = /** @type {any} */ (globalThis);
 
 const process = {
   env: {},
@@ -82,7 +78,7 @@ function domainToUnicode(domain) {
   return punycode.toUnicode(url.domainToASCII(domain));
 }
 
-Object.assign(globalThis, { Buffer, TextDecoder, TextEncoder, console, process });
+Object.assign(globalThis, { Buffer, TextDecoder, TextEncoder, URL, console, process });
 Object.assign(globalThis, {
   global: globalThis,
   crypto: crypto.webcrypto,

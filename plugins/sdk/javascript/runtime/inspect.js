@@ -3,14 +3,13 @@
 import { report } from "../errors.js";
 import { Row } from "../rows.js";
 import { textOrBytes } from "../text.js";
+import { URL, URLSearchParams } from "./url.js";
 
 /** @typedef {(item: unknown) => string} Show */
 
 const DEPTH_MAX = 5;
 const ITEMS_MAX = 100;
 const TEXT_LENGTH_MAX = 200;
-
-const { URL, URLSearchParams } = /** @type {any} */ (globalThis);
 
 /** @param {unknown} value */
 export function inspect(value) {

@@ -4,6 +4,7 @@ import * as fflate from "fflate";
 
 import { unavailable } from "../errors.js";
 import { Buffer, bytesOf } from "./buffer.js";
+import { withCode } from "./node/codes.js";
 
 /** @import { Data } from "./buffer.js" */
 
@@ -14,6 +15,7 @@ const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
 });
 const ADLER_MODULUS = 65521;
 const GZIP_FIRST_BYTE = 0x1f;
+const DATA_ERROR = "Z_DATA_ERROR";
 
 export const constants = { Z_NO_COMPRESSION: 0, Z_BEST_SPEED: 1, Z_BEST_COMPRESSION: 9, Z_DEFAULT_COMPRESSION: -1 };
 export const gzipSync = adapted("gzipSync", fflate.gzipSync);
@@ -29,13 +31,13 @@ export const gunzipSync = adapted("gunzipSync", (bytes) => {
 
   const plain = Buffer.concat(chunks);
   if (crc32(plain) === Buffer.from(bytes.subarray(-8)).readUInt32LE()) return plain;
-  throw new Error("gunzipSync: the checksum is wrong, or the data has several members");
+  throw withCode(new Error("gunzipSync: the checksum is wrong, or the data has several members"), DATA_ERROR);
 });
 
 export const inflateSync = adapted("inflateSync", (bytes) => {
   const plain = fflate.unzlibSync(bytes);
   if (adler32(plain) === Buffer.from(bytes.subarray(-4)).readUInt32BE()) return plain;
-  throw new Error("inflateSync: the checksum is wrong");
+  throw withCode(new Error("inflateSync: the checksum is wrong"), DATA_ERROR);
 });
 
 export const unzipSync = adapted("unzipSync", (bytes) => (bytes[0] === GZIP_FIRST_BYTE ? gunzipSync(bytes) : inflateSync(bytes)));
@@ -66,6 +68,13 @@ function adler32(bytes) {
 function adapted(name, convert) {
   return (data, { level = -1, ...others } = {}) => {
     for (const option in others) unavailable(`the option ${option} of ${name}`)();
-    return Buffer.from(convert(bytesOf(data), { level: level < 0 ? undefined : level, mtime: 0 }));
+
+    try {
+      return Buffer.from(convert(bytesOf(data), { level: level < 0 ? undefined : level, mtime: 0 }));
+    } catch (/** @type {any} */ error) {
+      // The library's own codes are numbers.
+      if (typeof error.code !== "number") throw error;
+      throw withCode(new Error(`${name}: ${error.message}`), error.code === fflate.FlateErrorCode.UnexpectedEOF ? "Z_BUF_ERROR" : DATA_ERROR);
+    }
   };
 }

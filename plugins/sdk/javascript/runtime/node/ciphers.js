@@ -3,6 +3,7 @@
 import { unavailable } from "../../errors.js";
 import { Buffer, bytesOf } from "../buffer.js";
 import aes from "../late/aes.js?late";
+import { withCode } from "./codes.js";
 import { StringDecoder } from "./string-decoder.js";
 
 /** @import { Data } from "../buffer.js" */
@@ -37,8 +38,10 @@ class Cipher {
     this.#iv = bytesOf(iv).slice();
     this.#encrypts = call === "createCipheriv";
 
-    if (8 * this.#key.length !== Number(bits)) throw new RangeError("Invalid key length");
-    if (mode !== "gcm" && this.#iv.length !== BLOCK_BYTES) throw new TypeError("Invalid initialization vector");
+    if (8 * this.#key.length !== Number(bits)) throw withCode(new RangeError("Invalid key length"), "ERR_CRYPTO_INVALID_KEYLEN");
+    if (mode !== "gcm" && this.#iv.length !== BLOCK_BYTES) {
+      throw withCode(new TypeError("Invalid initialization vector"), "ERR_CRYPTO_INVALID_IV");
+    }
   }
 
   /** @type {(data: Data, inputEncoding?: string, outputEncoding?: string) => unknown} */
@@ -113,7 +116,18 @@ class Cipher {
   /** @type {(input: Uint8Array, isPadded: boolean) => Uint8Array} */
   #chained(input, isPadded) {
     const cipher = aes().cbc(this.#key, this.#iv, { disablePadding: !isPadded });
-    return this.#encrypts ? cipher.encrypt(input) : cipher.decrypt(input);
+    if (this.#encrypts && isPadded) return cipher.encrypt(input);
+
+    if (input.length % BLOCK_BYTES !== 0 || (isPadded && input.length === 0)) {
+      throw withCode(new Error("wrong final block length"), "ERR_OSSL_WRONG_FINAL_BLOCK_LENGTH");
+    }
+    if (this.#encrypts) return cipher.encrypt(input);
+
+    try {
+      return cipher.decrypt(input);
+    } catch {
+      throw withCode(new Error("bad decrypt: the key is wrong, or the data is damaged"), "ERR_OSSL_BAD_DECRYPT");
+    }
   }
 
   /** @type {(output: Uint8Array, encoding?: string) => unknown} */

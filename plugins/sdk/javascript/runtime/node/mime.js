@@ -1,5 +1,7 @@
 // `util.MIMEType`, after the MIME Sniffing standard.
 
+import { withCode } from "./codes.js";
+
 const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
 const VALUE = /^[\t -~\x80-\xff]*$/;
 const PARAMETER = /;[\t\n\r ]*([^;=]*)(?:=(?:"((?:\\.|\\$|[^"\\])*)"?[^;]*|([^;]*)))?/gs;
@@ -89,5 +91,5 @@ export class MIMEType {
 /** @type {(text: string, pattern: RegExp, what: string) => string} */
 function checked(text, pattern, what) {
   if (pattern.test(text)) return String(text);
-  throw Object.assign(new TypeError(`The MIME syntax for a ${what} in "${text}" is invalid`), { code: "ERR_INVALID_MIME_SYNTAX" });
+  throw withCode(new TypeError(`The MIME syntax for a ${what} in "${text}" is invalid`), "ERR_INVALID_MIME_SYNTAX");
 }

@@ -1,5 +1,7 @@
 // The parts of `node:net` that read IP addresses.
 
+import { withCode } from "./codes.js";
+
 const BYTE = String.raw`(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)`;
 const IPV4 = new RegExp(String.raw`^(?:${BYTE}\.){3}${BYTE}$`);
 const GROUP_COUNT = 8;
@@ -59,7 +61,7 @@ export class BlockList {
 
 /** @returns {never} */
 function invalid() {
-  throw Object.assign(new Error("Invalid socket address"), { code: "ERR_INVALID_ADDRESS" });
+  throw withCode(new Error("Invalid socket address"), "ERR_INVALID_ADDRESS");
 }
 
 /** @type {(address: string, family?: string) => bigint | undefined} */

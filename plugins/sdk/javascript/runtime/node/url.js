@@ -1,6 +1,7 @@
 // The functions of `node:url` that are older than the class URL.
 
 import { unavailable } from "../../errors.js";
+import { withCode } from "./codes.js";
 import * as querystring from "./querystring.js";
 
 /** @typedef {Record<string, any>} Parts */
@@ -126,7 +127,7 @@ function takeHost(url, text) {
   const isIPv6 = /^\[.*\]$/.test(name);
   const ascii = /^[ -~]*$/.test(name) ? name.toLowerCase() : domainToASCII(name);
   if ((name && !ascii) || (!isIPv6 && /[[\]]/.test(name))) {
-    throw Object.assign(new TypeError("Invalid URL"), { code: "ERR_INVALID_URL" });
+    throw withCode(new TypeError("Invalid URL"), "ERR_INVALID_URL");
   }
   if (!isIPv6 && name.includes(":")) unavailable(`url.parse with the host ${name}`, "the port must be a number")();
 
