@@ -183,7 +183,7 @@ def a_serde_decodes_bytes_that_begin_like_the_id_of_another_topics_schema():
     write(name, [{"value": text} for text in texts])
 
     equal(values(read(name, "?value_format=schema")), texts)
-    found = call("GET", f"/api/v1/topics/{name}/search?value_format=schema&order=oldest&filter=size(value)>0", ok=200).json
+    found = call("GET", f"/api/v1/topics/{name}/search?value_format=schema&order=oldest&filter=size(value)%3E0", ok=200).json
     equal(values(found), texts)
 
     register(f"{name}-value", record(count="long"))
