@@ -169,13 +169,13 @@ steps:
 to: ${topic}-counts
 `;
   await api.call("PUT", path, text, { "content-type": "application/yaml" });
-  await api.call("POST", `${path}/close-windows`);
-  await api.call("POST", `${path}/replay`);
+  await api.call("POST", `${path}/close-windows`, "{}");
+  await api.call("POST", `${path}/replay`, "{}");
 
   const page = await browser.page(`pipelines/${topic}`);
   const note = page.getByRole("status").filter({ hasText: "still show the results of the earlier run" });
   await checkLayout(page, "replay-open-windows", note);
-  await api.call("POST", `${path}/close-windows`);
+  await api.call("POST", `${path}/close-windows`, "{}");
   await note.waitFor({ state: "detached" });
   await api.call("DELETE", path);
 });
