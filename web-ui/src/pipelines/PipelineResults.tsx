@@ -124,8 +124,8 @@ function LiveResults({ view, state, isPartial, status, last, shape }: LiveResult
 }
 
 /** The newest windows are at the top, so after a fix of the code its old results would be the first that its author sees. */
-function awaitsRepeatedWindows({ faults, steps }: Status): boolean {
-  return faults.some(({ code }) => code === "repeated_output") && steps.some(({ kind, waiting }) => kind === "aggregate" && waiting);
+function awaitsRepeatedWindows({ warnings, steps }: Status): boolean {
+  return warnings.some(({ code }) => code === "repeated_output") && steps.some(({ kind, waiting }) => kind === "aggregate" && waiting);
 }
 
 function CsvLink({ topic, shape }: { topic: string; shape: Shape }) {
