@@ -35,7 +35,7 @@ impl Reports {
         local: Vec<TaskStatus>,
     ) -> Vec<TaskStatus> {
         let input = deployed.deployment.input.as_str();
-        if layout.topic(input).is_none() || !layout.has_several_nodes() {
+        if layout.topic(input).is_none() {
             return local;
         }
         let is_offline = layout.partitions(TASKS_TOPIC).iter().any(|(_, it)| it.leader.is_none());

@@ -337,6 +337,15 @@ impl TaskBoard {
         self.changes.send_modify(|changes| *changes += 1);
     }
 
+    /// Shows a task that cannot start yet as restoring, unless the board has an entry for it.
+    pub(super) fn add_awaited(&self, name: &ProcessorName, partition: PartitionIndex) {
+        let is_shown = self.lock().get(name).is_some_and(|tasks| tasks.contains_key(&partition));
+        if !is_shown {
+            let entry = self.add(name, partition, Vec::new(), TaskPhase::Restoring);
+            entry.queries.close();
+        }
+    }
+
     /// Removes deleted processors.
     pub(super) fn keep_only(&self, is_deployed: impl Fn(&ProcessorName) -> bool) {
         self.lock().retain(|name, _| is_deployed(name));

@@ -277,7 +277,9 @@ impl Supervision {
                 self.start(key, wanted);
             }
         } else if run.is_stopping {
-            // The task restarts once this run has ended.
+            // The task restarts once this run has ended. A deleted processor's last step can take seconds, and a new one of its
+            // name must not count as started meanwhile.
+            self.parts.board.add_awaited(&key.0, key.1);
         } else if run.entry.has_stopped() {
             if !is_same || is_redeployed {
                 // Whoever has resumed the processor must not see the old failure.

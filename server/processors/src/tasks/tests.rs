@@ -8,6 +8,7 @@ mod fencing;
 pub(crate) mod node;
 mod pipelines;
 mod releases;
+mod succession;
 mod upstream;
 
 use std::collections::BTreeMap;

@@ -33,6 +33,9 @@ struct Double {
 pub(super) static COMPILER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 /// The same for the module `late`, so that two tests do not hold each other up.
 pub(super) static LATE_COMPILER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+/// The module `lingers` announces a `poke` row, and then stays in its call for as long as a test holds the lock.
+pub(super) static LINGERING_BEGUN: tokio::sync::Notify = tokio::sync::Notify::const_new();
+pub(super) static LINGERING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 impl Host for Doubles {
     fn script_module(&self, script: &plugin::script::Script) -> Vec<u8> {
@@ -126,6 +129,11 @@ impl WindowAggregator for Counter {
             "gives up" if pokes => Err(Failure::Fatal("poked".into()).into()),
             "retries" if pokes && !std::mem::replace(&mut self.poked, true) => {
                 Err(Failure::Retry("poked".into()).into())
+            }
+            "lingers" if pokes => {
+                LINGERING_BEGUN.notify_one();
+                drop(LINGERING.blocking_lock());
+                self.count.accumulate(rows, panes)
             }
             _ => self.count.accumulate(rows, panes),
         }
