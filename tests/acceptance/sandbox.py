@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs 24 misbehaving plugins, one at a time, beside a producer and a healthy processor. It needs an idle machine.
+"""Runs misbehaving plugins, built and as scripts, one at a time, beside a producer and a healthy processor. It needs an idle machine.
 
     sandbox.py [--seconds N] [--rounds N] [--only NAME,...]
 
@@ -47,6 +47,7 @@ class Fault:
     config: dict = dataclasses.field(default_factory=dict)
     # A pattern for the task's status and the log. The default fits faults that the host absorbs without a trace.
     evidence: str = r"'processed': [1-9]"
+    is_script: bool = False
 
 
 FAULTS = [
@@ -67,6 +68,10 @@ FAULTS = [
     Fault("huge-accumulator", "state", evidence=r"'rejected': [1-9]"),
     Fault("huge-results", config={"fire": "large"}, evidence=r"'rejected': [1-9]"),
     Fault("result-flood", config={"fire": "rows"}, evidence=r"'rejected': [1-9]"),
+]
+# A script cannot break the binary interface, and the JavaScript SDK has no way to ask for a retry or a stop.
+FAULTS += [dataclasses.replace(fault, name=f"script-{fault.name}", is_script=True) for fault in FAULTS]
+FAULTS += [
     Fault("span-outside-the-arena", config={"fire": "spans"}, evidence="outside the arena"),
     Fault("uneven-columns", config={"fire": "uneven"}, evidence=r"'rejected': [1-9]"),
     Fault("rejection-of-no-row", "reject-none", evidence=r"'rejected': [1-9]"),
@@ -82,6 +87,8 @@ class Soak:
         self.server, self.seconds = server, seconds
         self.api = wait_for_http(server)
         self.module = deployments.upload(self.api, processing.PLUGINS / "evil.wasm")
+        source = (processing.ROOT / "plugins/evil/evil.js").read_bytes()
+        self.script = self.api.call("POST", "/api/v1/modules", source, content_type="text/javascript")[1]["digest"]
         # A thread would measure its waits for this interpreter's lock.
         self.producer = concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("spawn"))
         self.deploy("healthy", {})
@@ -89,9 +96,9 @@ class Soak:
         self.quiet = self.produce(seconds / 2).result()
         self.baseline_mib = self.memory_mib()
 
-    def deploy(self, name, config):
+    def deploy(self, name, config, is_script=False):
         deployments.create_topic(self.api, f"{name}-in", {}, partitions=1)
-        spec = {"module": self.module, "input": f"{name}-in", "from": "earliest", "output": f"{name}-out"}
+        spec = {"module": self.script if is_script else self.module, "input": f"{name}-in", "from": "earliest", "output": f"{name}-out"}
         deployments.deploy(self.api, name, {**spec, "window": WINDOW, "emit": "update", "config": config})
 
     def produce(self, seconds):
@@ -107,7 +114,7 @@ class Soak:
         while not is_over():
             try:
                 if "start" in fault.config:
-                    self.deploy(fault.name, fault.config)
+                    self.deploy(fault.name, fault.config, fault.is_script)
                 rows = [{"key": "key", "value": fault.value}]
                 self.api.call("POST", f"/api/v1/topics/{fault.name}-in/records?value_format=text", {"records": rows})
             except Problem as problem:
@@ -138,7 +145,7 @@ class Soak:
     def round(self, fault):
         """Returns the 99th percentile, its ratio, the peak and final memory, and what went wrong."""
         if "start" not in fault.config:
-            self.deploy(fault.name, fault.config)
+            self.deploy(fault.name, fault.config, fault.is_script)
         measured = self.produce(self.seconds)
         refusal, peak = self.provoke(fault, measured.done)
         healthy = wait_processed(self.api, "healthy", "healthy-in")["tasks"][0]
@@ -192,7 +199,7 @@ def main():
             soak = Soak(server.start(), options.seconds)
             for fault in faults:
                 figures, wrong = soak.run(fault, options.rounds)
-                print(f"{'FAILED' if wrong else 'ok':6} {fault.name:24} {figures}", *wrong, sep="; ", flush=True)
+                print(f"{'FAILED' if wrong else 'ok':6} {fault.name:30} {figures}", *wrong, sep="; ", flush=True)
                 passed += not wrong
         except (AssertionError, OSError, harness.ServerError, Problem, Unreachable) as error:
             print(f"FAILED {error}\n{server.log_tail()}")
