@@ -87,7 +87,7 @@ def a_frozen_leader_does_not_stop_the_other_partitions_of_a_queue(cluster, admin
     equal(["away"], [it["value"] for it in first.api("POST", RECEIVE, ORDERS)["records"]], "the records after a restart")
 
 
-@extended_scenario
+@scenario
 def requests_that_wait_for_a_frozen_leader_block_no_other_topic(cluster, admin):
     first, frozen = cluster.form(combined=1, brokers=1, settings=NO_TIMEOUTS | {"share.coordinator.state.topic.replication.factor": 1})
     frozen.stop()

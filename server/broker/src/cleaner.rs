@@ -16,6 +16,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use memory::Purpose;
 use model::causes::describe;
 use model::{Gather, Offset, PartitionIndex, TopicName};
 use storage::PartitionLog;
@@ -31,6 +32,8 @@ use crate::partitions::{LogDisk, Partition};
 const THREADS_MAX: usize = 64;
 /// The bytes processed between checks of the rate limit and the stop signal.
 const PACE_BYTES: usize = 256 << 10;
+/// A round gets this much for its key map however short memory is, because the map must take the keys of a whole batch.
+const MAP_BYTES_MIN: usize = 16 << 20;
 
 /// The cleaner threads and their shared state.
 pub(crate) struct Cleaner {
@@ -387,7 +390,12 @@ fn is_retriable(error: &RoundError) -> bool {
 fn round(cleaner: &Cleaner, job: &Job) -> Result<Tally, RoundError> {
     let (partition, broker) = (&job.partition, &cleaner.broker);
     let now = broker.clock().for_ages();
-    let limits = limits(broker);
+    let mut limits = limits(broker);
+    // With a smaller map, compaction only takes more rounds.
+    let mut memory = Purpose::Caches.account().charge(0);
+    limits.map_bytes = limits.map_bytes.min(memory.fair_bytes().max(MAP_BYTES_MIN));
+    memory.set(limits.map_bytes);
+
     // After a crash and an unclean election, the high watermark tells whether lost records have replaced others here.
     broker.directories().write_high_watermark(partition)?;
     let mut cleaning = partition.with_replica(|replica| replica.begin_cleaning(&job.backlog, limits, now));

@@ -40,6 +40,7 @@ mod queues;
 mod refusals;
 mod repairer;
 mod replica_fetchers;
+mod response_memory;
 mod running;
 mod scrubber;
 mod settings;

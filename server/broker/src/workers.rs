@@ -132,7 +132,7 @@ impl Workers {
         while let Answer::Later(later) = answer {
             answer = later.await;
         }
-        if let Answer::Response(response) = answer {
+        if let Answer::Response(response, _) = answer {
             Some(*response)
         } else {
             None

@@ -437,7 +437,7 @@ impl Local {
         let mut answer = self.node.clone().dispatch(request_context, request).await;
         loop {
             match answer {
-                Answer::Response(response) => return Ok(*response),
+                Answer::Response(response, _) => return Ok(*response),
                 Answer::Later(later) => answer = later.await,
                 Answer::Nothing | Answer::Close => return Err(Error::Closed(api_key)),
             }
@@ -470,7 +470,7 @@ fn asked_wait(request: &Request) -> Duration {
 /// Responses on a connection keep the request order, so a request that may block needs its own connection.
 fn lane(request: &Request) -> Lane {
     match request {
-        Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::Exclusive,
+        Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::LongPoll,
         // These wait for other brokers.
         Request::ShareFetch(_)
         | Request::ShareAcknowledge(_)

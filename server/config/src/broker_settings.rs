@@ -242,6 +242,10 @@ pub struct BrokerSettings {
     pub plugin_call_time_max_ms: u64,
     /// `millstream.plugin.memory.max.bytes`.
     pub plugin_memory_max_bytes: u64,
+    /// `millstream.memory.bytes`; `None` for a share of the machine's memory.
+    pub memory_bytes: Option<usize>,
+    /// `millstream.http.connections.max`; `None` for as many as the memory allows.
+    pub http_connections_max: Option<usize>,
     /// `millstream.http.connections.max.idle.ms`; `None` if idle connections stay open.
     pub http_idle_max: Option<Duration>,
     /// The settings of topics without overrides. For other topics, use [`TopicSettings::resolve`].
@@ -310,6 +314,8 @@ impl BrokerSettings {
             http_access_log: values.boolean("millstream.http.access.log")?,
             plugin_call_time_max_ms: values.count("millstream.plugin.call.time.max.ms")?,
             plugin_memory_max_bytes: values.count("millstream.plugin.memory.max.bytes")?,
+            memory_bytes: optional_count(values, "millstream.memory.bytes")?,
+            http_connections_max: optional_count(values, "millstream.http.connections.max")?,
             http_idle_max: limit(values, "millstream.http.connections.max.idle.ms")?
                 .filter(|millis| *millis > 0)
                 .map(Duration::from_millis),
@@ -334,6 +340,10 @@ fn factor(values: &BrokerValues, name: &'static str) -> Result<u16, ConfigError>
 /// Reads a number where a negative value means no limit.
 fn limit(values: &BrokerValues, name: &'static str) -> Result<Option<u64>, ConfigError> {
     Ok(u64::try_from(values.integer(name)?).ok())
+}
+
+fn optional_count(values: &BrokerValues, name: &'static str) -> Result<Option<usize>, ConfigError> {
+    values.integer_if_set(name)?.map(|_| values.count(name)).transpose()
 }
 
 fn quorum(values: &BrokerValues, node_id: BrokerId, roles: NodeRoles) -> Result<QuorumSettings, ConfigError> {

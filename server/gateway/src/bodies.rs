@@ -16,6 +16,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
+use memory::{Charge, Purpose};
 use network::within;
 use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
@@ -144,10 +145,10 @@ impl FromRequest<Gateway> for ModuleBody {
         let place = timeout(gateway.limits.body_wait_max, place)
             .await
             .map_err(|_| overloaded())?;
-        let memory = BodyMemory::reserved(place.expect("the semaphore is never closed"));
         // Growing the buffer would double the peak, so it is allocated up front. Unwritten pages use no memory.
         let room = announced_bytes(&request).and_then(|length| usize::try_from(length).ok());
         let buffer = BytesMut::with_capacity(room.unwrap_or(MODULE_BYTES_MAX));
+        let memory = BodyMemory::reserved(place.expect("the semaphore is never closed"), buffer.capacity());
         let gathering = gather(request.into_body(), buffer, MODULE_BYTES_MAX, memory);
         let gathered = timeout(gateway.limits.upload_wait_max, gathering).await;
         let (bytes, memory) = gathered.map_err(|_| timed_out())??;
@@ -233,6 +234,7 @@ struct BodyMemory {
     gateway: Option<Gateway>,
     is_for_data: bool,
     held: Option<OwnedSemaphorePermit>,
+    charge: Charge,
 }
 
 impl BodyMemory {
@@ -242,6 +244,7 @@ impl BodyMemory {
             gateway: Some(gateway.clone()),
             is_for_data: false,
             held: None,
+            charge: Purpose::HttpBodies.account().charge(0),
         }
     }
 
@@ -254,11 +257,12 @@ impl BodyMemory {
     }
 
     /// The memory that comes with an upload slot.
-    fn reserved(slot: OwnedSemaphorePermit) -> Self {
+    fn reserved(slot: OwnedSemaphorePermit, bytes: usize) -> Self {
         BodyMemory {
             gateway: None,
             is_for_data: false,
             held: Some(slot),
+            charge: Purpose::HttpBodies.account().charge(bytes),
         }
     }
 
@@ -281,7 +285,23 @@ impl BodyMemory {
             Some(held) => held.merge(permit),
             None => self.held = Some(permit),
         }
-        Ok(())
+        self.charge_budget(bytes.max(self.charge.bytes()))
+    }
+
+    /// Only files can be refused. All other bodies together are small, and must not wait for a file.
+    fn charge_budget(&mut self, bytes: usize) -> Result<(), Problem> {
+        if !self.is_for_data {
+            self.charge.set(bytes);
+            return Ok(());
+        }
+
+        if bytes > self.charge.account().bytes_max() {
+            let detail = "the body and its records do not fit into the node's memory budget (millstream.memory.bytes); send it in \
+                          parts, as `millstream topic load` does";
+            return Err(Problem::of_status(StatusCode::PAYLOAD_TOO_LARGE, detail.to_owned()));
+        }
+        let charged = self.charge.try_set(bytes);
+        charged.map_err(|shortage| Problem::unavailable("overloaded", format!("{shortage}; retry later")))
     }
 }
 

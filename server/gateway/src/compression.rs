@@ -16,6 +16,8 @@ use tower_http::compression::predicate::{NotForContentType, Predicate, SizeAbove
 use tower_http::compression::{Compression, CompressionLevel};
 use tower_service::Service;
 
+use crate::accepted::accepts;
+
 /// A smaller response fits in one packet.
 const SIZE_BYTES_MIN: u64 = 1200;
 const ROUTE_PREFIXES: [&str; 12] = [
@@ -43,21 +45,8 @@ pub(crate) fn suits(route: &str) -> bool {
     ROUTE_PREFIXES.iter().any(|prefix| route.starts_with(prefix)) && !EXCEPTED_ROUTES.contains(&route)
 }
 
-/// Whether the request accepts `gzip` with a nonzero weight (RFC 9110, 12.5.3).
 pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let accepted = headers.get_all(ACCEPT_ENCODING).iter();
-    accepted
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .any(|coding| {
-            let mut parts = coding.split(';').map(str::trim);
-            let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
-            let is_refused = parts.any(|weight| {
-                let zero = weight.strip_prefix("q=").and_then(|weight| weight.parse::<f32>().ok());
-                zero.is_some_and(|weight| weight <= 0.0)
-            });
-            is_gzip && !is_refused
-        })
+    accepts(headers, ACCEPT_ENCODING, "gzip")
 }
 
 /// Leaves small responses as they are, and event streams, whose events must not wait in a buffer.

@@ -45,9 +45,9 @@ pub struct Limits {
     pub header_wait_max: Duration,
     /// How long a kept connection may take to send the headers of its next request; `None` for no limit.
     pub idle_max: Option<Duration>,
-    /// Maximum open connections that have begun a request. Further ones wait.
+    /// Maximum open connections that have begun a request. Further ones wait, except for probes.
     pub connections_max: usize,
-    /// Maximum open event streams.
+    /// Maximum exports, streaming writes and streams of logs.
     pub streams_max: usize,
     /// The keys for which the indexes of `latest` have room, at about 20 bytes each.
     pub indexed_keys_max: usize,
@@ -72,6 +72,13 @@ impl Default for Limits {
             indexed_keys_max: 4_000_000,
             stop_wait_max: Duration::from_secs(5),
         }
+    }
+}
+
+impl Limits {
+    /// Maximum event streams of records, and requests that wait for records. They leave an eighth of the connections to others.
+    fn waiting_max(&self) -> usize {
+        self.connections_max - self.connections_max / 8
     }
 }
 
@@ -150,7 +157,7 @@ pub(crate) struct Shared {
     pub(crate) topic_rules: TopicRules,
     /// Permits for module uploads.
     pub(crate) uploads: Arc<Semaphore>,
-    /// Permits for event streams.
+    /// See [`Limits::streams_max`].
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) reads: Reads,
     pub(crate) latest_records: LatestRecords,
@@ -197,7 +204,12 @@ impl Shared {
             producer,
             transactional_producers: ProducerPool::new(parts.client.clone(), node_id),
             consumers: Consumers::new(parts.client.clone(), peers, stop.clone()),
-            reads: Reads::new(parts.client.clone(), monitor.clone(), stop.clone()),
+            reads: Reads::new(
+                parts.client.clone(),
+                monitor.clone(),
+                parts.limits.waiting_max(),
+                stop.clone(),
+            ),
             monitor,
             client: parts.client,
             node_id,

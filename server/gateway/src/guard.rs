@@ -23,6 +23,7 @@ use client::CallContext;
 use security::{ForwardingKeys, Principal};
 use tokio::time::timeout;
 
+use crate::accepted::accepts;
 use crate::authentication::cookies::CSRF;
 use crate::authentication::forwarded::{self, CALLER};
 use crate::authentication::{LOGIN_PATH, unauthenticated};
@@ -30,6 +31,7 @@ use crate::bodies::{NDJSON, unsupported};
 use crate::gateway::Shared;
 use crate::idempotency;
 use crate::problem::{PROBLEM_JSON, Problem};
+use crate::response_memory::Unsent;
 use crate::rest_proxy_errors::{REGISTRY_JSON, V2_JSON, Version};
 use crate::routes::Endpoint;
 use crate::{compression, cors};
@@ -61,6 +63,7 @@ pub(crate) struct ConnectionEnds {
     /// The user that the client's certificate names.
     pub(crate) certified: Option<Principal>,
     pub(crate) local: SocketAddr,
+    pub(crate) unsent: Unsent,
 }
 
 impl ConnectionEnds {
@@ -102,6 +105,7 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
         .cloned();
     let logged = gateway.access_log.then(|| ConnectionEnds::of(request.extensions()));
     let logged = logged.map(|ends| (ends.caller.address, request.uri().clone()));
+    let unsent = ConnectionEnds::of(request.extensions()).unsent.clone();
     let method = request.method().clone();
     let rest_proxy = Version::of(&method, request.uri().path());
     let registry_type = (rest_proxy == Some(Version::Registry)).then(|| registry_type(request.headers()));
@@ -140,7 +144,7 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
         },
         Err(problem) => problem.into_response(),
     };
-    let mut response = as_problem(response, &id, rest_proxy);
+    let mut response = unsent.charge(as_problem(response, &id, rest_proxy));
     if compresses {
         response = Box::pin(compression::gzip(response)).await;
     }
@@ -176,17 +180,11 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
 
 /// The registry's documents have three media types. Some clients parse only the one that they have asked for.
 fn registry_type(headers: &HeaderMap) -> &'static str {
-    let is_accepted = |kind: &&str| {
-        let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-        values.flat_map(|value| value.split(',')).any(|range| {
-            let mut parts = range.split(';').map(str::trim);
-            let is_named = parts.next().is_some_and(|name| name.eq_ignore_ascii_case(kind));
-            is_named && !parts.any(|part| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0)))
-        })
-    };
-
     let kinds = [REGISTRY_JSON, "application/vnd.schemaregistry+json", "application/json"];
-    kinds.into_iter().find(is_accepted).unwrap_or(REGISTRY_JSON)
+    kinds
+        .into_iter()
+        .find(|kind| accepts(headers, ACCEPT, kind))
+        .unwrap_or(REGISTRY_JSON)
 }
 
 async fn log_in(gateway: &Shared, head: &mut Parts, body: &mut Body) -> Result<(), Problem> {

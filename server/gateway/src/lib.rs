@@ -16,6 +16,7 @@
 #[cfg(not(test))]
 extern crate schema_attributes as utoipa;
 
+mod accepted;
 mod authentication;
 mod base_url;
 mod bodies;
@@ -39,10 +40,12 @@ mod matching;
 mod merged_logs;
 mod metrics;
 mod openapi;
+mod parked;
 mod problem;
 mod producer_pool;
 mod read;
 mod receipt;
+mod response_memory;
 mod rest_proxy_errors;
 mod routes;
 mod schema_access;

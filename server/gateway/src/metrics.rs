@@ -13,6 +13,7 @@ mod transactions;
 use std::time::Instant;
 
 use client::clock::now;
+use memory::{Budget, Purpose};
 use prometheus::core::Collector;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
 
@@ -128,6 +129,7 @@ impl Metrics {
             let help = "Resident memory of the process.";
             Figure::gauge("process_resident_memory_bytes", help, bytes)
         }));
+        figures.extend(memory_figures());
         figures.extend(open_files().map(|open| Figure::gauge("process_open_fds", "Open file descriptors.", open)));
         let mut families = self.registry.gather();
         families.extend(figure::families(figures));
@@ -143,8 +145,33 @@ fn registered<T: Collector + Clone + 'static>(registry: &Registry, metric: prome
     metric
 }
 
+fn memory_figures() -> Vec<Figure> {
+    let limit_bytes = Budget::of_process().limit_bytes();
+    let mut figures = vec![Figure::gauge(
+        "millstream_memory_budget_bytes",
+        "The node's memory budget.",
+        limit_bytes as f64,
+    )];
+
+    for purpose in Purpose::ALL {
+        let account = purpose.account();
+        let used = Figure::gauge(
+            "millstream_memory_used_bytes",
+            "Memory that is charged to the budget.",
+            account.used_bytes() as f64,
+        );
+        let shortages = Figure::counter(
+            "millstream_memory_shortages_total",
+            "Times that work waited for memory, was refused it, or had to give it back.",
+            account.shortages(),
+        );
+        figures.extend([used, shortages].map(|figure| figure.with("purpose", purpose.name())));
+    }
+    figures
+}
+
 /// `status` counts in KiB, whatever the size of a page is. Only Linux has it.
-fn resident_bytes() -> Option<f64> {
+pub(crate) fn resident_bytes() -> Option<f64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(size.strip_suffix("kB")?.trim().parse::<f64>().ok()? * 1024.0)

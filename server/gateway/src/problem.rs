@@ -384,6 +384,7 @@ impl From<read::Error> for Problem {
             E::Offline(_) => new(StatusCode::SERVICE_UNAVAILABLE, "leader_not_available").retryable(),
             E::LeaderBehind(..) => new(StatusCode::SERVICE_UNAVAILABLE, "offset_not_available").retryable(),
             E::Timeout => new(StatusCode::GATEWAY_TIMEOUT, "read_timeout").retryable(),
+            E::TooManyWaiting => Problem::unavailable("overloaded", error.to_string()),
             E::RecordsLost { cause, cursor } => Problem::from(&**cause).with_next(cursor.clone()),
             E::Client(error) => Problem::from(error),
         }
@@ -497,6 +498,7 @@ impl From<ModuleError> for Problem {
             ModuleError::Describe(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_described"),
             ModuleError::Program(_) => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_script"),
             ModuleError::Kind { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),
+            ModuleError::Unavailable(_) => return Problem::unavailable("plugin_unavailable", error.to_string()),
             ModuleError::Start(_) | ModuleError::AboveLimit { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "not_started"),
         };
         Problem::new(status, code, error.to_string())

@@ -10,23 +10,27 @@ use std::time::Duration;
 
 use client::admin::{ListedOffset, OffsetSpec};
 use client::{CallContext, Chunk, Client, Isolation, Start, Tail, TailOptions};
+use memory::Purpose;
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use monitor::Monitor;
 use plugin::calendar::parse_millis;
 use plugin::given_time;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
+use crate::response_memory;
 use crate::shutdown::stopped;
-use crate::turns::Turns;
+use crate::turns::{SubjectLimit, Turns};
 pub(crate) use error::Error;
 
 /// Maximum reads that collect records concurrently.
 const READS_MAX: usize = 16;
 const QUEUE_READS_MAX: usize = 64;
+/// Of the receives that wait for one queue, only this many ask its leaders. A record would otherwise wake them all.
+const QUEUE_WATCHERS_MAX: usize = 4;
 /// Maximum stored bytes per response. The first records of a partition may exceed it.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Bounds of the fetch size per partition.
@@ -171,19 +175,28 @@ pub(crate) struct Reads {
     pub(crate) turns: Turns,
     /// The same for queues. They can wait for a coordinator, which must not delay other reads.
     pub(crate) queue_turns: Turns,
+    pub(crate) queue_watchers: SubjectLimit,
+    waiting: Arc<Semaphore>,
     /// Becomes true at shutdown, which ends the waits.
     pub(crate) stop: watch::Receiver<bool>,
 }
 
 impl Reads {
-    pub(crate) fn new(client: Client, monitor: Arc<Monitor>, stop: watch::Receiver<bool>) -> Self {
+    pub(crate) fn new(client: Client, monitor: Arc<Monitor>, waiting_max: usize, stop: watch::Receiver<bool>) -> Self {
         Reads {
             client,
             monitor,
             turns: Turns::new(READS_MAX),
             queue_turns: Turns::new(QUEUE_READS_MAX),
+            queue_watchers: SubjectLimit::new(QUEUE_WATCHERS_MAX),
+            waiting: Arc::new(Semaphore::new(waiting_max)),
             stop,
         }
+    }
+
+    /// Returns the permit that a request holds while it waits for records.
+    pub(crate) fn begin_waiting(&self) -> Result<OwnedSemaphorePermit, Error> {
+        self.waiting.clone().try_acquire_owned().or(Err(Error::TooManyWaiting))
     }
 }
 
@@ -502,6 +515,7 @@ impl<'a> Reader<'a> {
 
     async fn tail_by(&self, cursor: &Cursor, mut options: TailOptions) -> Result<Tail, Error> {
         options.isolation = self.isolation;
+        options.memory = Some(Purpose::HttpReads.account());
         let starts = cursor.positions.iter();
         let start = |index, offset| Start::Resume(offset, cursor.epochs.get(index).copied());
         let starts = starts.map(|(index, offset)| (self.partition(*index), start(index, *offset)));
@@ -534,6 +548,8 @@ impl<'a> Reader<'a> {
         if !there.records.is_empty() || wait.is_zero() {
             return Ok(there);
         }
+
+        let _waiting = self.reads.begin_waiting()?;
         let poll_wait = POLL_WAIT.min(wait);
         let mut tail = self.tail(&there.next, limit, poll_wait).await?;
         let mut gathering = PageBuilder::new(there.next, limit);
@@ -547,6 +563,7 @@ impl<'a> Reader<'a> {
         };
         if let Ok(first) = timeout_at(until, first).await {
             first?;
+            response_memory::await_room().await;
         }
         Ok(gathering.merge())
     }
@@ -674,7 +691,8 @@ impl PageBuilder {
     /// Merges records by timestamp, preserving the order within each partition.
     fn merge(mut self) -> RecordPage {
         let mut records = Vec::new();
-        while records.len() < self.limit {
+        let mut room_bytes = response_memory::page_bytes(usize::MAX);
+        while records.len() < self.limit && room_bytes > 0 {
             let heads = self.partitions.iter();
             let first = heads
                 .filter_map(|(index, part)| Some((part.records.front()?.timestamp, *index)))
@@ -684,6 +702,7 @@ impl PageBuilder {
                 .partitions
                 .get_mut(&index)
                 .and_then(|part| part.records.pop_front());
+            room_bytes = room_bytes.saturating_sub(head.as_ref().map_or(0, size_bytes));
             records.extend(head.map(|record| (index, record)));
         }
         let mut held_back = self.held_back;

@@ -13,6 +13,7 @@ mod forwarding;
 mod group_reset;
 mod groups;
 mod latest;
+mod memory_use;
 mod modules;
 mod operations;
 mod outgoing;
@@ -171,6 +172,7 @@ fn management_routes() -> Vec<Route> {
         get "/api/v1/cluster" => cluster::describe, Open;
         get "/api/v1/cluster/status" => cluster::status, Cluster(Describe);
         get "/api/v1/cluster/health" => cluster::health, Cluster(Describe);
+        get "/api/v1/cluster/memory" => memory_use::describe, Cluster(Describe);
         get "/api/v1/cluster/voters" => cluster::voters, Cluster(Describe);
         put "/api/v1/cluster/voters/{node}" => cluster::add_voter, Cluster(Alter);
         delete "/api/v1/cluster/voters/{node}" => cluster::remove_voter, Cluster(Alter);

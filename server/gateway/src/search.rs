@@ -27,6 +27,7 @@ use utoipa::ToSchema;
 
 use crate::cursor::{Epochs, Positions, TopicMark};
 use crate::read::{Cursor, Error, From, Reader};
+use crate::response_memory;
 use crate::turns::Turns;
 pub(crate) use matcher::{Conditions, Matcher};
 use scan::{PartitionScan, Room};
@@ -209,7 +210,7 @@ impl Search {
         let (mut page, mut bytes, share) = (Page::default(), 0, WAITING_BYTES_MAX / turns.len().max(1));
         while let Some((_, at)) = turns.pop() {
             page.reached = remaining.scans[at].timestamp();
-            if page.records.len() >= limit || bytes >= PAGE_BYTES_MAX {
+            if page.records.len() >= limit || bytes >= response_memory::page_bytes(PAGE_BYTES_MAX) {
                 break;
             }
             if let Some(record) = remaining.scans[at].take(&mut page.tally) {

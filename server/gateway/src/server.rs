@@ -20,6 +20,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use memory::Purpose;
 use network::{Gate, Lobby, Refusal, Seat};
 use security::Interface;
 use tls::Socket;
@@ -34,6 +35,7 @@ use crate::authentication::{Logins, tokens};
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionEnds;
 use crate::receipt::Receipt;
+use crate::response_memory::Unsent;
 use crate::routes::{self, ManagementRoutes};
 use crate::shutdown::stopped;
 pub use probes::ProbeParts;
@@ -47,6 +49,10 @@ const BUFFER_BYTES_MAX: usize = 128 * 1024;
 const HEADERS_MAX: usize = 100;
 /// One in this many connections may be in the middle of its first request's head. Clients that stall there keep no others out.
 const PARTIAL_SHARE: usize = 4;
+/// An estimate for a connection's task, its buffers and a request that waits.
+const CONNECTION_BYTES: usize = 32 * 1024;
+/// The connections beyond the limit that may each ask one probe or read the metrics.
+const PROBE_CONNECTIONS_MAX: usize = 64;
 /// How long a request waits for a starting broker. A single node usually needs less.
 const START_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a connection that closes waits for the client to close its side.
@@ -102,6 +108,16 @@ struct Front {
     api: watch::Sender<Option<(Gateway, Router)>>,
     room: Semaphore,
     partial: Semaphore,
+    probe_room: Semaphore,
+}
+
+/// A connection's permits.
+struct Admission<'a> {
+    _room: SemaphorePermit<'a>,
+    /// Held until the head of the first request is complete.
+    partial: Option<SemaphorePermit<'a>>,
+    /// The connection is beyond the limit, and closes after its probe.
+    is_for_probe: bool,
 }
 
 impl Server {
@@ -113,6 +129,7 @@ impl Server {
         let front = Arc::new(Front {
             room: Semaphore::new(parts.limits.connections_max.max(1)),
             partial: Semaphore::new(parts.limits.connections_max.div_ceil(PARTIAL_SHARE).max(1)),
+            probe_room: Semaphore::new(PROBE_CONNECTIONS_MAX),
             probes: Probes::new(parts),
             api: watch::Sender::new(None),
         });
@@ -201,6 +218,32 @@ impl Front {
         self.api.borrow().as_ref().map(|(_, router)| router.clone())
     }
 
+    /// Waits until the client has begun a request, and then for room. `None` if it sends none.
+    async fn admission(&self, stream: &mut Socket) -> Option<Admission<'_>> {
+        let begun = async {
+            let judge = |piece: &[u8]| (piece.windows(4).any(|end| end == b"\r\n\r\n"), is_probe(piece));
+            let (has_head, is_probe) = stream.peek(judge).await.ok()?;
+            let partial = if has_head {
+                None
+            } else {
+                self.partial.acquire().await.ok()
+            };
+            Some((partial, has_head && is_probe))
+        };
+        let (partial, is_probe) = timeout(self.limits().header_wait_max, begun).await.ok()??;
+
+        let (room, is_for_probe) = tokio::select! {
+            biased;
+            room = self.room.acquire() => (room, false),
+            room = self.probe_room.acquire(), if is_probe => (room, true),
+        };
+        Some(Admission {
+            _room: room.ok()?,
+            partial,
+            is_for_probe,
+        })
+    }
+
     /// Answers probes, and lets other requests wait for the API.
     async fn answer_early(&self, request: Request, ends: &ConnectionEnds) -> Result<Response, Infallible> {
         let (head, body) = request.into_parts();
@@ -213,6 +256,12 @@ impl Front {
             None => Ok(self.probes.unavailable()),
         }
     }
+}
+
+/// Whether a request that begins with these bytes is for a health probe or the metrics.
+fn is_probe(request: &[u8]) -> bool {
+    let path = request.split(|byte| b" ?".contains(byte)).nth(1);
+    matches!(path, Some(b"/health/live" | b"/health/ready" | b"/metrics"))
 }
 
 /// Accepts connections on one listener. Returns once they have all closed after shutdown.
@@ -264,25 +313,10 @@ async fn admit(stream: TcpStream, seat: Seat, gate: Arc<Gate>, front: Arc<Front>
             return tracing::info!(%remote, "refused an HTTP connection: {refusal}");
         }
     };
-    let admitted = async {
-        let begun = async {
-            let has_head = stream
-                .peek(|piece| piece.windows(4).any(|it| it == b"\r\n\r\n"))
-                .await
-                .ok()?;
-            Some(if has_head {
-                None
-            } else {
-                front.partial.acquire().await.ok()
-            })
-        };
-        let partial = timeout(front.limits().header_wait_max, begun).await.ok()??;
-        Some((partial, front.room.acquire().await.ok()?))
-    };
-    let (partial, _permit) = tokio::select! {
+    let admission = tokio::select! {
         biased;
-        permits = admitted => match permits {
-            Some(permits) => permits,
+        admission = front.admission(&mut stream) => match admission {
+            Some(admission) => admission,
             None => return tracing::debug!(%remote, "closing HTTP connection that sent no request"),
         },
         () = stopped(&mut stop) => return,
@@ -292,9 +326,10 @@ async fn admit(stream: TcpStream, seat: Seat, gate: Arc<Gate>, front: Arc<Front>
         caller: front.probes.parts.authorizer.identify(remote).via(Interface::Http),
         certified,
         local,
+        unsent: Unsent::default(),
     };
     // The box keeps the task of a silent connection small.
-    Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, partial, stop)).await;
+    Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, admission, stop)).await;
 }
 
 async fn connection(
@@ -302,13 +337,16 @@ async fn connection(
     ends: &ConnectionEnds,
     has_tls: bool,
     front: &Front,
-    partial: Option<SemaphorePermit<'_>>,
+    admission: Admission<'_>,
     mut stop: watch::Receiver<bool>,
 ) {
     let remote = ends.caller.address;
     let gateway = front.api.borrow().as_ref().map(|(gateway, _)| gateway.clone());
     let _counted = gateway.as_ref().map(|gateway| gateway.metrics.connection());
-    let (requests, partial) = (&AtomicU64::new(0), &Mutex::new(partial));
+    let _memory = Purpose::Connections
+        .account()
+        .charge(CONNECTION_BYTES + stream.tls_bytes());
+    let (requests, partial) = (&AtomicU64::new(0), &Mutex::new(admission.partial));
     let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
@@ -339,32 +377,50 @@ async fn connection(
         .timer(TokioTimer::new())
         // hyper starts this timer when the previous response ends, so it is the idle timeout.
         .header_read_timeout(front.limits().idle_max)
+        .keep_alive(!admission.is_for_probe)
         .max_headers(HEADERS_MAX)
         .max_buf_size(BUFFER_BYTES_MAX.max(front.limits().header_bytes_max))
         .serve_connection(TokioIo::new(stream), service);
     let mut requests_before = 0;
-    let ended = loop {
-        tokio::select! {
-            biased;
-            ended = poll_fn(|context| serving.poll_without_shutdown(context)) => break ended,
-            () = stopped(&mut stop) => {}
-            () = sleep(front.limits().header_wait_max) => {
-                let count = requests.load(Ordering::Relaxed);
-                if count == 0 {
-                    tracing::debug!(%remote, "closing HTTP connection that sent no request");
-                    return;
-                }
-                // At the connection limit, idle connections must not keep new clients waiting for minutes.
-                if count > requests_before || front.room.available_permits() > 0 {
-                    requests_before = count;
-                    continue;
+    let served = async {
+        loop {
+            tokio::select! {
+                biased;
+                ended = poll_fn(|context| serving.poll_without_shutdown(context)) => return Some(ended),
+                () = stopped(&mut stop) => {}
+                () = sleep(front.limits().header_wait_max) => {
+                    let count = requests.load(Ordering::Relaxed);
+                    if count == 0 {
+                        tracing::debug!(%remote, "closing HTTP connection that sent no request");
+                        return None;
+                    }
+                    // At the connection limit, idle connections must not keep new clients waiting for minutes.
+                    if count > requests_before || front.room.available_permits() > 0 {
+                        requests_before = count;
+                        continue;
+                    }
                 }
             }
+            Pin::new(&mut serving).graceful_shutdown();
+            return Some(poll_fn(|context| serving.poll_without_shutdown(context)).await);
         }
-        Pin::new(&mut serving).graceful_shutdown();
-        break poll_fn(|context| serving.poll_without_shutdown(context)).await;
     };
+    let ended = tokio::select! {
+        biased;
+        ended = served => ended,
+        () = ends.unsent.overdue() => {
+            tracing::info!(%remote, "closing HTTP connection that does not read its response while memory is short");
+            None
+        }
+    };
+
     let receipt = replace_receipt(None);
+    let Some(ended) = ended else {
+        if let Some(receipt) = receipt {
+            receipt.mark_broken();
+        }
+        return;
+    };
     if let Err(error) = ended {
         tracing::debug!(%error, %remote, "HTTP connection failed");
         receipt

@@ -17,11 +17,21 @@ impl StreamPermit {
             let detail = "too many streams are open; retry later";
             Problem::unavailable("overloaded", detail)
         })?;
+        Ok(StreamPermit::counted(gateway, permit))
+    }
+
+    /// An event stream of records keeps to the memory budget, so it counts only as a request that waits.
+    pub(crate) fn for_records(gateway: Gateway) -> Result<Self, Problem> {
+        let permit = gateway.reads.begin_waiting()?;
+        Ok(StreamPermit::counted(gateway, permit))
+    }
+
+    fn counted(gateway: Gateway, permit: OwnedSemaphorePermit) -> Self {
         gateway.metrics.stream_opened();
-        Ok(StreamPermit {
+        StreamPermit {
             gateway,
             _permit: permit,
-        })
+        }
     }
 }
 

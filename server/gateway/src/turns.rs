@@ -3,6 +3,7 @@
 //! - Each request has a subject, such as its topic. One subject never has all turns, and its further requests wait without one.
 //! - A turn that has lasted for [`STALLED_AFTER`] makes room for another, up to a larger limit. Several subjects can therefore wait for
 //!   the same broker.
+//! - A turn begins only when the memory budget has room for another response.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -10,6 +11,8 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
+
+use crate::response_memory;
 
 /// A request that has worked for this long probably waits for a partition.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
@@ -58,6 +61,7 @@ impl Turns {
         while let Some(until) = self.busy_until() {
             let _ = timeout_at(until, self.ended.notified()).await;
         }
+        response_memory::await_room().await;
 
         let number = *next_number;
         *next_number += 1;

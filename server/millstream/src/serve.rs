@@ -8,6 +8,7 @@
 mod broker_role;
 mod file_limit;
 mod http;
+mod memory_budget;
 mod mirrored_acls;
 mod running_listeners;
 pub(crate) mod taken_ports;
@@ -57,6 +58,7 @@ pub(crate) fn run(args: ServeArgs, on_ready: impl FnOnce(Option<String>) + Send 
     if authorizer.has_policy() {
         telemetry::hide_quotes();
     }
+    memory_budget::set(&config.settings);
     let defaults = config.default_listeners;
     block_on(serve(config, authorizer, on_ready)).map_err(|error| defaults.advise(error))
 }

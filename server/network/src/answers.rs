@@ -21,6 +21,7 @@ use protocol::{ApiKey, EncodeError, Response, Text, Writer};
 
 use crate::dispatch::Answer;
 use crate::frame::LENGTH_BYTES;
+use crate::held_records::HeldRecords;
 use crate::metrics::ConnectionMetrics;
 
 /// The maximum number of deferred responses per connection before reading pauses. The Java producer keeps five requests
@@ -66,19 +67,21 @@ pub(crate) enum Next {
 }
 
 /// The responses sent in one write.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Outgoing {
     /// The frames without length prefixes. The pieces of a frame are not copied into one buffer.
     pub(crate) frames: Vec<Vec<Bytes>>,
     pub(crate) next: Next,
-    bytes: usize,
+    pub(crate) bytes: usize,
+    /// The records of the last frame.
+    pub(crate) held: Option<Box<HeldRecords>>,
 }
 
 impl Outgoing {
     fn add(&mut self, asked: &RequestIdentity, settled: Answer, metrics: &ConnectionMetrics, now: Instant) {
         let mut response_bytes = 0;
         match settled {
-            Answer::Response(response) => match encode(asked, &response) {
+            Answer::Response(response, held) => match encode(asked, &response) {
                 Ok(writer) => {
                     if !writer.error_codes().is_empty() {
                         metrics.refused(asked, writer.error_codes(), now);
@@ -86,6 +89,7 @@ impl Outgoing {
                     response_bytes = LENGTH_BYTES + writer.len();
                     self.bytes += writer.len();
                     self.frames.push(writer.finish());
+                    self.held = held;
                 }
                 Err(error) => self.next = Next::Fail(error),
             },
@@ -102,6 +106,7 @@ impl Outgoing {
 
     fn takes_more(&self) -> bool {
         matches!(self.next, Next::Serve)
+            && self.held.is_none()
             && self.frames.len() < ANSWERS_PER_WRITE_MAX
             && self.bytes < BYTES_PER_WRITE_MAX
     }

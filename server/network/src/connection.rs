@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use memory::Purpose;
 use model::ErrorCode;
 use protocol::header::{HeaderError, decode_request_header};
 use protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
@@ -35,10 +36,12 @@ use crate::answers::{AnswerError, Answers, Next, Outgoing, RequestIdentity};
 use crate::dispatch::{Answer, Dispatch, DispatchFuture, RequestContext};
 use crate::frame::{FrameError, FrameReader, LENGTH_BYTES, write_frames};
 use crate::gate::{Gate, Refusal};
+use crate::held_records::HeldRecords;
 use crate::idle_timer::{IdleTimer, Silence};
 use crate::lease::{await_renewal, monotonic};
 use crate::lobby::Seat;
 use crate::metrics::{ConnectionMetrics, ListenerMetrics};
+use crate::sending::{self, BLOCK_BYTES};
 use login::Session;
 
 /// The maximum number of produce requests started together. They may exceed the limits of [`Answers`], but their
@@ -47,6 +50,9 @@ const PRODUCE_TOGETHER_MAX: usize = 32;
 
 /// The maximum wait for the client to close its side of a closing connection.
 const CLOSE_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// An estimate for a connection's task and its small buffers.
+const CONNECTION_BYTES: usize = 32 << 10;
 
 /// The limits of one connection.
 #[derive(Clone, Debug)]
@@ -186,7 +192,9 @@ impl<N: Dispatch> Connection<N> {
             metrics,
             gate,
             session,
-            frames: FrameReader::new(socket, frame_bytes_max).expecting(Socket::expect_bytes),
+            frames: FrameReader::new(socket, frame_bytes_max)
+                .expecting(Socket::expect_bytes)
+                .charging(Purpose::KafkaRequests.account()),
             idle_timer,
             limits,
             answers: Answers::default(),
@@ -251,6 +259,9 @@ impl<N: Dispatch> Connection<N> {
             wait = self.limits.idle_max;
         }
         drop(seat);
+        let _memory = Purpose::Connections
+            .account()
+            .charge(CONNECTION_BYTES + self.frames.stream().tls_bytes());
         while self.serve_request(wait).await? {
             wait = self.limits.idle_max;
         }
@@ -268,7 +279,14 @@ impl<N: Dispatch> Connection<N> {
             return Ok(false);
         };
         self.idle_timer.heard();
-        self.start(frame).await
+
+        // Other requests can wait for minutes, and producers must not wait for their memory.
+        if !frame.starts_with(&ApiKey::Produce.code().to_be_bytes()) {
+            self.frames.give_way();
+        }
+        let started = self.start(frame).await;
+        self.frames.give_way();
+        started
     }
 
     /// Returns the next request frame, if any, and sends responses that become ready in the meantime. Requests that
@@ -307,8 +325,8 @@ impl<N: Dispatch> Connection<N> {
                 biased;
                 frame = self.frames.next() => return Ok(frame?),
                 silence = self.idle_timer.silence(wait) => match silence {
-                    // Part of a request has arrived.
-                    _ if self.frames.take_progress() => self.idle_timer.heard(),
+                    // Part of a request has arrived, or the node has not read on.
+                    _ if self.frames.take_progress() || self.frames.awaits_memory() => self.idle_timer.heard(),
                     Silence::Pause => self.frames.release(),
                     Silence::TooLong => return Err(ConnectionError::Idle),
                 },
@@ -492,7 +510,18 @@ impl<N: Dispatch> Connection<N> {
     /// Sends responses. Returns false if the connection must close.
     async fn send(&mut self, outgoing: Outgoing) -> Result<bool, ConnectionError> {
         if !outgoing.frames.is_empty() {
-            match write_frames(self.frames.stream(), &outgoing.frames, self.limits.write_wait_max).await {
+            let stream = self.frames.stream();
+            let wait_max = self.limits.write_wait_max;
+            let written = if outgoing.held.is_none() && outgoing.bytes <= BLOCK_BYTES {
+                write_frames(stream, &outgoing.frames, wait_max).await
+            } else {
+                let held = outgoing
+                    .held
+                    .map_or_else(|| HeldRecords::new(Purpose::KafkaResponses.account()), |held| *held);
+                Box::pin(sending::send(stream, outgoing.frames, held, wait_max)).await
+            };
+
+            match written {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(ConnectionError::Unread),
                 Err(error) => return Err(ConnectionError::Write(error)),

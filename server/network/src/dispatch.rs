@@ -11,7 +11,9 @@ use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response, Text};
 use security::{Authorizer, CallContext, Verdict};
 
+use crate::held_records::HeldRecords;
 use crate::quotas::Quotas;
+use crate::sending::BLOCK_BYTES;
 
 /// The information about a request other than its body.
 #[derive(Clone, Debug)]
@@ -26,9 +28,18 @@ pub struct RequestContext {
     pub api_version: i16,
 }
 
+impl RequestContext {
+    /// Whether the request came over the network.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        self.connection != 0
+    }
+}
+
 /// The outcome of a request.
 pub enum Answer {
-    Response(Box<Response>),
+    /// The response to a consumer comes with the memory of its records.
+    Response(Box<Response>, Option<Box<HeldRecords>>),
     /// A deferred response. The request has made all changes that later requests may depend on, so the next request may
     /// start. Responses are still sent in order.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
@@ -40,19 +51,24 @@ pub enum Answer {
 
 impl Answer {
     pub fn now(response: impl Into<Response>) -> Self {
-        Answer::Response(Box::new(response.into()))
+        Answer::Response(Box::new(response.into()), None)
+    }
+
+    pub fn with_records(response: impl Into<Response>, held: Option<HeldRecords>) -> Self {
+        let held = held.filter(|held| held.charge().bytes() > BLOCK_BYTES);
+        Answer::Response(Box::new(response.into()), held.map(Box::new))
     }
 
     /// Tells the client how long it must wait.
     #[must_use]
     pub fn throttled(self, version: i16, delay: Duration) -> Self {
         match self {
-            Answer::Response(mut response) => {
+            Answer::Response(mut response, held) => {
                 if let Some(millis) = response.throttle_time_ms_mut(version) {
                     let wanted = i32::try_from(delay.as_micros().div_ceil(1000)).unwrap_or(i32::MAX);
                     *millis = wanted.max(*millis);
                 }
-                Answer::Response(response)
+                Answer::Response(response, held)
             }
             Answer::Later(later) => Answer::Later(Box::pin(async move { later.await.throttled(version, delay) })),
             other => other,
@@ -63,9 +79,9 @@ impl Answer {
     #[must_use]
     pub fn with_refusals(self, refusals: Box<Response>) -> Self {
         match self {
-            Answer::Response(mut response) => {
+            Answer::Response(mut response, held) => {
                 security::merge(&mut response, *refusals);
-                Answer::Response(response)
+                Answer::Response(response, held)
             }
             Answer::Later(later) => Answer::Later(Box::pin(async move { later.await.with_refusals(refusals) })),
             Answer::Nothing | Answer::Close => Answer::Close,
@@ -173,7 +189,7 @@ pub fn authorized<N: Dispatch>(
             let expects_answer = !matches!(request, Request::Produce(it) if it.acks == 0);
             let answer = refusal
                 .filter(|_| expects_answer)
-                .map_or(Answer::Close, Answer::Response);
+                .map_or(Answer::Close, |refusal| Answer::Response(refusal, None));
             Box::pin(std::future::ready(answer))
         }
     }

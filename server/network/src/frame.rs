@@ -12,8 +12,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use memory::Account;
+use protocol::ApiKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use crate::request_memory::RequestMemory;
 use crate::within;
 
 /// The initial read size. Small frames share one buffer of this size.
@@ -38,6 +41,8 @@ pub enum FrameError {
     Length { length: i32, max: usize },
     #[error("the connection closed after {received} bytes of an incomplete frame")]
     Truncated { received: usize },
+    #[error("a large request arrives too slowly, and others wait for its memory")]
+    Stalled,
 }
 
 /// Splits a byte stream into frames.
@@ -50,6 +55,8 @@ pub struct FrameReader<R> {
     has_progress: bool,
     /// Tells the stream how many bytes the next frame still lacks.
     expect: fn(&mut R, usize),
+    /// Only for a reader of requests.
+    memory: Option<RequestMemory>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -61,11 +68,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             read_bytes: READ_BYTES_MIN,
             has_progress: false,
             expect: |_, _| {},
+            memory: None,
         }
     }
 
     pub(crate) fn expecting(self, expect: fn(&mut R, usize)) -> Self {
         FrameReader { expect, ..self }
+    }
+
+    pub(crate) fn charging(self, account: Account) -> Self {
+        let memory = Some(RequestMemory::new(account));
+        FrameReader { memory, ..self }
     }
 
     /// For writing. A connection never reads and writes at the same time.
@@ -91,9 +104,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Some(length) => LENGTH_BYTES + length - self.buffer.len(),
                 None => LENGTH_BYTES,
             };
-            self.make_room(wanted);
             (self.expect)(&mut self.stream, wanted);
-            if self.stream.read_buf(&mut self.buffer).await? == 0 {
+            let received = if self.buffer.len() + wanted > READ_BYTES_MAX {
+                self.read_large(wanted).await?
+            } else {
+                self.make_room(wanted);
+                self.stream.read_buf(&mut self.buffer).await?
+            };
+            if received == 0 {
                 return match self.buffer.len() {
                     0 => Ok(None),
                     received => Err(FrameError::Truncated { received }),
@@ -103,6 +121,54 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             if self.buffer.len() == self.buffer.capacity() {
                 self.read_bytes = READ_BYTES_MAX.min(2 * self.read_bytes);
             }
+        }
+    }
+
+    /// Reads more of a frame that is large enough to draw on the memory budget.
+    async fn read_large(&mut self, wanted: usize) -> Result<usize, FrameError> {
+        self.charge_room(wanted).await;
+        self.make_room(wanted);
+        let Some(memory) = &mut self.memory else {
+            return Ok(self.stream.read_buf(&mut self.buffer).await?);
+        };
+
+        // The buffer may have grown by more than it was asked for.
+        memory.grow_now(self.buffer.capacity());
+        let buffered = self.buffer.len();
+        let received = tokio::select! {
+            biased;
+            received = self.stream.read_buf(&mut self.buffer) => received?,
+            () = memory.stalled(buffered) => return Err(FrameError::Stalled),
+        };
+        if received >= wanted {
+            memory.note_arrived();
+        }
+        Ok(received)
+    }
+
+    /// Waits until the budget has the memory that the buffer needs next. The requests of followers and voters are too small to wait.
+    async fn charge_room(&mut self, wanted: usize) {
+        let needed = self.buffer.len() + self.reservation(wanted).min(wanted);
+        let api_key = self.buffer.get(LENGTH_BYTES..).and_then(<[u8]>::first_chunk);
+        let may_be_produce = api_key.is_none_or(|key| i16::from_be_bytes(*key) == ApiKey::Produce.code());
+
+        if let Some(memory) = &mut self.memory
+            && needed > memory.bytes()
+            && (may_be_produce || needed > RESERVE_BYTES_MAX)
+        {
+            memory.grow(needed).await;
+        }
+    }
+
+    /// Whether the last [`FrameReader::next`] was waiting for memory, and not for the client.
+    pub(crate) fn awaits_memory(&self) -> bool {
+        self.memory.as_ref().is_some_and(RequestMemory::is_waiting)
+    }
+
+    /// Frees a large buffer if others need its memory. Call it when the frames that were taken are no longer in use.
+    pub(crate) fn give_way(&mut self) {
+        if self.memory.as_ref().is_some_and(RequestMemory::is_wanted_back) {
+            self.shrink();
         }
     }
 
@@ -131,8 +197,19 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Frees the buffer of an idle client, unless it holds a partial frame.
     pub fn release(&mut self) {
         if self.buffer.is_empty() {
-            self.buffer = BytesMut::new();
-            self.read_bytes = READ_BYTES_MIN;
+            self.shrink();
+        }
+    }
+
+    fn shrink(&mut self) {
+        self.buffer = BytesMut::from(&self.buffer[..]);
+        self.read_bytes = READ_BYTES_MIN;
+
+        if let Some(memory) = &mut self.memory {
+            memory.release();
+            if self.buffer.len() > READ_BYTES_MAX {
+                memory.grow_now(self.buffer.len());
+            }
         }
     }
 
@@ -201,7 +278,16 @@ pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
         let pieces = pieces.as_ref().iter().filter(|piece| !piece.is_empty());
         slices.extend(pieces.map(|piece| IoSlice::new(piece)));
     }
-    let mut rest = slices.as_mut_slice();
+    write_slices(stream, &mut slices.as_mut_slice(), wait_max).await?;
+    flush(stream, wait_max).await
+}
+
+/// If it is cancelled, `rest` has what was not written.
+pub(crate) async fn write_slices<W: AsyncWrite + Unpin>(
+    stream: &mut W,
+    rest: &mut &mut [IoSlice<'_>],
+    wait_max: Duration,
+) -> io::Result<()> {
     while !rest.is_empty() {
         let count = rest.len().min(WRITE_SLICES_MAX);
         let write = within(wait_max, pin!(stream.write_vectored(&rest[..count]))).await;
@@ -209,13 +295,17 @@ pub async fn write_frames<W: AsyncWrite + Unpin, P: AsRef<[Bytes]>>(
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        IoSlice::advance_slices(&mut rest, written);
+        IoSlice::advance_slices(rest, written);
     }
+    Ok(())
+}
+
+pub(crate) async fn flush<W: AsyncWrite + Unpin>(stream: &mut W, wait_max: Duration) -> io::Result<()> {
     let flushed = within(wait_max, pin!(stream.flush())).await;
     flushed.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
-fn length_of(pieces: &[Bytes]) -> [u8; LENGTH_BYTES] {
+pub(crate) fn length_of(pieces: &[Bytes]) -> [u8; LENGTH_BYTES] {
     let total: usize = pieces.iter().map(Bytes::len).sum();
     i32::try_from(total)
         .expect("a response is shorter than 2 GiB")
@@ -228,6 +318,72 @@ mod tests {
 
     fn reader(input: &[u8]) -> FrameReader<&[u8]> {
         FrameReader::new(input, 1000)
+    }
+
+    /// A reader whose client sends `sent_bytes` of a request, and stays connected.
+    fn receiving(
+        account: Account,
+        api_key: ApiKey,
+        size_bytes: usize,
+        sent_bytes: usize,
+    ) -> FrameReader<tokio::io::DuplexStream> {
+        let mut request = [&(size_bytes as i32).to_be_bytes()[..], &api_key.code().to_be_bytes()].concat();
+        request.resize(LENGTH_BYTES + sent_bytes, 7);
+
+        let (mut client, socket) = tokio::io::duplex(64 << 10);
+        tokio::spawn(async move {
+            let _ = client.write_all(&request).await;
+            let _ = client.read_u8().await;
+        });
+        FrameReader::new(socket, 100 << 20).charging(account)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_that_are_each_larger_than_their_memory_all_get_through() {
+        static BUDGET: memory::Budget = memory::Budget::new(32 << 20);
+        let account = BUDGET.account(memory::Purpose::KafkaRequests);
+
+        let mut readers = tokio::task::JoinSet::new();
+        for _ in 0..10 {
+            let mut frames = receiving(account, ApiKey::Produce, 5 << 20, 5 << 20);
+            readers.spawn(async move {
+                assert_eq!(frames.next().await.unwrap().unwrap().len(), 5 << 20);
+                assert!(account.used_bytes() < 20 << 20, "{}", account.used_bytes());
+                frames.give_way();
+                frames
+            });
+        }
+
+        let _connected = tokio::time::timeout(Duration::from_mins(1), readers.join_all())
+            .await
+            .unwrap();
+        assert_eq!(account.used_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_request_is_ended_only_for_a_producer_that_needs_its_memory() {
+        static BUDGET: memory::Budget = memory::Budget::new(1 << 20);
+        let account = BUDGET.account(memory::Purpose::KafkaRequests);
+        let mut stalled = tokio::task::JoinSet::new();
+        for _ in 0..2 {
+            let mut frames = receiving(account, ApiKey::Produce, 500_000, 1000);
+            stalled.spawn(async move { frames.next().await });
+        }
+        tokio::time::sleep(Duration::from_mins(1)).await;
+
+        for (api_key, size_bytes) in [(ApiKey::Fetch, 500_000), (ApiKey::Produce, 100_000)] {
+            receiving(account, api_key, size_bytes, size_bytes)
+                .next()
+                .await
+                .unwrap();
+            assert!(stalled.try_join_next().is_none());
+        }
+
+        receiving(account, ApiKey::Produce, 500_000, 500_000)
+            .next()
+            .await
+            .unwrap();
+        assert!(matches!(stalled.join_next().await, Some(Ok(Err(FrameError::Stalled)))));
     }
 
     #[tokio::test]

@@ -15,8 +15,12 @@ use crate::peer::{CallError, Peer};
 
 /// The maximum number of concurrent long requests per address. Further requests wait.
 const EXCLUSIVE_CALLS_MAX: usize = 256;
-/// The maximum number of idle connections kept for long requests.
+/// The same for fetches that wait for records. Each event stream has one, so they must not use up the permits of transactions.
+const LONG_POLLS_MAX: usize = 16_384;
+/// The maximum number of idle connections kept for long requests, apart from those that were in use just now.
 const EXCLUSIVE_IDLE_MAX: usize = 16;
+/// One record ends the polls of all its readers, and each of them polls again within this time.
+const SURPLUS_IDLE_MAX: Duration = Duration::from_secs(2);
 /// The number of addresses at which entries without an open connection are evicted.
 const ADDRESSES_MAX: usize = 1024;
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
@@ -30,6 +34,8 @@ pub enum Lane {
     Shared,
     /// A connection whose request fails, times out or is abandoned is closed.
     Exclusive,
+    /// Like [`Lane::Exclusive`], with a limit of its own.
+    LongPoll,
 }
 
 pub struct Pool {
@@ -41,9 +47,16 @@ pub struct Pool {
 struct Slot {
     address: String,
     shared: tokio::sync::Mutex<Option<Arc<Peer>>>,
-    idle: Mutex<Vec<Peer>>,
+    /// The oldest first.
+    idle: Mutex<Vec<IdlePeer>>,
     permits: Semaphore,
+    long_polls: Semaphore,
     pacing: Mutex<ReconnectBackoff>,
+}
+
+struct IdlePeer {
+    peer: Peer,
+    since: Instant,
 }
 
 /// The reconnect backoff state.
@@ -109,7 +122,12 @@ impl Pool {
         }
         let slot = self.slot(address);
         let exchange = async {
-            let _permit = slot.permits.acquire().await.expect("the semaphore is never closed");
+            let permits = if lane == Lane::LongPoll {
+                &slot.long_polls
+            } else {
+                &slot.permits
+            };
+            let _permit = permits.acquire().await.expect("the semaphore is never closed");
             let peer = match slot.take_idle() {
                 Some(peer) => peer,
                 None => slot.open(self).await?,
@@ -142,6 +160,7 @@ impl Pool {
             shared: tokio::sync::Mutex::default(),
             idle: Mutex::default(),
             permits: Semaphore::new(EXCLUSIVE_CALLS_MAX),
+            long_polls: Semaphore::new(LONG_POLLS_MAX),
             pacing: Mutex::default(),
         });
         slots.insert(address.to_owned(), slot.clone());
@@ -165,15 +184,19 @@ impl Slot {
 
     fn take_idle(&self) -> Option<Peer> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(Peer::is_open);
-        idle.pop()
+        std::iter::from_fn(|| idle.pop())
+            .map(|idle| idle.peer)
+            .find(Peer::is_open)
     }
 
     fn keep(&self, peer: Peer) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < EXCLUSIVE_IDLE_MAX && peer.is_open() {
-            idle.push(peer);
-        }
+        let now = Instant::now();
+        idle.push(IdlePeer { peer, since: now });
+
+        let surplus = idle.len().saturating_sub(EXCLUSIVE_IDLE_MAX);
+        let expired = idle[..surplus].partition_point(|idle| now - idle.since > SURPLUS_IDLE_MAX);
+        idle.drain(..expired);
     }
 
     async fn open(&self, pool: &Pool) -> Result<Peer, CallError> {

@@ -42,7 +42,7 @@ pub enum TrapKind {
     Memory,
     /// The call returned an invalid reply.
     BadReply,
-    /// The instance for the call did not start, or the schema registry did not answer it, so no row is to blame.
+    /// The instance for the call did not start, the schema registry did not answer it or the node lacks memory, so no row is to blame.
     Start,
 }
 

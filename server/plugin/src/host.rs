@@ -188,6 +188,9 @@ pub enum ModuleError {
     Kind { wanted: &'static str, got: World },
     #[error("the plugin failed to start: {0}")]
     Start(String),
+    /// The node lacks memory or a schema, so a later attempt may succeed.
+    #[error("the plugin cannot start now: {0}")]
+    Unavailable(String),
     #[error("`{option}` is {wanted}, but this node allows at most {max} ({key})")]
     AboveLimit {
         option: &'static str,

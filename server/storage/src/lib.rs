@@ -39,7 +39,9 @@ pub use checkpoint::{
 pub use disk::{Disk, File, GuardedDisk, RealDisk, SimDisk};
 pub use leader_epochs::{EpochEnd, EpochStart, LeaderEpochs};
 pub use log_directory::LogDirectory;
-pub use log_reader::{DamagedRange, LogReader, Read, ReadError, ReadRequest, TimestampOffset};
+pub use log_reader::{
+    DamagedRange, LogReader, Read, ReadError, ReadRequest, ReadSource, SegmentBytes, TimestampOffset,
+};
 pub use options::{CompressionPolicy, Durability, LogOptions};
 pub use partition_log::{
     AppendAs, AppendError, Appended, IncomingBatch, Origin, PartitionLog, SyncDone, SyncHandle, ValidatedBatch,

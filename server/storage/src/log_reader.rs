@@ -11,6 +11,7 @@
 
 mod buffers;
 mod large_batches;
+mod source;
 mod timestamps;
 
 use std::io;
@@ -29,6 +30,7 @@ use crate::quarantine::Quarantine;
 use crate::segment::{Segment, Wait, fill};
 use crate::transactions::IndexFiles;
 
+pub use source::{ReadSource, SegmentBytes};
 pub use timestamps::TimestampOffset;
 
 /// The maximum size of a read, regardless of the request. A single batch may exceed it.
@@ -86,7 +88,7 @@ pub struct ReadRequest {
 }
 
 /// A sequence of complete batches.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct Read {
     pub bytes: Bytes,
     /// The base offset of the first batch, or the requested offset if there is none.
@@ -96,6 +98,8 @@ pub struct Read {
     pub record_count: u64,
     /// Whether one of the batches is transactional.
     pub has_transactions: bool,
+    /// `None` if there is no batch.
+    pub source: Option<ReadSource>,
 }
 
 /// The failure of one read attempt.
@@ -362,6 +366,7 @@ impl<D: Disk> LogReader<D> {
             next_offset: from,
             record_count: 0,
             has_transactions: false,
+            source: None,
         };
         let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
         if from < log_start_offset || from > log_end_offset {
@@ -425,6 +430,7 @@ impl<D: Disk> LogReader<D> {
             next_offset: request.from,
             record_count: 0,
             has_transactions: false,
+            source: None,
         };
         let needed = first.header.size_bytes();
         let is_beyond = first.header.last_offset() >= up_to;
@@ -435,6 +441,7 @@ impl<D: Disk> LogReader<D> {
         // A batch beyond the bound is not returned. It is read only to verify its checksum.
         let wanted = if is_beyond { needed } else { request.max_bytes };
         let size = wanted.min(READ_BYTES_MAX).max(needed).min(available);
+        let buffer_bytes = buffers::allocated_bytes(size);
         let bytes = buffers::filled(size, |buffer| {
             large_batches::read(buffer, needed, |part, at| {
                 fill(&segment.log, part, first.position + at as u64, request.wait)
@@ -493,6 +500,7 @@ impl<D: Disk> LogReader<D> {
             next_offset,
             record_count,
             has_transactions,
+            source: Some(ReadSource::new(segment, first.position, buffer_bytes)),
         }))
     }
 

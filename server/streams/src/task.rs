@@ -340,6 +340,17 @@ impl Task {
         !self.core().uncommitted.is_changed
     }
 
+    /// Changes the size of the cache. The next call asks for a checkpoint if the state in memory no longer fits.
+    pub fn set_cache_bytes(&mut self, bytes: usize) {
+        self.operator.core_mut().options.cache_bytes = bytes;
+    }
+
+    /// The state in memory.
+    #[must_use]
+    pub fn cached_bytes(&self) -> usize {
+        self.core().cached_bytes()
+    }
+
     /// Whether the next checkpoint will evict state from memory.
     #[must_use]
     pub fn is_cache_full(&self) -> bool {

@@ -14,6 +14,8 @@ use crate::trust::parse;
 
 /// As much as one TLS record holds.
 const PEEK_BYTES_MAX: usize = 16 * 1024;
+/// The keys and buffers of a session that is not sending.
+const SESSION_BYTES: usize = 16 * 1024;
 
 /// What is written may wait in a buffer until the socket is flushed.
 pub struct Socket(Kind);
@@ -48,6 +50,15 @@ impl Socket {
         match &self.0 {
             Kind::Plain(stream) => stream,
             Kind::Secure(stream) => &stream.get_ref().0.tcp,
+        }
+    }
+
+    /// An estimate of the memory that TLS adds to the connection.
+    #[must_use]
+    pub fn tls_bytes(&self) -> usize {
+        match self.0 {
+            Kind::Plain(_) => 0,
+            Kind::Secure(_) => SESSION_BYTES,
         }
     }
 

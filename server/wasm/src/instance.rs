@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use memory::Purpose;
 use plugin::host::{InstanceSettings, ModuleError};
 use plugin::logs::Event;
 use plugin::state::SharedState;
@@ -114,7 +115,10 @@ impl<G> Instance<G> {
             running: None,
             late_start: LateStart::default(),
         };
-        let running = instance.make().map_err(|trap| ModuleError::Start(trap.reason))?;
+        let running = instance.make().map_err(|trap| match trap.kind {
+            TrapKind::Start => ModuleError::Unavailable(trap.reason),
+            _ => ModuleError::Start(trap.reason),
+        })?;
         instance.running = Some(running);
         Ok(instance)
     }
@@ -213,6 +217,7 @@ impl<G> Instance<G> {
     fn make(&self) -> Result<Running<G>, Trap> {
         let start_time = self.settings.limits.start_time;
         let mut store = store(&self.plugin.shared, HostState::new(self.settings.clone(), start_time));
+        store.data_mut().limiter.draw_on(Purpose::Plugins.account());
         let _in_flight = self.plugin.shared.running();
 
         self.settings.logs.note(Event::Starting);

@@ -1,5 +1,6 @@
 //! Resource limits per instance.
 
+use memory::{Account, Charge};
 use wasmtime::ResourceLimiter;
 
 /// A component is three to forty core instances, depending on the language it was written in.
@@ -18,6 +19,8 @@ pub(crate) const STACK_BYTES_MAX: usize = 512 << 10;
 const FIRST_CALLS: u32 = 4;
 /// An instance that has then used this share of its remaining memory is replaced between two calls, as memory never shrinks.
 const RECYCLE_ABOVE_PERCENT: usize = 60;
+/// The instances of a module share their initial memory until they write to it, so at most this much of it is charged.
+const INITIAL_CHARGE_BYTES_MAX: usize = 1 << 20;
 
 /// The instance asked for more memory than it may have.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -35,6 +38,8 @@ pub(crate) struct Limiter {
     /// See [`FIRST_CALLS`].
     needed_bytes: usize,
     first_calls_left: u32,
+    /// `None` while a module only describes itself. One does so at a time, and it must not fail for a passing reason.
+    charge: Option<Charge>,
 }
 
 impl Limiter {
@@ -44,7 +49,12 @@ impl Limiter {
             memory_bytes: 0,
             needed_bytes: 0,
             first_calls_left: FIRST_CALLS,
+            charge: None,
         }
+    }
+
+    pub(crate) fn draw_on(&mut self, account: Account) {
+        self.charge = Some(account.charge(0));
     }
 
     pub(crate) fn end_call(&mut self) {
@@ -66,6 +76,16 @@ impl ResourceLimiter for Limiter {
         if wanted > self.memory_limit {
             let limit = self.memory_limit;
             return Err(MemoryExceeded { wanted, limit }.into());
+        }
+
+        if let Some(charge) = &mut self.charge {
+            let added = wanted - self.memory_bytes;
+            let charged = if current == 0 {
+                added.min(INITIAL_CHARGE_BYTES_MAX)
+            } else {
+                added
+            };
+            charge.try_set(charge.bytes() + charged)?;
         }
         self.memory_bytes = wanted;
         Ok(true)

@@ -96,7 +96,7 @@ pub(crate) struct RegistryOutage {
 }
 
 fn kind(error: &wasmtime::Error) -> TrapKind {
-    if error.is::<RegistryOutage>() {
+    if error.is::<RegistryOutage>() || error.is::<memory::Shortage>() {
         return TrapKind::Start;
     }
     if error.is::<Exceeded>() {

@@ -35,6 +35,7 @@ def a_second_node_joins_takes_a_partition_and_leaves():
         TOPICS.remove(name)
         write(name, [{"value": "kept"}])
         second = cluster.add(2, COMBINED).start()
+        until_equal([1, 2], lambda: [node["id"] for node in get(f"{CLUSTER}/memory")["nodes"]], "the nodes that show their memory")
         change("PUT", "/voters/2", {})
         expect_voters(1, 2)
         until(lambda: get(f"{CLUSTER}/health"), "node 1 is told to name node 2", lambda it: "standalone_configuration" in str(it))

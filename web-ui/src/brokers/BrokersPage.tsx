@@ -1,4 +1,4 @@
-// The brokers page. The cluster status supplies all its sections; the overview adds rates and forecasts.
+// The brokers page. The cluster status supplies most of its sections; the overview adds rates and forecasts.
 import { useQuery } from "@tanstack/react-query";
 import { isForbidden } from "../api/problem";
 import { PageHead } from "../parts/Head";
@@ -6,6 +6,7 @@ import { Note, QueryState } from "../parts/Notice";
 import { BrokerTable } from "./BrokerTable";
 import { Faults } from "./Faults";
 import { LeaderBalance } from "./LeaderBalance";
+import { Memory } from "./Memory";
 import { Partitions } from "./Partitions";
 import { clusterStatusQuery, type Overview, overviewQuery, useIsWorker } from "./queries";
 import { Quorum } from "./Quorum";
@@ -39,6 +40,7 @@ function Sections({ status, overview }: { status: ClusterStatus; overview: Overv
       <BrokerTable brokers={brokers} status={status} overview={overview} />
       {brokers.length > 1 && !isWorker && <LeaderBalance topics={topics} running={running} hasQuorum={status.quorum !== null} />}
       <Quorum quorum={status.quorum} />
+      <Memory />
       <Reassignments topics={topics} />
       <Partitions topics={topics} brokers={brokers} running={running} />
     </>

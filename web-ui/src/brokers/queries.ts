@@ -39,6 +39,13 @@ export const clusterStatusQuery = queryOptions({
   refetchInterval: ({ state }) => pollIntervalMs(state.data?.nodes ?? []),
 });
 
+export const memoryQuery = queryOptions({
+  queryKey: ["cluster", "memory"],
+  queryFn: ({ signal }) => responseBody(api.GET("/api/v1/cluster/memory", { signal: withTimeout(signal) })),
+  retry: false,
+  refetchInterval: 5000,
+});
+
 export type Overview = Schemas["Overview"];
 
 /** Every page polls this for the fault counts in the navigation bar. */

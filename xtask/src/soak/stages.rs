@@ -76,6 +76,7 @@ const LONG: &[Stage] = &[
     Stage::new("browser", HOUR, &["tests/run", "browser"]),
     Stage::new("workers", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "workers"]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
+    Stage::new("memory", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "memory"]),
     Stage::new("cluster", 4 * HOUR, &["tests/cluster/run"]).with_defaults(&["--all", "--kafka-tools"]),
     Stage::new("released", HOUR, &["tests/released/run"]).with_defaults(&["--only", "sdk-python"]),
     Stage::new("upgrade", 3 * HOUR, &["tests/released/rolling-upgrade"]),

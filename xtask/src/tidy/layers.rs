@@ -62,10 +62,11 @@ const LAYERS: &[Layer] = &[
     deterministic("schemas", &[]),
     deterministic("ingest", &["model", "config", "expression", "schemas"]),
     shell("schema-attributes", &[]),
-    shell("wasm", &["model", "plugin"]),
+    shell("memory", &[]),
+    shell("wasm", &["memory", "model", "plugin"]),
     shell("tls", &["model", "config"]),
-    shell("network", &["model", "protocol", "security", "config", "tls"]),
-    shell("client", &["model", "protocol", "security", "tls", "network"]),
+    shell("network", &["memory", "model", "protocol", "security", "config", "tls"]),
+    shell("client", &["memory", "model", "protocol", "security", "tls", "network"]),
     shell(
         "registry",
         &["model", "config", "plugin", "schemas", "security", "client"],
@@ -73,6 +74,7 @@ const LAYERS: &[Layer] = &[
     shell(
         "broker",
         &[
+            "memory",
             "schemas",
             "registry",
             "model",
@@ -98,13 +100,14 @@ const LAYERS: &[Layer] = &[
     shell(
         "processors",
         &[
-            "model", "plugin", "streams", "pipeline", "schemas", "security", "client", "registry",
+            "memory", "model", "plugin", "streams", "pipeline", "schemas", "security", "client", "registry",
         ],
     ),
     shell("monitor", &["model", "plugin", "client", "schema-attributes"]),
     shell(
         "gateway",
         &[
+            "memory",
             "model",
             "plugin",
             "expression",

@@ -7,6 +7,7 @@
 //!   partitions are unknown.
 //! - A `read_committed` consumer stops at the last stable offset, and gets the aborted transactions among its batches.
 //! - A first batch larger than the limits is returned whole, so that a consumer always makes progress (KIP-74).
+//! - A consumer gets less than it has asked for while memory is short. A follower does not.
 //! - From version 12, a reader may name the epoch of its last record. If the log differs there, the response says where
 //!   the two diverge and has no records (KIP-595).
 //! - Followers, and readers that ask with a tagged field, also get the times at which the records arrived.
@@ -39,6 +40,7 @@ use crate::leader_hints;
 use crate::node::Broker;
 use crate::partitions::{FetchWait, Isolation, Partition, Slice, TopicKey};
 use crate::peers::DEBUGGING_REPLICA_ID;
+use crate::response_memory::ResponseMemory;
 use crate::workers::Workers;
 use source::Reader;
 
@@ -65,11 +67,13 @@ struct Fetch {
     bytes_min: usize,
     bytes_max: usize,
     wants_arrivals: bool,
+    is_remote: bool,
 }
 
 /// The result of one read of all partitions.
 struct Found {
     response: FetchResponse,
+    memory: ResponseMemory,
     bytes: usize,
     /// A known partition has an error, a preferred replica or a diverging epoch, which is reported at once.
     refused: bool,
@@ -80,21 +84,19 @@ struct Found {
 }
 
 pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: FetchRequest) -> Answer {
-    Answer::now(
-        answer(workers, context, request)
-            .await
-            .unwrap_or_else(|code| FetchResponse {
-                error_code: code.code(),
-                ..FetchResponse::default()
-            }),
-    )
+    answer(workers, context, request).await.unwrap_or_else(|code| {
+        Answer::now(FetchResponse {
+            error_code: code.code(),
+            ..FetchResponse::default()
+        })
+    })
 }
 
 async fn answer(
     workers: &Arc<Workers>,
     context: &RequestContext,
     mut request: FetchRequest,
-) -> Result<FetchResponse, ErrorCode> {
+) -> Result<Answer, ErrorCode> {
     let broker = &workers.broker;
     let replica_id = if context.api_version >= 15 {
         request.replica_state.replica_id
@@ -104,7 +106,7 @@ async fn answer(
     if replica_id >= 0 || replica_id == DEBUGGING_REPLICA_ID {
         let follower = FollowerIdentity::of(&request, &broker.view().image);
         if let Some(follower) = follower.filter(|_| context.api_version >= FIRST_WITH_TOPIC_IDS) {
-            return follower::handle(workers, follower, &request).await;
+            return follower::handle(workers, follower, &request).await.map(Answer::now);
         }
     }
     let sessions_max = if replica_id == CONSUMER_REPLICA_ID {
@@ -136,10 +138,10 @@ async fn answer(
                 partitions.for_each(|it| it.records = Some(bytes::Bytes::new()));
             }
             fetch.count(&found.response);
-            return Ok(found.response);
+            return Ok(found.memory.answer(found.response));
         }
         // At the deadline, the next read returns whatever is available.
-        wait.until_grown(fetch.bytes_min - found.bytes, deadline).await;
+        wait.until_grown(fetch.lacking_bytes(found), deadline).await;
         has_waited = true;
     }
 }
@@ -154,11 +156,14 @@ async fn look(fetch: &Arc<Fetch>) -> Found {
     if !found.on_disk {
         return found;
     }
+    // Many fetches can wait for the pool, and must hold no records meanwhile.
+    drop(found);
+
     let again = fetch.clone();
     match tokio::task::spawn_blocking(move || again.look(Wait::Allowed)).await {
         Ok(found) => found,
         // The node is shutting down.
-        Err(_) => found,
+        Err(_) => fetch.look(Wait::Refused),
     }
 }
 
@@ -199,11 +204,17 @@ impl Fetch {
             bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
             bytes_max,
             wants_arrivals: request.unknown_tagged_fields.get(Arrivals::TAG).is_some(),
+            is_remote: context.is_remote(),
         }
     }
 
     fn is_enough(&self, found: &Found) -> bool {
         found.bytes >= self.bytes_min || found.refused || (found.has_more && found.bytes > 0)
+    }
+
+    /// Frees the records of a read that was not enough. They are read again after the wait.
+    fn lacking_bytes(&self, found: Found) -> usize {
+        self.bytes_min - found.bytes
     }
 
     fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
@@ -248,6 +259,7 @@ impl Fetch {
     fn look(&self, wait: Wait) -> Found {
         let mut found = Found {
             response: FetchResponse::default(),
+            memory: ResponseMemory::new(self.is_remote),
             bytes: 0,
             refused: false,
             has_more: false,
@@ -288,10 +300,19 @@ impl Fetch {
             {
                 diverging = partition.divergence(offset, epoch)?;
             }
-            match diverging {
-                Some(_) => Ok(Slice::empty(Some(partition.ends()))),
-                None => partition.read_range(source.range, self.reader.isolation, room, first, wait),
+            if diverging.is_some() {
+                return Ok(Slice::empty(Some(partition.ends())));
             }
+
+            // Most partitions of a waiting fetch have nothing, and need not ask the budget.
+            let room = if source.range.is_empty() {
+                0
+            } else {
+                found.memory.begin_read(room)
+            };
+            let slice = partition.read_range(source.range, self.reader.isolation, room, first, wait);
+            found.memory.end_read(slice.as_ref().ok());
+            slice
         });
         found.refused |= preferred.is_some() || diverging.is_some();
         let (slice, code) = match slice {

@@ -99,7 +99,7 @@ async fn forward(broker: &Arc<Broker>, context: &RequestContext, request: Reques
                 let followed = |view: &View| view.image.end_offset >= end;
                 broker.await_view(FOLLOW_WAIT_MAX, followed).await;
             }
-            Answer::Response(Box::new(response))
+            Answer::now(response)
         }
         Err(error) => {
             warn!(%error, "cannot forward the request to the controller");

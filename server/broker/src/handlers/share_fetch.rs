@@ -31,6 +31,7 @@ use crate::errors::Refusal;
 use crate::leader_hints;
 use crate::partitions::{Partition, TopicKey};
 use crate::queues::{Queue, ShareQueues};
+use crate::response_memory::ResponseMemory;
 use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
@@ -57,7 +58,8 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
         Request::ShareAcknowledge(it) => (acknowledging::as_fetch(it), false),
         _ => return Answer::Close,
     };
-    let mut response = answer(workers, context, &request, is_fetch)
+    let mut memory = ResponseMemory::new(context.is_remote());
+    let mut response = answer(workers, context, &request, is_fetch, &mut memory)
         .await
         .unwrap_or_else(|it| ShareFetchResponse {
             error_code: it.code.code(),
@@ -77,7 +79,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
     }
     leader_hints::add_to_share_fetch(&workers.broker, context, &mut response);
     if is_fetch {
-        Answer::now(response)
+        memory.answer(response)
     } else {
         Answer::now(acknowledging::as_acknowledged(response))
     }
@@ -88,6 +90,7 @@ async fn answer(
     context: &RequestContext,
     request: &ShareFetchRequest,
     is_fetch: bool,
+    memory: &mut ResponseMemory,
 ) -> Result<ShareFetchResponse, Refusal> {
     let broker = &workers.broker;
     broker
@@ -125,7 +128,7 @@ async fn answer(
     }
     exchange.await_saves(unsaved).await;
     if is_fetch && !partitions.is_empty() && (request.max_records > 0 || !has_session) {
-        exchange.acquire(&partitions).await;
+        exchange.acquire(&partitions, memory).await;
     }
     Ok(exchange.response())
 }

@@ -12,6 +12,7 @@ use storage::Wait;
 use super::gaps;
 use super::queue::{Queue, isolation};
 use crate::partitions::Slice;
+use crate::response_memory::ResponseMemory;
 
 /// The size of a queue's first read. Later ones take about as much as the wanted records need.
 const FIRST_READ_BYTES: usize = 1 << 20;
@@ -23,6 +24,7 @@ pub(crate) struct Room<'a> {
     pub(crate) bytes: usize,
     /// The first batch of a response is returned whatever its size.
     pub(crate) is_empty: bool,
+    pub(crate) memory: &'a mut ResponseMemory,
 }
 
 impl Queue {
@@ -31,9 +33,13 @@ impl Queue {
         &self,
         options: &GroupOptions,
         from: i64,
-        room: &Room<'_>,
+        room: &mut Room<'_>,
     ) -> Result<Option<(Bytes, Vec<Acquired>)>, ErrorCode> {
-        let slice = match self.read(options, from, room).await {
+        let read = self.read(options, from, room).await;
+        // The records are charged below, if any of them can be locked.
+        room.memory.end_read(None);
+
+        let slice = match read {
             // Retention has just passed the offset.
             Err(ErrorCode::OffsetOutOfRange) => return Ok(Some(Default::default())),
             read => read?,
@@ -83,10 +89,11 @@ impl Queue {
                 .sum(),
             bytes.len() as u64,
         );
+        room.memory.end_read(Some(&slice));
         Ok(Some((slice.records.slice(bytes), acquired)))
     }
 
-    async fn read(&self, options: &GroupOptions, from: i64, room: &Room<'_>) -> Result<Slice, ErrorCode> {
+    async fn read(&self, options: &GroupOptions, from: i64, room: &mut Room<'_>) -> Result<Slice, ErrorCode> {
         let records = room.wanted.records_max.min(options.locks_max) as usize;
         let needed = match self.sizes.each_ref().map(|it| it.load(Ordering::Relaxed)) {
             [0, _] => FIRST_READ_BYTES,
@@ -95,7 +102,7 @@ impl Queue {
         let (partition, isolation, bytes, is_first) = (
             self.partition.clone(),
             isolation(options),
-            needed.min(room.bytes),
+            room.memory.begin_read(needed.min(room.bytes)),
             room.is_empty,
         );
         let read = move |wait| {

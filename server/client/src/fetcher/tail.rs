@@ -7,11 +7,14 @@
 //! ```
 //! A slow reader pauses fetching. The channel holds at most [`CHUNKS_WAITING_MAX`] chunks with a total of
 //! [`WAITING_BYTES_MAX`], or one larger chunk. One response per leader is buffered in addition.
+//!
+//! A response's size is known only when it arrives. If the memory budget has no room for it, it is dropped and fetched again later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use memory::{Account, Charge};
 use model::record_batch::Record;
 use model::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -33,6 +36,8 @@ pub(super) const WAITING_BYTES_MAX: u32 = 256 * 1024;
 /// The free queue space required before the next fetch. Responses are decoded in parts of this size, rounded up to
 /// whole batches.
 const FETCH_ROOM_BYTES: u32 = WAITING_BYTES_MAX / 2;
+/// A response of this size never waits for memory, so readers of a quiet topic do not wait behind those with a backlog.
+const GRANTED_BYTES_MAX: usize = 4 * 1024;
 /// How many partitions one tail may read.
 const PARTITIONS_MAX: usize = 10_000;
 /// The backoff for a partition after a transient error.
@@ -67,6 +72,8 @@ pub struct TailOptions {
     pub out_of_range: OutOfRange,
     /// Topics with their partition counts. Partitions that are added to them are read too, from their first offset.
     pub followed_topics: BTreeMap<TopicName, usize>,
+    /// Pays for the records until the reader asks for the next ones. A reader that stalls must then drop the tail.
+    pub memory: Option<Account>,
 }
 
 impl Default for TailOptions {
@@ -79,6 +86,7 @@ impl Default for TailOptions {
             isolation: Isolation::default(),
             out_of_range: OutOfRange::default(),
             followed_topics: BTreeMap::new(),
+            memory: None,
         }
     }
 }
@@ -107,13 +115,26 @@ impl Chunk {
     }
 }
 
-/// A queued result and the permit for its queue space.
-type Waiting = (Result<Chunk, Error>, Option<OwnedSemaphorePermit>);
+/// A queued result.
+struct Waiting {
+    chunk: Result<Chunk, Error>,
+    _room: Option<OwnedSemaphorePermit>,
+    memory: Option<ChunkMemory>,
+}
+
+/// A chunk's records are slices of a response, or of a batch that was decompressed from it.
+#[derive(Clone)]
+struct ChunkMemory {
+    _response: Arc<Charge>,
+    _decoded: Arc<Charge>,
+}
 
 /// A continuous read. It stops when dropped.
 pub struct Tail {
     chunks: mpsc::Receiver<Waiting>,
     task: JoinHandle<()>,
+    /// That of the chunk which the reader has.
+    memory: Option<ChunkMemory>,
 }
 
 impl Drop for Tail {
@@ -125,8 +146,10 @@ impl Drop for Tail {
 impl Tail {
     /// Returns the next chunk. An error ends the stream.
     pub async fn next(&mut self) -> Option<Result<Chunk, Error>> {
-        let (chunk, _room) = self.chunks.recv().await?;
-        Some(chunk)
+        self.memory = None;
+        let waiting = self.chunks.recv().await?;
+        self.memory = waiting.memory;
+        Some(waiting.chunk)
     }
 
     /// Stops reading and returns the queued chunks.
@@ -134,7 +157,7 @@ impl Tail {
     pub(super) fn waiting(mut self) -> Vec<Chunk> {
         self.task.abort();
         std::iter::from_fn(|| self.chunks.try_recv().ok())
-            .map(|(chunk, _)| chunk.unwrap())
+            .map(|waiting| waiting.chunk.unwrap())
             .collect()
     }
 }
@@ -180,6 +203,7 @@ impl Client {
             Ok(Tail {
                 chunks,
                 task: tokio::spawn(driver.run()),
+                memory: None,
             })
         })
     }
@@ -225,7 +249,47 @@ impl ReadState {
 }
 
 type Batch = BTreeMap<TopicPartition, ReadState>;
-type Answers = Vec<(TopicPartition, Result<PartitionAnswer, Error>)>;
+type PartitionAnswers = Vec<(TopicPartition, Result<PartitionAnswer, Error>)>;
+
+/// A leader's response.
+#[derive(Default)]
+struct Answers {
+    partitions: PartitionAnswers,
+    memory: Option<Arc<Charge>>,
+}
+
+impl Answers {
+    /// `fetch` gets the time for which the leader may wait.
+    async fn within_budget<F>(fetch: impl Fn(Duration) -> F, options: &TailOptions) -> Result<Self, Error>
+    where
+        F: Future<Output = Result<PartitionAnswers, Error>>,
+    {
+        let mut answers = Answers {
+            partitions: fetch(options.wait).await?,
+            memory: None,
+        };
+        let Some(account) = options.memory else {
+            return Ok(answers);
+        };
+
+        let mut charge = account.charge(0);
+        let size_bytes = answers.size_bytes();
+        if size_bytes > GRANTED_BYTES_MAX && charge.try_set(size_bytes).is_err() {
+            answers.partitions.clear();
+            charge.await_set(size_bytes).await;
+            answers.partitions = fetch(Duration::ZERO).await?;
+        }
+
+        charge.set(answers.size_bytes());
+        answers.memory = Some(Arc::new(charge));
+        Ok(answers)
+    }
+
+    fn size_bytes(&self) -> usize {
+        let answers = self.partitions.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        answers.map(|answer| answer.records.len()).sum()
+    }
+}
 
 struct Driver {
     client: Client,
@@ -245,8 +309,13 @@ struct Driver {
 impl Driver {
     async fn run(mut self) {
         if let Err(error) = self.read_on().await {
+            let failure = Waiting {
+                chunk: Err(error),
+                _room: None,
+                memory: None,
+            };
             // The reader may already be dropped.
-            let _ = self.chunks.send((Err(error), None)).await;
+            let _ = self.chunks.send(failure).await;
         }
     }
 
@@ -330,22 +399,25 @@ impl Driver {
         let first = self.polls_sent % batch.len().max(1);
         self.polls_sent = self.polls_sent.wrapping_add(1);
         self.polls.spawn(async move {
-            let wanted = batch.iter().map(|(partition, reading)| PartitionFetch {
-                partition: partition.clone(),
-                position: reading.position,
-                epoch: reading.epoch,
-                bytes_max: options.partition_bytes_max,
-            });
-            let mut wanted: Vec<PartitionFetch> = wanted.collect();
-            wanted.rotate_left(first);
-            let target = Target::Broker(leader);
-            let limits = FetchLimits {
-                wait: options.wait,
-                bytes_max: options.bytes_max,
-                isolation: options.isolation,
-                ..FetchLimits::default()
+            let fetch = |wait| {
+                let wanted = batch.iter().map(|(partition, reading)| PartitionFetch {
+                    partition: partition.clone(),
+                    position: reading.position,
+                    epoch: reading.epoch,
+                    bytes_max: options.partition_bytes_max,
+                });
+                let mut wanted: Vec<PartitionFetch> = wanted.collect();
+                wanted.rotate_left(first);
+
+                let limits = FetchLimits {
+                    wait,
+                    bytes_max: options.bytes_max,
+                    isolation: options.isolation,
+                    ..FetchLimits::default()
+                };
+                client.fetch_from(&context, Target::Broker(leader), wanted, limits)
             };
-            let answers = client.fetch_from(&context, target, wanted, limits).await;
+            let answers = Answers::within_budget(fetch, &options).await;
             (batch, answers)
         });
     }
@@ -354,7 +426,7 @@ impl Driver {
     fn rest(&mut self, batch: Batch) {
         self.polls.spawn(async move {
             tokio::time::sleep(PAUSE).await;
-            (batch, Ok(Vec::new()))
+            (batch, Ok(Answers::default()))
         });
     }
 
@@ -362,7 +434,7 @@ impl Driver {
     async fn hand_out(&mut self, mut batch: Batch, answers: Answers) -> Result<(), Error> {
         let mut resting = Batch::new();
         let mut failed = None;
-        for (partition, answer) in answers {
+        for (partition, answer) in answers.partitions {
             let Some(reading) = batch.remove(&partition) else {
                 continue;
             };
@@ -372,12 +444,15 @@ impl Driver {
                         resting.insert(partition, reading);
                     })
                 }
-                Ok(answer) => self.hand_out_one(&partition, reading, &answer).await.map(|reading| {
-                    // A leader may answer a fetch from beyond the last stable offset without waiting.
-                    let is_ahead = reading.position > answer.end;
-                    let queue = if is_ahead { &mut resting } else { &mut self.idle };
-                    queue.insert(partition, reading);
-                }),
+                Ok(answer) => self
+                    .hand_out_one(&partition, reading, &answer, answers.memory.as_ref())
+                    .await
+                    .map(|reading| {
+                        // A leader may answer a fetch from beyond the last stable offset without waiting.
+                        let is_ahead = reading.position > answer.end;
+                        let queue = if is_ahead { &mut resting } else { &mut self.idle };
+                        queue.insert(partition, reading);
+                    }),
                 Err(error) if error.is_retriable() => {
                     self.client
                         .invalidate_route(&Target::LeaderOf(partition.clone()), &error);
@@ -405,6 +480,7 @@ impl Driver {
         partition: &TopicPartition,
         mut reading: ReadState,
         answer: &PartitionAnswer,
+        response_memory: Option<&Arc<Charge>>,
     ) -> Result<ReadState, Error> {
         let end = reading.end.max(answer.end);
         let mut decoding = answer.decoding(reading.position, self.options.isolation);
@@ -416,7 +492,11 @@ impl Driver {
             let is_at_end = part.next >= end;
             let has_news = part.next > reading.position || (is_at_end && !reading.was_at_end);
             if has_news {
-                self.hand_out_part(partition, part, end, answer).await;
+                let memory = response_memory.map(|response| ChunkMemory {
+                    _response: response.clone(),
+                    _decoded: Arc::new(response.account().charge(part.records.iter().map(record_bytes).sum())),
+                });
+                self.hand_out_part(partition, part, end, answer, memory).await;
             }
             reading = ReadState {
                 position: decoding.position(),
@@ -429,7 +509,14 @@ impl Driver {
     }
 
     /// Splits records into chunks and queues them.
-    async fn hand_out_part(&self, partition: &TopicPartition, part: Decoded, end: Offset, answer: &PartitionAnswer) {
+    async fn hand_out_part(
+        &self,
+        partition: &TopicPartition,
+        part: Decoded,
+        end: Offset,
+        answer: &PartitionAnswer,
+        memory: Option<ChunkMemory>,
+    ) {
         let records_max = self.options.records_max.max(1);
         let Decoded {
             records: mut rest,
@@ -449,7 +536,7 @@ impl Driver {
                 last_stable_offset: answer.last_stable_offset,
                 high_watermark: answer.high_watermark,
             };
-            self.send(chunk).await;
+            self.send(chunk, memory.clone()).await;
             if after.is_empty() {
                 return;
             }
@@ -458,13 +545,18 @@ impl Driver {
     }
 
     /// Queues a chunk once there is space.
-    async fn send(&self, chunk: Chunk) {
+    async fn send(&self, chunk: Chunk, memory: Option<ChunkMemory>) {
         let size_bytes = u32::try_from(chunk.size_bytes()).unwrap_or(u32::MAX);
         let room = self.room.clone();
         let room = room.acquire_many_owned(size_bytes.min(WAITING_BYTES_MAX)).await;
         let room = room.expect("the semaphore is never closed");
+        let waiting = Waiting {
+            chunk: Ok(chunk),
+            _room: Some(room),
+            memory,
+        };
         // This fails only if the reader is dropped, which aborts the task.
-        let _ = self.chunks.send((Ok(chunk), Some(room))).await;
+        let _ = self.chunks.send(waiting).await;
     }
 
     /// Decides where to go on after the leader has refused the position.

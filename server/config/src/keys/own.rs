@@ -3,7 +3,7 @@
 //! Those of schema validation are set on a topic. The others are local to a node, so they cannot be set dynamically.
 
 use crate::check::Check;
-use crate::definition::{KeyDefinition, boolean, list, long, password, same, string};
+use crate::definition::{KeyDefinition, boolean, int, list, long, password, same, string};
 
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
 const SCHEMA_VALIDATIONS: &[&str] = &["none", "payload"];
@@ -56,6 +56,13 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
             "Whether HTTP callers log in: none, optional or required. The default is required if the node has an \
              authorizer, a SASL listener or required client certificates, and none otherwise.",
         ),
+    int("millstream.http.connections.max")
+        .at_least(8)
+        .in_effect()
+        .doc(
+            "The most HTTP connections that a node serves at once. The default is one for each 64 KiB of the memory budget, up to \
+             half of the open file limit.",
+        ),
     long("millstream.http.connections.max.idle.ms")
         .default("180000")
         .at_least(-1)
@@ -106,6 +113,13 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .at_least(0)
         .in_effect()
         .doc("The rate at which logs are scanned for corruption in the background. 0 disables the scan."),
+    long("millstream.memory.bytes")
+        .at_least(67_108_864)
+        .in_effect()
+        .doc(
+            "The memory for requests, responses, caches, lookup tables and plugins. The default is half of the container's limit, \
+             or else of the machine's memory.",
+        ),
     string("millstream.open.listeners")
         .default("warn")
         .check(Check::OneOf(&["warn", "allow", "refuse"]))

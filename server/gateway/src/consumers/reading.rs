@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use client::admin::OffsetSpec;
 use client::{FetchLimits, Fetched, Start, TailOptions};
+use memory::Purpose;
 use model::record_batch::Record;
 use model::{ErrorCode, Gather, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -374,6 +375,7 @@ impl Consumer {
         let options = TailOptions {
             partition_bytes_max: 1,
             bytes_max: 1,
+            memory: Some(Purpose::HttpReads.account()),
             isolation: self.settings.isolation,
             ..TailOptions::default()
         };

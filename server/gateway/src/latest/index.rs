@@ -10,17 +10,21 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use memory::{Charge, Purpose};
 use model::{LeaderEpoch, Monotonic, Offset, TopicId, TopicPartition};
 use tokio::sync::Mutex;
 
 /// An index that has not been used for this long is dropped.
 const IDLE_MAX: Duration = Duration::from_secs(600);
+/// The memory that a table takes for each key that it has room for.
+const KEY_BYTES: usize = 20;
 
 /// All indexes of a node.
 pub(super) struct Indexes {
     partitions: HashMap<LogId, Index>,
     /// The number of keys for which all tables together may have room.
     keys_max: usize,
+    memory: Charge,
 }
 
 /// A topic that is created again has another id, and so gets new indexes.
@@ -82,6 +86,7 @@ impl Indexes {
         Indexes {
             partitions: HashMap::new(),
             keys_max,
+            memory: Purpose::Caches.account().charge(0),
         }
     }
 
@@ -137,11 +142,13 @@ impl Indexes {
 
     pub(super) fn drop_idle(&mut self, now: Monotonic) {
         self.partitions.retain(|_, index| now.since(index.used_at) < IDLE_MAX);
+        self.keep_within_bound();
     }
 
     /// No index is dropped for this. Two large topics could otherwise take each other's room for ever, and neither reach its end.
     fn keep_within_bound(&mut self) {
-        while self.capacity() > self.keys_max
+        let keys_max = self.keys_max.min(self.memory.fair_bytes() / KEY_BYTES);
+        while self.capacity() > keys_max
             && let Some(largest) = self
                 .partitions
                 .values_mut()
@@ -149,6 +156,7 @@ impl Indexes {
         {
             largest.forget_older_half();
         }
+        self.memory.set(self.capacity() * KEY_BYTES);
     }
 
     fn capacity(&self) -> usize {

@@ -24,6 +24,8 @@ pub(crate) enum Error {
     LeaderBehind(model::TopicPartition, model::Offset),
     #[error("timed out reading records")]
     Timeout,
+    #[error("too many requests wait for records; retry later, or raise millstream.http.connections.max")]
+    TooManyWaiting,
     /// A leader has lost records that the reader had passed, or has deleted unread ones. The cursor continues at those that it has.
     #[error("{cause}")]
     RecordsLost { cause: Box<client::Error>, cursor: String },

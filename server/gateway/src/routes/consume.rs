@@ -20,6 +20,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::parameters::{Caller, NamedTopic, Parameters, checked_limit};
 use super::produce::Header;
 use super::{positions, stream};
+use crate::accepted::accepts;
 use crate::bodies::{JSON, NDJSON};
 use crate::decoded::Renderer;
 use crate::format::{Format, ReadFormat, Rendered, push_on_one_line};
@@ -286,7 +287,10 @@ pub(crate) async fn consume(
         return Err(Problem::invalid(detail));
     }
     let (limit, wait) = page_bounds(wanted.limit, Duration::from_millis(wanted.wait.unwrap_or(0)))?;
-    let (from, wants_lines) = (wanted.from()?, accepts(&headers, NDJSON) && !accepts(&headers, JSON));
+    let (from, wants_lines) = (
+        wanted.from()?,
+        accepts(&headers, ACCEPT, NDJSON) && !accepts(&headers, ACCEPT, JSON),
+    );
     let selected = reader.select_online(partition, &from).await?;
     // Other start positions need an offset from each leader, and lines have no place to name what they leave out.
     if wants_lines || selected.online.is_empty() || !matches!(from, From::Earliest | From::Cursor(_)) {
@@ -336,18 +340,7 @@ pub(super) fn held_back_header(partitions: &BTreeSet<PartitionIndex>) -> Option<
 }
 
 pub(super) fn wants_stream(headers: &HeaderMap) -> bool {
-    accepts(headers, EVENT_STREAM)
-}
-
-fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
-    let accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    accepted.flat_map(|value| value.split(',')).any(|kind| {
-        kind.split(';')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .eq_ignore_ascii_case(media_type)
-    })
+    accepts(headers, ACCEPT, EVENT_STREAM)
 }
 
 /// Some clients always send `Last-Event-ID`, and leave it empty on their first connection.

@@ -25,6 +25,7 @@ use crate::format::{Embedded, Format, ReadFormat};
 use crate::gateway::Gateway;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
+use crate::response_memory;
 
 const LIMIT_DEFAULT: usize = 100;
 const WAIT_MS_DEFAULT: u64 = 1000;
@@ -314,7 +315,7 @@ impl ConsumerPoll {
         }
         Ok(ReadLimits {
             records_max,
-            bytes_max: PAGE_BYTES_MAX,
+            bytes_max: response_memory::page_bytes(PAGE_BYTES_MAX),
             wait: Duration::from_millis(wait),
         })
     }

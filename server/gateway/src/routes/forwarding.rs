@@ -74,6 +74,19 @@ pub(super) async fn runs_here(gateway: &Shared, id: &ConsumerId, label: Option<H
     Ok(is_here)
 }
 
+/// Whether another node asks for this node's part of an answer. Fails if the request is meant for a different node.
+pub(super) async fn is_forwarded(gateway: &Shared, headers: &HeaderMap) -> Result<bool, Problem> {
+    let Some(label) = headers.get(FORWARDED_TO) else {
+        return Ok(false);
+    };
+
+    let own = gateway.node_id.ok_or_else(misdirected)?;
+    if *label != gateway.consumers.peers.label(own).await? {
+        return Err(misdirected());
+    }
+    Ok(true)
+}
+
 /// Sends a request with its decoded body to the consumer's node. `None` if no other node runs the consumer. After an error,
 /// that node may have acted on the request.
 pub(super) async fn ask_owner(

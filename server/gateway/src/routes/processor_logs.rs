@@ -24,11 +24,10 @@ use tokio::time::{Instant, sleep};
 use utoipa::IntoParams;
 
 use super::consume::{last_event, wants_stream};
-use super::forwarding::misdirected;
+use super::forwarding::is_forwarded;
 use super::parameters::{Caller, NamedProcessor, Parameters, checked_limit};
 use super::processors::unknown;
 use super::stream::{respond, write_event};
-use crate::consumers::FORWARDED_TO;
 use crate::gateway::Gateway;
 use crate::merged_logs::LogEntries;
 use crate::problem::Problem;
@@ -84,12 +83,8 @@ pub(crate) async fn logs(
 ) -> Result<Response, Problem> {
     let logs = gateway.plugins.logs(&name).ok_or_else(|| unknown(&name))?;
     // Another broker asks for this one's part of the log.
-    if let Some(label) = headers.get(FORWARDED_TO) {
-        let own = gateway.node_id.ok_or_else(misdirected)?;
-        if *label != gateway.consumers.peers.label(own).await? {
-            return Err(misdirected());
-        }
-        return Ok(Json(LogEntries::of_broker(&logs, Some(own), wanted.from.unwrap_or(0))).into_response());
+    if is_forwarded(&gateway, &headers).await? {
+        return Ok(Json(LogEntries::of_broker(&logs, gateway.node_id, wanted.from.unwrap_or(0))).into_response());
     }
     if wants_stream(&headers) {
         if wanted.limit.is_some() {

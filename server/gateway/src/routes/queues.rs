@@ -5,15 +5,17 @@
 pub(super) mod management;
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::{Extension, Json};
 use client::queue::{AcknowledgeType, Queue, Receipt, Received};
+use futures_util::FutureExt;
 use model::{ErrorCode, TopicName};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use utoipa::ToSchema;
 
 use super::access::Pass;
@@ -35,7 +37,7 @@ const RETRY_WAIT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// A waiting receive looks for new partitions and leaders this often.
 const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(2);
-/// Each record wakes all waiting receives, and most of them get nothing.
+/// Each record wakes all watching receives, and most of them get nothing.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// What to receive.
@@ -184,8 +186,12 @@ async fn lock_records(
     wait: Duration,
 ) -> Result<Received, Problem> {
     let (start, mut stop) = (Instant::now(), gateway.stop.clone());
+    let subject = format!("{topic} {}", queue.group);
+    let mut waiting = None;
+    let mut watching = None;
+
     loop {
-        let turn = gateway.reads.queue_turns.take(format!("{topic} {}", queue.group)).await;
+        let turn = gateway.reads.queue_turns.take(subject.clone()).await;
         pass.map(|it| it.check(gateway)).transpose()?;
         let received = queue.receive(topic, limit).await.map_err(|error| match error.code() {
             ErrorCode::GroupIdNotFound => {
@@ -209,6 +215,23 @@ async fn lock_records(
             None if start.elapsed() >= wait => return Ok(received),
             None => wait.saturating_sub(start.elapsed()).min(ROUND_INTERVAL_MAX),
         };
+
+        if waiting.is_none() {
+            waiting = Some(gateway.reads.begin_waiting()?);
+        }
+        if watching.is_none() && start.elapsed() < wait {
+            let mut in_line = pin!(gateway.reads.queue_watchers.acquire(subject.clone()));
+            watching = in_line.as_mut().now_or_never();
+            if watching.is_none() {
+                tokio::select! {
+                    permit = timeout_at(start + wait, in_line) => watching = permit.ok(),
+                    () = stopped(&mut stop) => return Ok(Received::default()),
+                }
+                // The watcher before this one has usually left with records, and more may be there.
+                continue;
+            }
+        }
+
         let next_round = Instant::now() + ROUND_INTERVAL_MIN;
         tokio::select! {
             () = queue.await_records(received, pause) => sleep_until(next_round).await,

@@ -6,8 +6,8 @@
 //!   data: {"partition":0,…}
 //! ```
 //!
-//! A slow client applies backpressure. Events are built only when the connection can send them, and the fetch buffer is
-//! bounded.
+//! A slow client applies backpressure. Events are built only when the connection can send them. If it stalls, the records
+//! that were read ahead are freed, and the stream later reads on from its cursor.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,8 +19,9 @@ use axum::body::Body;
 use axum::http::HeaderName;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use client::{CallContext, Chunk, Tail};
+use client::{CallContext, Chunk, Isolation, Tail};
 use futures_util::stream::{StreamExt, try_unfold};
+use memory::Purpose;
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, TopicId, TopicName};
 use serde::Serialize;
@@ -28,8 +29,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::consume::Formats;
+use crate::parked::Parked;
 use crate::problem::Problem;
 use crate::read::{Cursor, Reader, size_bytes};
+use crate::response_memory;
 use crate::search::{Matcher, Tally};
 use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
@@ -55,7 +58,7 @@ pub(super) async fn open(
     formats: Formats,
     matcher: Option<Arc<Matcher>>,
 ) -> Result<Response, Problem> {
-    let open = StreamPermit::new(gateway.clone())?;
+    let open = StreamPermit::for_records(gateway.clone())?;
     let tail = reader.long_tail(&start, POLL_WAIT).await?;
     let stream = Stream {
         open,
@@ -63,17 +66,27 @@ pub(super) async fn open(
         topic: reader.topic.clone(),
         topic_id,
         context: reader.context.clone(),
-        tail,
+        isolation: reader.isolation,
         formats,
         matcher,
         tally: Tally::default(),
+        tallied_to: BTreeMap::new(),
         ends: BTreeMap::new(),
         cursor: start,
-        waiting: None,
         next_ping: Instant::now(),
         errors_due: None,
     };
-    Ok(respond(try_unfold(stream, Stream::next_piece)))
+
+    let park = |ahead| Parked::new(ahead, Purpose::HttpReads.account());
+    let start = (stream, park(ReadAhead { tail, waiting: None }));
+    Ok(respond(try_unfold(start, move |(mut stream, parked)| async move {
+        let mut ahead = match parked.take().await {
+            Some(ahead) => ahead,
+            None => Box::pin(stream.reopen()).await?,
+        };
+        let piece = stream.next_piece(&mut ahead).await?;
+        Ok(piece.map(|piece| (piece, (stream, park(ahead)))))
+    })))
 }
 
 /// Sends the pieces as an event stream, without proxy buffering. A problem becomes an `error` event.
@@ -99,19 +112,26 @@ struct Stream {
     context: CallContext,
     topic: TopicName,
     topic_id: TopicId,
-    tail: Tail,
+    isolation: Isolation,
     formats: Formats,
     matcher: Option<Arc<Matcher>>,
     tally: Tally,
+    /// The last record of each partition that the filter has failed on. Records that are read again count only once.
+    tallied_to: BTreeMap<PartitionIndex, Offset>,
     /// The last known end offset of each partition.
     ends: BTreeMap<PartitionIndex, Offset>,
     /// The position after the last event written.
     cursor: Cursor,
-    /// The unsent records of a chunk, and the offset that follows them.
-    waiting: Option<(PartitionIndex, std::vec::IntoIter<Record>, Offset)>,
     next_ping: Instant,
     /// When a ping must report new filter errors, even if records flow.
     errors_due: Option<Instant>,
+}
+
+/// The records beyond a stream's cursor.
+struct ReadAhead {
+    tail: Tail,
+    /// The unsent records of a chunk, and the offset that follows them.
+    waiting: Option<(PartitionIndex, std::vec::IntoIter<Record>, Offset)>,
 }
 
 #[derive(Serialize)]
@@ -126,33 +146,49 @@ struct Ping<'a> {
 }
 
 impl Stream {
+    async fn reopen(&mut self) -> Result<ReadAhead, Problem> {
+        // Of the partitions that were added, the stream may have seen only a later one.
+        let mut start = self.cursor.clone();
+        let last = start.positions.keys().next_back().filter(|_| start.all);
+        for index in 0..last.map_or(0, |last| last.get()) {
+            start
+                .positions
+                .entry(PartitionIndex::new(index))
+                .or_insert(Offset::ZERO);
+        }
+
+        let reader = Reader::new(&self.open.gateway.reads, &self.context, &self.topic).with_isolation(self.isolation);
+        let tail = reader.long_tail(&start, POLL_WAIT).await?;
+        Ok(ReadAhead { tail, waiting: None })
+    }
+
     /// Returns one or more complete events, or `None` at the end of the stream.
-    async fn next_piece(mut self) -> Result<Option<(String, Self)>, Problem> {
+    async fn next_piece(&mut self, ahead: &mut ReadAhead) -> Result<Option<String>, Problem> {
         loop {
-            if let Some(piece) = self.write_waiting().await? {
+            if let Some(piece) = self.write_waiting(ahead).await? {
                 self.next_ping = Instant::now() + PING_AFTER;
-                return Ok(Some((piece, self)));
+                return Ok(Some(piece));
             }
             let ping_due = self.errors_due.map_or(self.next_ping, |due| due.min(self.next_ping));
             // A filter can keep the tail busy, so the timeout below would never fire.
             if self.matcher.is_some() && Instant::now() >= ping_due {
-                return Ok(Some((self.ping(), self)));
+                return Ok(Some(self.ping()));
             }
             let chunk = tokio::select! {
                 biased;
                 () = stopped(&mut self.stop) => return Ok(None),
-                chunk = timeout_at(ping_due, self.tail.next()) => chunk,
+                chunk = timeout_at(ping_due, ahead.tail.next()) => chunk,
             };
             match chunk {
                 // This also happens when the stream opens, so the client gets a cursor immediately.
-                Err(_) => return Ok(Some((self.ping(), self))),
+                Err(_) => return Ok(Some(self.ping())),
                 Ok(Some(Err(error))) => {
                     let reader = Reader::new(&self.open.gateway.reads, &self.context, &self.topic);
                     return Err(reader.with_corrected_cursor(error.into(), &self.cursor).await.into());
                 }
                 Ok(Some(Ok(chunk))) => {
                     let chunk = self.matching(chunk).await?;
-                    self.take(chunk);
+                    self.take(chunk, ahead);
                 }
                 Ok(None) => return Ok(None),
             }
@@ -173,8 +209,10 @@ impl Stream {
             let verdicts;
             (rest, verdicts) = matcher.judge(&chunk.partition, rest, usize::MAX).await?;
             for (record, verdict) in rest.drain(..verdicts.len()).zip(verdicts) {
+                let offset = record.offset;
                 chunk.records.extend((verdict == Ok(true)).then_some(record));
-                if verdict.is_err() {
+                if verdict.is_err() && self.tallied_to.get(&chunk.partition.partition) < Some(&offset) {
+                    self.tallied_to.insert(chunk.partition.partition, offset);
                     let wait = if self.tally.errors == 0 {
                         Duration::ZERO
                     } else {
@@ -189,24 +227,27 @@ impl Stream {
         Ok(chunk)
     }
 
-    fn take(&mut self, chunk: Chunk) {
+    fn take(&mut self, chunk: Chunk, ahead: &mut ReadAhead) {
         let index = chunk.partition.partition;
         self.ends.insert(index, chunk.end);
         self.cursor.note_epoch(&chunk);
         if chunk.records.is_empty() {
             self.cursor.positions.insert(index, chunk.next);
         } else {
-            self.waiting = Some((index, chunk.records.into_iter(), chunk.next));
+            ahead.waiting = Some((index, chunk.records.into_iter(), chunk.next));
         }
     }
 
-    async fn write_waiting(&mut self) -> Result<Option<String>, Problem> {
-        let Some((index, mut records, after)) = self.waiting.take() else {
+    async fn write_waiting(&mut self, ahead: &mut ReadAhead) -> Result<Option<String>, Problem> {
+        let Some((index, mut records, after)) = ahead.waiting.take() else {
             return Ok(None);
         };
+        response_memory::await_room().await;
+
+        let piece_bytes = response_memory::piece_bytes(PIECE_BYTES);
         let mut piece = Vec::new();
         let mut bytes = 0;
-        while bytes < PIECE_BYTES {
+        while bytes < piece_bytes {
             let Some(record) = records.next() else { break };
             bytes += RECORD_BYTES_MIN + size_bytes(&record);
             piece.push((index, record));
@@ -224,8 +265,9 @@ impl Stream {
             write_event(&mut text, Some(&self.event_id()), "record", &data);
         }
         if !records.as_slice().is_empty() {
-            self.waiting = Some((index, records, after));
+            ahead.waiting = Some((index, records, after));
         }
+        text.shrink_to_fit();
         Ok(Some(text))
     }
 

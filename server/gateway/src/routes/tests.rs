@@ -522,17 +522,49 @@ async fn a_stream_ends_with_an_error_at_a_damaged_batch() {
 }
 
 #[tokio::test]
-async fn streams_are_bounded() {
+async fn waiting_requests_leave_connections_for_others() {
     let limits = Limits {
-        streams_max: 1,
+        connections_max: 8,
         ..Limits::default()
     };
     let server = TestServer::open(limits).await;
-    let first = server.stream("one/records", "").await;
-    let headers = "Accept: text/event-stream\r\n";
-    let (status, _, body) = server.call("GET", "/api/v1/topics/one/records", headers, "").await;
+    let mut streams = Vec::new();
+    for _ in 0..7 {
+        streams.push(server.stream("one/records", "").await);
+    }
+
+    for (query, headers) in [("", "Accept: text/event-stream\r\n"), ("?from=latest&wait=1000", "")] {
+        let (status, _, body) = server
+            .call("GET", &format!("/api/v1/topics/one/records{query}"), headers, "")
+            .await;
+        assert!(status == 503 && body.contains("overloaded"), "{body}");
+    }
+    assert_eq!(server.call("GET", "/api/v1/topics/one/records", "", "").await.0, 200);
+}
+
+#[tokio::test]
+async fn probes_are_answered_when_all_connections_are_in_use() {
+    let limits = Limits {
+        connections_max: 1,
+        ..Limits::default()
+    };
+    let server = TestServer::open(limits).await;
+    let _stream = server.stream("one/records", "").await;
+
+    for path in ["/health/live", "/health/ready", "/metrics"] {
+        assert_eq!(server.call("GET", path, "", "").await.0, 200);
+    }
+}
+
+#[tokio::test]
+async fn exports_are_bounded() {
+    let limits = Limits {
+        streams_max: 0,
+        ..Limits::default()
+    };
+    let server = TestServer::open(limits).await;
+    let (status, _, body) = server.call("GET", "/api/v1/topics/one/export", "", "").await;
     assert!(status == 503 && body.contains("overloaded"), "{body}");
-    drop(first);
 }
 
 #[tokio::test]

@@ -21,6 +21,7 @@ use crate::directories::draw;
 /// A worker has an HTTP API, plugins and nothing else of a broker.
 const KEY_PREFIX: &str = "millstream.http.";
 const PLUGIN_PREFIX: &str = "millstream.plugin.";
+const MEMORY_KEY: &str = "millstream.memory.bytes";
 const TLS_PREFIX: &str = "listener.name.http.ssl.";
 const LOGINS_KEY: &str = "millstream.http.authentication";
 const ID_FILE: &str = "worker.id";
@@ -52,7 +53,7 @@ impl WorkerArgs {
         let inherited = inherited.map(|(name, value)| Setting { name, value });
         let mut properties = ServerProperties::single_node()
             .with_settings(inherited.filter(|it| {
-                [KEY_PREFIX, PLUGIN_PREFIX, TLS_PREFIX]
+                [KEY_PREFIX, PLUGIN_PREFIX, MEMORY_KEY, TLS_PREFIX]
                     .iter()
                     .any(|prefix| it.name.starts_with(prefix))
             }))
@@ -87,7 +88,7 @@ fn check_key(name: &str) -> anyhow::Result<()> {
     let keys = Vec::from_iter(
         all(Scope::Broker)
             .map(|key| key.name)
-            .filter(|key| key.starts_with(KEY_PREFIX) || key.starts_with(PLUGIN_PREFIX)),
+            .filter(|key| key.starts_with(KEY_PREFIX) || key.starts_with(PLUGIN_PREFIX) || *key == MEMORY_KEY),
     );
     if keys.contains(&name) || name.starts_with(TLS_PREFIX) || AUTHORIZER_KEYS.contains(&name) {
         return Ok(());

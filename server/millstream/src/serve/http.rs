@@ -12,8 +12,10 @@ use std::time::Duration;
 use anyhow::Context;
 use config::BrokerSettings;
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, Listener, ProbeParts, Readiness, Server};
+use memory::Budget;
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
+use rustix::process::{Resource, getrlimit};
 use security::Authorizer;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -23,6 +25,8 @@ use crate::protection::Protection;
 
 /// How often a starting node checks what it waits for.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The part of the memory budget for which a node serves one more HTTP connection by default.
+const BUDGET_BYTES_PER_CONNECTION: usize = 64 << 10;
 /// The source commit, if it was set at build time.
 const COMMIT: Option<&str> = option_env!("MILLSTREAM_COMMIT");
 
@@ -116,6 +120,16 @@ pub(super) fn build() -> Build {
 pub(super) fn limits(settings: &BrokerSettings) -> Limits {
     Limits {
         idle_max: settings.http_idle_max,
+        connections_max: settings.http_connections_max.unwrap_or_else(default_connections_max),
         ..Limits::default()
     }
+}
+
+/// Logs and Kafka connections keep half of the open files.
+fn default_connections_max() -> usize {
+    let files = getrlimit(Resource::Nofile)
+        .current
+        .and_then(|files| usize::try_from(files).ok());
+    let by_memory = Budget::of_process().limit_bytes() / BUDGET_BYTES_PER_CONNECTION;
+    by_memory.min(files.unwrap_or(usize::MAX) / 2)
 }

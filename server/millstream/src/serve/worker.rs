@@ -50,6 +50,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: WorkerArgs) -> anyhow::Result<()>
         );
         telemetry::hide_quotes();
     }
+    super::memory_budget::set(&settings);
     block_on(serve(cluster, settings, protection, &args.data_dir))
         .map_err(|error| DefaultListeners::default().advise(error))
 }

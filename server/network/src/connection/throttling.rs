@@ -92,7 +92,7 @@ impl<N: Dispatch> Connection<N> {
         let Some((answer, busy)) = self.first_half(started, may_be_dropped).await? else {
             return Ok(false);
         };
-        if let (Some(budget), Answer::Response(response)) = (&bytes, &answer)
+        if let (Some(budget), Answer::Response(response, _)) = (&bytes, &answer)
             && let Some(fetched) = fetched_bytes(response)
         {
             delay = budget.charge(fetched);

@@ -339,7 +339,10 @@ impl TaskBoard {
 
     /// Shows a task that cannot start yet as restoring, unless the board has an entry for it.
     pub(super) fn add_awaited(&self, name: &ProcessorName, partition: PartitionIndex) {
-        let is_shown = self.lock().get(name).is_some_and(|tasks| tasks.contains_key(&partition));
+        let is_shown = self
+            .lock()
+            .get(name)
+            .is_some_and(|tasks| tasks.contains_key(&partition));
         if !is_shown {
             let entry = self.add(name, partition, Vec::new(), TaskPhase::Restoring);
             entry.queries.close();

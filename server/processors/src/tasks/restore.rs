@@ -251,6 +251,9 @@ impl Job {
                 Ok(plugins) => return Ok(plugins),
                 // The follower of the module topic may lag behind that of the deployments topic.
                 Err(DeploymentError::UnknownModule(digest)) => self.await_module(digest).await?,
+                Err(DeploymentError::Module(error @ plugin::ModuleError::Unavailable(_))) => {
+                    return Err(Halt::Again(error.to_string()));
+                }
                 Err(other) => return Err(Halt::Stop(describe(&other))),
             }
         }
@@ -293,6 +296,7 @@ impl Job {
 
     fn options(&self) -> Result<TaskOptions, Halt> {
         let mut options = task_options(&self.deployment).map_err(|error| Halt::Stop(error.to_string()))?;
+        options.cache_bytes = self.cache_bytes();
         options.epoch = self.epoch();
         options.is_transactional = self.deployment.is_exactly_once();
         options.partition = self.partition();

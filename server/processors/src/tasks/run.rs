@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use memory::Charge;
 use model::causes::describe;
 use model::{Offset, PartitionIndex, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
@@ -43,6 +44,8 @@ use crate::schema_use::Encoder;
 const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How often a task that lacks a right looks whether it is back.
 const RIGHTS_INTERVAL: Duration = Duration::from_millis(250);
+/// A task keeps this much cache however short memory is. With less, it would write its store after almost every call.
+const CACHE_BYTES_MIN: usize = 1 << 20;
 
 /// A command from the supervisor to a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,6 +119,7 @@ pub(super) struct Job {
     pub(super) result_bytes: usize,
     pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
+    pub(super) cache_memory: Charge,
     pub(super) encoder: Option<Arc<Encoder>>,
     pub(super) catalog: Arc<registry::NodeCatalog>,
     pub(super) stage: StageRun,
@@ -136,6 +140,7 @@ impl Job {
         self.log_time_zone_rules();
         loop {
             let halt = self.go(&mut back_off).await;
+            self.cache_memory.set(0);
             self.abandon_transactions().await;
             let halt = match halt {
                 Halt::Store(reason) => self.wipe(reason).await,
@@ -425,9 +430,11 @@ impl Job {
     async fn advance(&mut self, mut task: Task, mut call: Call, size: &mut StepSize) -> Result<Task, Halt> {
         loop {
             let (effects, next);
+            task.set_cache_bytes(self.cache_bytes());
             (task, call, effects) = self.call(task, call, size).await?;
             self.warn_of_partial_results(&task);
             (task, next) = self.execute(task, effects).await?;
+            self.cache_memory.set(task.cached_bytes());
             // The status never runs ahead of the changelog, so a crash does not move it back.
             if task.is_committed() {
                 self.entry.show(&task, self.refused);
@@ -467,6 +474,12 @@ impl Job {
             );
             self.log(Level::Warn, message, Vec::new());
         }
+    }
+
+    /// The deployment's `cache_bytes`, or less if the node's memory budget is short.
+    pub(super) fn cache_bytes(&self) -> usize {
+        let wanted = usize::try_from(self.deployment.state.cache_bytes).unwrap_or(usize::MAX);
+        self.cache_memory.fair_bytes().max(CACHE_BYTES_MIN).min(wanted)
     }
 
     fn partition_count(&self) -> u32 {
@@ -563,10 +576,16 @@ impl Job {
         // Other operators buffer only their changes, so a full cache is normal for them.
         let keeps_windows = matches!(task.options().definition, Definition::Aligned(_));
         if task.is_cache_full() && keeps_windows && !std::mem::replace(&mut self.has_warned_of_full_cache, true) {
+            let cache_bytes = task.options().cache_bytes;
+            let is_cut = (cache_bytes as u64) < self.deployment.state.cache_bytes;
+            let limit = if is_cut {
+                "the task's share of millstream.memory.bytes"
+            } else {
+                "cache_bytes"
+            };
             let message = format!(
-                "the open windows need more than cache_bytes ({}); processing is slower, and commits and interval \
-                 updates come early",
-                task.options().cache_bytes
+                "the open windows need more than {limit} ({cache_bytes}); processing is slower, and commits and interval \
+                 updates come early"
             );
             self.log(Level::Warn, message, Vec::new());
         }

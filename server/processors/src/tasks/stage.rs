@@ -99,11 +99,17 @@ pub(super) fn start_plugins(
         schemas,
         has_typed_keys,
         settings: &settings,
+        is_unavailable: false,
     };
     for digest in stage.modules() {
         resources.modules.insert(digest, modules.load(&digest)?);
     }
-    let steps = pipeline::run::steps(stage, &deployment.input, &mut resources).map_err(ModuleError::Start)?;
+    let steps = pipeline::run::steps(stage, &deployment.input, &mut resources);
+    let steps = steps.map_err(if resources.is_unavailable {
+        ModuleError::Unavailable
+    } else {
+        ModuleError::Start
+    })?;
     let plugin = match pipeline::run::state_plugin(deployment).map_err(ModuleError::Start)? {
         Some(plugin) => plugin,
         None if stage.state.is_none() => Plugin::None,
@@ -123,6 +129,8 @@ struct TaskResources<'a> {
     schemas: BTreeMap<TopicName, TopicSchemas>,
     has_typed_keys: bool,
     settings: &'a InstanceSettings,
+    /// A module has failed to start for a reason that may pass.
+    is_unavailable: bool,
 }
 
 impl Resources for TaskResources<'_> {
@@ -140,7 +148,13 @@ impl Resources for TaskResources<'_> {
             limits,
             ..self.settings.clone()
         };
-        loaded.transform(settings).map_err(|error| describe(&error))
+        loaded.transform(settings).map_err(|error| match error {
+            ModuleError::Unavailable(reason) => {
+                self.is_unavailable = true;
+                reason
+            }
+            other => describe(&other),
+        })
     }
 
     fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
+use memory::Purpose;
 use model::causes::describe;
 use model::{Gather, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use plugin::dead_letter::RedriveTarget;
@@ -349,6 +350,7 @@ impl Supervision {
             result_bytes: wanted.identity.result_bytes,
             has_warned_of_partial_results: false,
             has_warned_of_full_cache: false,
+            cache_memory: Purpose::Caches.account().charge(0),
             encoder: None,
             stage: StageRun::default(),
             upstream: UpstreamWatch::default(),

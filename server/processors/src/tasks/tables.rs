@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Client, FetchLimits, Fetched, Isolation, Start};
+use memory::{Charge, Purpose, Shortage};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
@@ -51,6 +52,7 @@ pub(super) struct Table {
 
 struct Contents {
     entries: RwLock<Entries>,
+    memory: Mutex<Charge>,
     progress: watch::Sender<Progress>,
 }
 
@@ -149,6 +151,7 @@ impl Tables {
                 loading: layout.partitions,
                 ..Entries::default()
             }),
+            memory: Mutex::new(Purpose::LookupTables.account().charge(0)),
             progress: watch::Sender::new(Progress::default()),
         });
         let reader = Reader {
@@ -186,6 +189,11 @@ impl Table {
     fn check(&self) -> Result<(), Halt> {
         let progress = self.contents.progress.borrow();
         match (&progress.end, progress.failures.values().next()) {
+            (Some(End::TooLarge), _) if table_bytes_max() < TABLE_BYTES_MAX => Err(Halt::Stop(format!(
+                "the lookup table of topic {} does not fit into the node's memory budget; raise millstream.memory.bytes, or use a \
+                 join step, which keeps its table on disk",
+                self.topic
+            ))),
             (Some(End::TooLarge), _) => Err(Halt::Stop(format!(
                 "the lookup table of topic {} needs more than {TABLE_BYTES_MAX} bytes of memory; make it smaller, or use a join \
                  step, which keeps its table on disk",
@@ -271,15 +279,31 @@ impl Reader {
             };
             let is_loaded = is_loading && fetched.next >= fetched.high_watermark;
             is_loading &= !is_loaded;
-            if self.apply(index, &fetched.records, &misfits, is_loaded) > TABLE_BYTES_MAX {
+            if self.apply(index, &fetched.records, &misfits, is_loaded) > table_bytes_max() {
                 return End::TooLarge;
             }
+            self.await_memory(index).await;
             (start, limits.wait) = (Start::Resume(fetched.next, fetched.epoch), FETCH_WAIT);
             self.contents.progress.send_modify(|progress| {
                 progress.positions.insert(index, fetched.next);
                 progress.failures.remove(&index);
             });
         }
+    }
+
+    /// Waits until the budget covers the table. Its tasks back off meanwhile, because they would miss its latest rows.
+    async fn await_memory(&self, partition: PartitionIndex) {
+        while let Err(shortage) = self.charge() {
+            let progress = &self.contents.progress;
+            progress.send_modify(|progress| drop(progress.failures.insert(partition, shortage.to_string())));
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn charge(&self) -> Result<(), Shortage> {
+        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
+        let mut memory = self.contents.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        memory.try_set(entries.size_bytes)
     }
 
     /// See [`Coders::decode_fetched`].
@@ -384,6 +408,10 @@ impl Entries {
             }
         }
     }
+}
+
+fn table_bytes_max() -> usize {
+    TABLE_BYTES_MAX.min(Purpose::LookupTables.account().bytes_max())
 }
 
 fn has_value(versions: &[Version]) -> bool {

@@ -53,10 +53,7 @@ impl Drop for PooledBuffer {
 /// # Errors
 /// As `fill`.
 pub(super) fn filled(size: usize, fill: impl FnOnce(&mut [u8]) -> io::Result<usize>) -> io::Result<Bytes> {
-    let Some(pool) = POOLS
-        .iter()
-        .find(|it| (KEPT_READ_BYTES_MIN..=it.buffer_bytes).contains(&size))
-    else {
+    let Some(pool) = pool_for(size) else {
         let mut buffer = vec![0; size];
         let written = fill(&mut buffer)?;
         buffer.truncate(written);
@@ -66,6 +63,17 @@ pub(super) fn filled(size: usize, fill: impl FnOnce(&mut [u8]) -> io::Result<usi
     let mut buffer = PooledBuffer(kept.unwrap_or_else(|| vec![0; pool.buffer_bytes]), pool);
     let written = fill(&mut buffer.0[..size])?;
     Ok(Bytes::from_owner(buffer).slice(..written))
+}
+
+/// The memory that [`filled`] takes for `size` bytes.
+pub(super) fn allocated_bytes(size: usize) -> usize {
+    pool_for(size).map_or(size, |pool| pool.buffer_bytes)
+}
+
+fn pool_for(size: usize) -> Option<&'static Pool> {
+    POOLS
+        .iter()
+        .find(|pool| (KEPT_READ_BYTES_MIN..=pool.buffer_bytes).contains(&size))
 }
 
 #[cfg(test)]

@@ -127,9 +127,12 @@ impl Core {
     }
 
     pub(super) fn is_cache_full(&self) -> bool {
-        let cache_bytes = self.options.cache_bytes;
-        let stepwise_bytes = self.entries.memory_bytes() + self.busy_keys.size_bytes(cache_bytes);
-        self.cache.size_bytes() + self.buffered_tombstone_bytes + stepwise_bytes > cache_bytes
+        self.cached_bytes() > self.options.cache_bytes
+    }
+
+    pub(super) fn cached_bytes(&self) -> usize {
+        let stepwise_bytes = self.entries.memory_bytes() + self.busy_keys.size_bytes(self.options.cache_bytes);
+        self.cache.size_bytes() + self.buffered_tombstone_bytes + stepwise_bytes
     }
 
     /// Whether the tombstones of closed panes call for a checkpoint on their own.

@@ -192,6 +192,8 @@ impl World {
     fn step(&mut self, mut task: Task, records: &[Record], rows: usize, crash: Option<(usize, bool)>) -> Task {
         self.now = self.now.plus(Duration::from_millis(1));
         task.set_clock(self.now);
+        // The node's memory budget can resize the cache before any call.
+        task.set_cache_bytes(if rows == 3 { 200 } else { self.options.cache_bytes });
         let rest = &records[usize::try_from(task.counters().processed).unwrap()..];
         let count = rest
             .iter()

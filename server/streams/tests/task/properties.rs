@@ -113,6 +113,8 @@ struct Step {
     rows: usize,
     elapsed_ms: u64,
     crash: Option<Crash>,
+    /// The node's memory budget can resize the cache before any call.
+    cache_bytes: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -134,8 +136,10 @@ enum StoreFate {
 fn any_steps() -> impl Strategy<Value = Vec<Step>> {
     let store = prop::sample::select(&[StoreFate::Kept, StoreFate::Torn, StoreFate::Lost][..]);
     let crash = (0..5usize, store).prop_map(|(after, store)| Crash { after, store });
-    let step = (0..15usize, 0..8u64, prop::option::weighted(0.25, crash));
-    let step = step.prop_map(|(rows, elapsed_ms, crash)| Step {
+    let cache_bytes = prop::option::weighted(0.2, prop::sample::select(&[1, 600, 1 << 20][..]));
+    let step = (0..15usize, 0..8u64, prop::option::weighted(0.25, crash), cache_bytes);
+    let step = step.prop_map(|(rows, elapsed_ms, crash, cache_bytes)| Step {
+        cache_bytes,
         rows,
         elapsed_ms,
         crash,
@@ -203,6 +207,9 @@ impl World {
     fn step(&mut self, mut task: Task, events: &[Event], step: &Step) -> Task {
         self.now = self.now.plus(Duration::from_millis(step.elapsed_ms));
         task.set_clock(self.now);
+        if let Some(bytes) = step.cache_bytes {
+            task.set_cache_bytes(bytes);
+        }
         let first = usize::try_from(task.position().get()).unwrap();
         let end = events.len().min(first + step.rows);
         // The call brings rows from before the position too, as a read of whole batches does.

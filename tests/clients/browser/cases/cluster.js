@@ -24,6 +24,7 @@ test("a_killed_broker_is_shown_and_recovers", (browser) =>
     // Node 1 serves the page. Sparing the active controller saves the time of an election.
     const victim = active === "3" ? 2 : 3;
     await replicas(victim, "1 leading, 2 in sync").waitFor();
+    await page.locator(`[data-memory="${victim}"]`).getByText(/Connections \d/).waitFor();
 
     await kill(victim);
     await page.locator(`[data-node="${victim}"][data-node-state="fenced"]`).waitFor();

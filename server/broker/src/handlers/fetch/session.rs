@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::ErrorCode;
-use network::RequestContext;
+use network::{Answer, RequestContext};
 use protocol::messages::fetch_request::FetchRequest;
 use protocol::messages::fetch_response::FetchResponse;
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ pub(super) async fn handle(
     context: &RequestContext,
     mut session: ConsumerSession,
     request: FetchRequest,
-) -> Result<FetchResponse, ErrorCode> {
+) -> Result<Answer, ErrorCode> {
     let (broker, deadline) = (&workers.broker, deadline_of(&request));
     let (fetch, mut found) = loop {
         // Without a lease, the broker may have been replaced as a leader, and no partition would notice.
@@ -41,7 +41,7 @@ pub(super) async fn handle(
             break (fetch, found);
         }
         tokio::select! {
-            () = wait.until_grown(fetch.bytes_min - found.bytes, deadline) => {}
+            () = wait.until_grown(fetch.lacking_bytes(found), deadline) => {}
             () = session.changed.added() => {}
         }
     };
@@ -68,7 +68,7 @@ pub(super) async fn handle(
         !topic.partitions.is_empty()
     });
     found.response.session_id = workers.consumer_sessions.put(context.connection, session);
-    Ok(found.response)
+    Ok(found.memory.answer(found.response))
 }
 
 fn rest_idle(session: &mut ConsumerSession, fetch: &Fetch, response: &FetchResponse) {

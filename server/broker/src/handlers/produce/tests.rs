@@ -55,7 +55,7 @@ async fn outcomes(answer: Answer) -> Vec<(String, i16, i64)> {
         answer => answer,
     };
     match answer {
-        Answer::Response(response) => match *response {
+        Answer::Response(response, _) => match *response {
             Response::Produce(response) => {
                 let of_topic = |topic: &TopicProduceResponse| {
                     let partition = &topic.partition_responses[0];

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Exchange;
 use crate::partitions::PartitionQueue;
 use crate::queues::{Offer, Queue, Room, SessionPartitions};
+use crate::response_memory::ResponseMemory;
 
 /// A fetch without records waits this long for its queues to load, even if it has asked for less.
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -34,7 +35,7 @@ struct Progress<'a> {
 }
 
 impl Exchange<'_> {
-    pub(super) async fn acquire(&mut self, partitions: &SessionPartitions) {
+    pub(super) async fn acquire(&mut self, partitions: &SessionPartitions, memory: &mut ResponseMemory) {
         let (request, start) = (self.request, Instant::now());
         let wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)).min(WAIT_MAX);
         let wanted = Wanted {
@@ -50,6 +51,7 @@ impl Exchange<'_> {
                 wanted,
                 bytes,
                 is_empty: true,
+                memory,
             },
             changed: Arc::default(),
             pending: BTreeMap::new(),

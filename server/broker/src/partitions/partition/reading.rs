@@ -7,7 +7,7 @@ use bytes::Bytes;
 use model::record_batch::DecompressionLimit;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::{FetchPosition, Fetched, LogEnds, WaiterId};
-use storage::{AbortedTransaction, ActiveProducer, DamagedRange, EpochEnd, ReadError, ReadRequest, Wait};
+use storage::{AbortedTransaction, ActiveProducer, DamagedRange, EpochEnd, ReadError, ReadRequest, ReadSource, Wait};
 use tokio::sync::Notify;
 
 use super::{Committed, Partition, State, Waiting};
@@ -41,6 +41,7 @@ impl Isolation {
 /// The fetch result of one partition.
 pub(crate) struct Slice {
     pub(crate) records: Bytes,
+    pub(crate) source: Option<ReadSource>,
     pub(crate) record_count: u64,
     /// The offsets that `records` span.
     pub(crate) offsets: Range<Offset>,
@@ -57,6 +58,7 @@ impl Slice {
     pub(crate) fn empty(ends: Option<LogEnds>) -> Self {
         Slice {
             records: Bytes::new(),
+            source: None,
             record_count: 0,
             offsets: Offset::ZERO..Offset::ZERO,
             aborted: Vec::new(),
@@ -110,6 +112,7 @@ impl Partition {
         match read {
             Ok((read, aborted)) => Ok(Slice {
                 records: read.bytes,
+                source: read.source,
                 record_count: read.record_count,
                 offsets: read.first_offset..read.next_offset,
                 aborted,

@@ -22,6 +22,7 @@ use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
+use crate::response_memory::page_bytes;
 use crate::routes::parameters::{Caller, Parameters};
 use crate::routes::rest_proxy::call::Call;
 use crate::schema_reading::Decoding;
@@ -169,7 +170,7 @@ impl ReadParameters {
             records_max: PAGE_RECORDS_MAX,
             bytes_max: bytes_max
                 .filter(|bytes| (1..PAGE_BYTES_MAX).contains(bytes))
-                .unwrap_or(PAGE_BYTES_MAX),
+                .map_or_else(|| page_bytes(PAGE_BYTES_MAX), page_bytes),
             wait: wait.map_or(default_wait, Duration::from_millis).min(WAIT_MAX),
         }
     }

@@ -1,0 +1,157 @@
+//! Charges responses to the memory budget until they are written to their socket.
+//!
+//! A response cannot be made again, so slow clients are limited in three steps. First pages get smaller. Then reads wait for room.
+//! While they wait, the connections that do not take their responses are closed.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::body::{Body, HttpBody};
+use axum::http::header::CONTENT_TYPE;
+use axum::response::Response;
+use bytes::Bytes;
+use futures_util::stream::{StreamExt, unfold};
+use hyper::body::{Frame, SizeHint};
+use memory::{Account, Charge, Purpose};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The estimate for a connection covers a smaller piece.
+const CHARGED_BYTES_MIN: usize = 4 << 10;
+const PAGE_BYTES_MIN: usize = 8 << 10;
+/// Several pages are read at once, and their text is larger than their records.
+const PAGES_PER_SHARE: usize = 8;
+/// While reads wait for memory, a client must take a response, or a piece of a stream, within this time.
+const UNSENT_MAX: Duration = Duration::from_secs(5);
+
+/// The number of charged pieces that one connection has not written yet.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unsent(watch::Sender<usize>);
+
+struct ChargedBody {
+    body: Body,
+    unsent: Unsent,
+}
+
+struct ChargedPiece {
+    bytes: Bytes,
+    unsent: Unsent,
+    _charge: Charge,
+}
+
+/// How many of `wanted_bytes` of records a page should have now.
+pub(crate) fn page_bytes(wanted_bytes: usize) -> usize {
+    let share = account().charge(0).fair_bytes() / PAGES_PER_SHARE;
+    share.max(PAGE_BYTES_MIN).min(wanted_bytes)
+}
+
+/// The same for a piece of a stream. Streams are many, and each slow one keeps a piece.
+pub(crate) fn piece_bytes(wanted_bytes: usize) -> usize {
+    if account().is_short() {
+        PAGE_BYTES_MIN
+    } else {
+        wanted_bytes
+    }
+}
+
+/// Call it before records are turned into a response.
+pub(crate) async fn await_room() {
+    account().charge(0).await_set(PAGE_BYTES_MIN).await;
+}
+
+fn account() -> Account {
+    Purpose::HttpResponses.account()
+}
+
+impl Unsent {
+    pub(crate) fn charge(self, response: Response) -> Response {
+        if response
+            .body()
+            .size_hint()
+            .upper()
+            .is_some_and(|bytes| bytes < CHARGED_BYTES_MIN as u64)
+        {
+            return response;
+        }
+
+        let pieces = self.0.subscribe();
+        let response = response.map(|body| Body::new(ChargedBody { body, unsent: self }));
+        if response
+            .headers()
+            .get(CONTENT_TYPE)
+            .is_some_and(|kind| kind == "text/event-stream")
+        {
+            return response.map(|body| one_piece_at_a_time(body, pieces));
+        }
+        response
+    }
+
+    /// Returns when the connection must close to free its memory.
+    pub(crate) async fn overdue(&self) {
+        let mut pieces = self.0.subscribe();
+        loop {
+            drop(pieces.wait_for(|count| *count > 0).await);
+            if timeout(UNSENT_MAX, pieces.changed()).await.is_err() && account().is_awaited() {
+                return;
+            }
+        }
+    }
+
+    fn charged(&self, bytes: Bytes) -> Bytes {
+        if bytes.len() < CHARGED_BYTES_MIN {
+            return bytes;
+        }
+
+        self.0.send_modify(|count| *count += 1);
+        Bytes::from_owner(ChargedPiece {
+            _charge: account().charge(bytes.len()),
+            unsent: self.clone(),
+            bytes,
+        })
+    }
+}
+
+/// hyper would otherwise fill its buffer for each slow client.
+fn one_piece_at_a_time(body: Body, pieces: watch::Receiver<usize>) -> Body {
+    Body::from_stream(unfold(
+        (body.into_data_stream(), pieces),
+        |(mut body, mut pieces)| async {
+            drop(pieces.wait_for(|count| *count == 0).await);
+            Some((body.next().await?, (body, pieces)))
+        },
+    ))
+}
+
+impl HttpBody for ChargedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(context);
+        frame.map_ok(|frame| frame.map_data(|bytes| self.unsent.charged(bytes)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl AsRef<[u8]> for ChargedPiece {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for ChargedPiece {
+    fn drop(&mut self) {
+        self.unsent.0.send_modify(|count| *count -= 1);
+    }
+}

@@ -1,0 +1,12 @@
+//! The memory budget of a process: `millstream.memory.bytes`.
+//!
+//! Code that holds much memory keeps a [`Charge`] for it, in the [`Account`] of its [`Purpose`]. The budget allocates and frees
+//! nothing. When memory is short, each holder decides whether it takes less, waits, gives memory back or refuses its work.
+
+mod budget;
+mod charge;
+mod purpose;
+
+pub use budget::{Account, Budget};
+pub use charge::{Charge, Shortage};
+pub use purpose::Purpose;

@@ -1,0 +1,329 @@
+"""A node keeps within its memory budget, whatever its clients and pipelines do.
+
+The extended scenarios print their figures, and need the release build.
+"""
+
+import collections
+import concurrent.futures
+import contextlib
+import json
+import pathlib
+import random
+import re
+import threading
+import time
+
+import wire
+from cluster import WAIT_SECONDS, until, until_equal
+from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+from pipeline_results import ONE_NODE
+from server import claim_port
+from steps.crowd import MIB, Clients, Crowd, Ports
+from steps.load import client_config
+from steps.pipelines import Pipelines, Ten
+from steps.scenario import contains, equal, extended_scenario, scenario
+from steps.security import run
+
+PARTITIONS = 50
+# A batch has about 1 MB, as librdkafka makes them.
+BATCH_RECORDS = 1000
+LOAD_SECONDS = 60
+ONE_QUEUE = {"share.coordinator.state.topic.num.partitions": 1}
+
+HOARDER = """
+topics:
+  NAME-in: { partitions: 1 }
+pipelines:
+  NAME:
+    from: NAME-in
+    steps:
+      - script:
+          call_time: 5s
+          code: |
+            let hoard;
+            export default () => (hoard ??= new Uint8Array(25 << 20)).length;
+    to: NAME-out
+"""
+LOOKUP = """
+topics:
+  orders: { partitions: 1 }
+pipelines:
+  enriched:
+    from: orders
+    steps:
+      - lookup: { topic: customers, key: value.customer, as: customer }
+    to: enriched-orders
+"""
+
+
+def start_node(cluster, budget_mib, has_tls=False):
+    """With TLS, the node has a second listener of each kind for the crowds."""
+    (node,) = cluster.define(combined=1, settings=ONE_NODE | ONE_QUEUE | {"millstream.memory.bytes": budget_mib and budget_mib * MIB})
+    ports = Ports(node.port, node.http_port)
+    if has_tls:
+        ports = Ports(claim_port(), claim_port(), str(cluster.directory / "node.pem"))
+        request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=node -addext"
+        pathlib.Path(ports.certificate).write_text(run(*request.split(), "subjectAltName=IP:127.0.0.1"))
+        node.settings["listeners"] += f",SSL://127.0.0.1:{ports.kafka}"
+        node.settings["millstream.http.listeners"] += f",https://127.0.0.1:{ports.http}"
+        node.settings |= {
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL",
+            "ssl.keystore.type": "PEM",
+            "ssl.keystore.location": ports.certificate,
+        }
+    cluster.start()
+    return node, ports
+
+
+def large_batch(records=BATCH_RECORDS):
+    chance = random.Random(1)
+    return wire.batch_of([(None, json.dumps(chance.randbytes(490).hex()).encode()) for _ in range(records)])
+
+
+def create(node, topic, partitions, batch=None, configs=None):
+    """Each partition gets `batch`."""
+    node.api("POST", "topics", {"name": topic, "partitions": partitions, "configs": configs or {}})
+    for partition in range(partitions):
+        until_equal(0, lambda: end_offset(node, topic, partition), "the end of a new partition")
+    if batch:
+        with contextlib.closing(wire.Connection(node.port)) as connection:
+            for partition in range(partitions):
+                connection.produce(topic, partition, batch)
+
+
+def end_offset(node, topic, partition):
+    """None until the partition is open."""
+    with contextlib.closing(wire.Connection(node.port)) as connection, contextlib.suppress(wire.Refused):
+        return connection.offset(topic, partition, wire.LATEST)
+
+
+def resident_mib(node, field="VmRSS"):
+    """`VmHWM` is the peak."""
+    status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
+    return int(re.search(rf"{field}:\s+(\d+)", status)[1]) // 1024
+
+
+def purposes(node):
+    return {purpose["name"]: purpose for purpose in node.api("GET", "cluster/memory")["nodes"][0]["purposes"]}
+
+
+def await_shortage(node, purpose, count=1):
+    until(lambda: purposes(node)[purpose]["shortages"], f"{purpose} has been short", lambda found: found >= count)
+
+
+def await_release(node, purpose):
+    until_equal(0, lambda: purposes(node)[purpose]["used_bytes"], f"the memory of {purpose}")
+
+
+def expect_growth_below(limit_mib, node, before_mib):
+    growth = resident_mib(node, "VmHWM") - before_mib
+    print(f"the node has grown by at most {growth} MiB, from {before_mib} MiB", flush=True)
+    assert growth < limit_mib
+
+
+class FastConsumer:
+    """librdkafka with its default fetch sizes. It verifies the checksums."""
+
+    def __init__(self, ports, topic, partitions):
+        settings = {"group.id": "unused", "enable.auto.commit": False, "check.crcs": True, "fetch.queue.backoff.ms": 10}
+        if ports.certificate:
+            settings |= {"security.protocol": "SSL", "ssl.ca.location": ports.certificate}
+        self._consumer = Consumer(client_config(f"127.0.0.1:{ports.kafka}", settings))
+        self._consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(partitions)])
+        self.offsets = collections.Counter()
+
+    def read_to(self, count):
+        deadline = time.monotonic() + 2 * WAIT_SECONDS
+        while self.offsets.total() < count:
+            assert time.monotonic() < deadline, f"the fast consumer has only {self.offsets.total()} of {count} records"
+            for record in self._consumer.consume(1000, 0.05):
+                assert not record.error() and record.offset() == self.offsets[record.partition()], record.error()
+                self.offsets[record.partition()] += 1
+
+
+def expect_all_read(consumer, acknowledged, batch_records):
+    """Each acknowledged batch has offsets of its own, and the consumer gets them all."""
+    batches = sorted(batch for of_producer in acknowledged for batch in of_producer)
+    consumer.read_to(len(batches) * batch_records)
+    read = [(partition, offset) for partition, end in sorted(consumer.offsets.items()) for offset in range(0, end, batch_records)]
+    equal(batches, read, "the batches")
+
+
+def slow_consumers(cluster, budget_mib, count, growth_mib_max, seconds=0):
+    node, ports = start_node(cluster, budget_mib)
+    batch = large_batch()
+    create(node, "backlog", PARTITIONS, batch)
+    before = resident_mib(node)
+
+    slow = Crowd(ports, Clients.slow_consumer, count, "backlog", PARTITIONS, batch)
+    await_shortage(node, "kafka_responses")
+    FastConsumer(ports, "backlog", PARTITIONS).read_to(PARTITIONS * BATCH_RECORDS)
+    time.sleep(seconds)
+
+    assert all(slow.finish())
+    await_release(node, "kafka_responses")
+    expect_growth_below(growth_mib_max, node, before)
+
+
+@scenario
+def slow_consumers_hold_no_records_and_get_the_right_bytes(cluster, _admin):
+    slow_consumers(cluster, budget_mib=64, count=150, growth_mib_max=100)
+
+
+@scenario
+def producers_wait_for_memory_and_a_batch_beyond_it_gets_through(cluster, _admin):
+    node, ports = start_node(cluster, 64)
+    create(node, "writes", 2, configs={"max.message.bytes": str(20 * MIB)})
+
+    acknowledged = Crowd(ports, Clients.producer, 6, "writes", 2, wire.batch(bytes(9 * MIB)), 5).finish()
+    expect_all_read(FastConsumer(ports, "writes", 2), acknowledged, 1)
+    await_shortage(node, "kafka_requests")
+    await_release(node, "kafka_requests")
+
+
+@scenario
+def stalled_streams_give_their_records_back_and_miss_none(cluster, _admin):
+    node, ports = start_node(cluster, 64)
+    create(node, "backlog", 2, large_batch())
+
+    streams = Crowd(ports, Clients.slow_stream, 12, "backlog", 2 * BATCH_RECORDS)
+    await_shortage(node, "http_reads")
+    equal(10, len(node.api("GET", "topics/backlog/records?from=earliest&limit=10")["records"]), "the records of a fast reader")
+    await_release(node, "http_reads")
+    equal([2 * BATCH_RECORDS] * 12, streams.finish(), "the records of the streams")
+
+
+@scenario
+def clients_that_do_not_read_their_pages_give_way_to_one_that_does(cluster, _admin):
+    node, ports = start_node(cluster, 64)
+    create(node, "large", 1, wire.batch(b'"' + b"x" * 1_000_000 + b'"'))
+    path = "topics/large/records?from=earliest"
+
+    stalled = Crowd(ports, Clients.stalled_reader, 24, path)
+    await_shortage(node, "http_responses")
+    equal(1, len(node.api("GET", path)["records"]), "the records of a fast reader")
+    stalled.finish()
+    await_release(node, "http_responses")
+
+
+def waiting_workers(node, ports, count):
+    create(node, "jobs", 1)
+    until_equal(200, lambda: node.request("POST", "queues/mailers/receive", {"topic": "jobs", "wait": 0})[0], "a first receive")
+    return Crowd(ports, Clients.queue_worker, count, "mailers", "jobs")
+
+
+def expect_jobs_done(node, workers, count):
+    until_equal(0, lambda: node.api("GET", "queues/mailers")["lag"], "the unfinished jobs")
+    equal(list(range(count)), sorted(job for jobs in workers.finish() for job in jobs), "the jobs")
+
+
+@scenario
+def over_a_thousand_workers_wait_and_each_job_reaches_one(cluster, _admin):
+    node, ports = start_node(cluster, 512)
+    workers = waiting_workers(node, ports, 1100)
+
+    equal(200, node.request("GET", "/health/live")[0], "the status of a probe")
+    node.api("POST", "topics/jobs/records", {"records": [{"value": job} for job in range(100)]})
+    expect_jobs_done(node, workers, 100)
+    contains(node.request("GET", "/metrics")[1], f"millstream_memory_budget_bytes {512 * MIB}", 'used_bytes{purpose="connections"}')
+
+
+@scenario
+def a_script_and_a_lookup_table_wait_for_memory_and_lose_nothing(cluster, _admin):
+    node, _ = start_node(cluster, 64)
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)
+    create(node, "customers", 1, configs={"cleanup.policy": "compact"})
+    for number in range(25):
+        node.api("POST", "topics/customers/records", {"records": [{"key": f"c{number}", "value": "x" * 900_000}]})
+
+    def await_result(topic):
+        until(lambda: node.api("GET", f"topics/{topic}/records?from=earliest")["records"], f"{topic} has a result")
+
+    def await_complaint(name):
+        pipelines.wait(name, "names the budget", lambda status: "millstream.memory.bytes" in str(status))
+
+    for name in ("first", "second"):
+        pipelines.apply(HOARDER.replace("NAME", name))
+    node.api("POST", "topics/first-in/records", {"records": [{"value": 1}]})
+    await_result("first-out")
+    node.api("POST", "topics/second-in/records", {"records": [{"value": 1}]})
+    await_complaint("second")
+    pipelines.api("DELETE", "pipelines/first")
+    await_result("second-out")
+
+    pipelines.apply(LOOKUP)
+    node.api("POST", "topics/orders/records", {"records": [{"value": {"customer": "c24"}}]})
+    await_complaint("enriched")
+    pipelines.api("DELETE", "pipelines/second")
+    await_result("enriched-orders")
+    equal([(None, {"customer": "x" * 900_000}, None)], pipelines.read("enriched-orders")["enriched-orders"], "the result")
+
+
+@extended_scenario
+def five_hundred_slow_consumers_with_the_default_budget(cluster, _admin):
+    slow_consumers(cluster, budget_mib=None, count=500, growth_mib_max=256, seconds=20)
+
+
+def longest_round(stopped, work):
+    """Repeats `work` until `stopped` is set, and returns the seconds that it took at most."""
+    longest = 0
+    while not stopped.wait(0.2):
+        began = time.monotonic()
+        work()
+        longest = max(longest, time.monotonic() - began)
+    return longest
+
+
+def everything_at_once(cluster, has_tls):
+    node, ports = start_node(cluster, 512, has_tls)
+    batch = large_batch()
+    create(node, "backlog", PARTITIONS, batch)
+    create(node, "writes", 10)
+
+    workers = waiting_workers(node, ports, 5000)
+    streams = Crowd(ports, Clients.slow_stream, 1000, "backlog", 1)
+    slow = Crowd(ports, Clients.slow_consumer, 500, "backlog", PARTITIONS, batch)
+    producers = Crowd(ports, Clients.producer, 200, "writes", 10, batch, 8)
+    fast, stopped, peaks, jobs = FastConsumer(ports, "writes", 10), threading.Event(), collections.Counter(), []
+
+    def probe():
+        equal([200, 200], [node.request("GET", f"/health/{kind}")[0] for kind in ("live", "ready")], "the probes")
+
+    def catch_up():
+        fast.read_to(sum(end_offset(node, "writes", partition) for partition in range(10)))
+
+    def add_job():
+        jobs.append(node.api("POST", "topics/jobs/records", {"records": [{"value": len(jobs)}]}))
+        for name, purpose in purposes(node).items():
+            peaks[name] = max(peaks[name], purpose["used_bytes"] // MIB)
+
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        rounds = {work.__name__: threads.submit(longest_round, stopped, work) for work in (probe, catch_up, add_job)}
+        try:
+            end = time.monotonic() + LOAD_SECONDS
+            ten = Ten(Pipelines(cluster.directory, cluster.bootstrap, lambda: node), flights_one_in=1, parts=10)
+            ten.apply()
+            for _ in range(10):
+                ten.write()
+            ten.check()
+            time.sleep(max(0, end - time.monotonic()))
+        finally:
+            stopped.set()
+            print(f"the most MiB by purpose: {dict(peaks)}", flush=True)
+        print("the longest rounds:", {name: f"{seconds.result():.2f} s" for name, seconds in rounds.items()})
+
+    expect_all_read(fast, producers.finish(), BATCH_RECORDS)
+    expect_jobs_done(node, workers, len(jobs))
+    print(f"{fast.offsets.total()} records written and read, {len(jobs)} jobs, {sum(streams.finish())} events, {sum(slow.finish())} slow batches")
+    print(f"peak resident memory: {resident_mib(node, 'VmHWM')} MiB", flush=True)
+    assert resident_mib(node, "VmHWM") < 640
+
+
+@extended_scenario
+def all_loads_at_once_without_tls(cluster, _admin):
+    everything_at_once(cluster, has_tls=False)
+
+
+@extended_scenario
+def all_loads_at_once_with_tls(cluster, _admin):
+    everything_at_once(cluster, has_tls=True)
