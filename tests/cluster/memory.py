@@ -264,6 +264,21 @@ def five_hundred_slow_consumers_with_the_default_budget(cluster, _admin):
     slow_consumers(cluster, budget_mib=None, count=500, growth_mib_max=256, seconds=20)
 
 
+@extended_scenario
+def a_thousand_slow_streams_of_another_brokers_topic(cluster, admin):
+    node, leader = cluster.form(combined=1, brokers=1, settings={"millstream.memory.bytes": 512 * MIB})
+    topic = admin.create("remote", [leader.id])
+    before = resident_mib(node)
+
+    streams = Crowd(Ports(node.port, node.http_port), Clients.slow_stream, 1000, "remote", 100)
+    until(lambda: node.request("GET", "/metrics")[1], "all streams are open", lambda text: re.search(r"streams\w* 1000\b", text))
+    topic.append(large_batch())
+    time.sleep(20)
+
+    assert all(streams.finish())
+    expect_growth_below(512, node, before)
+
+
 def longest_round(stopped, work):
     """Repeats `work` until `stopped` is set, and returns the seconds that it took at most."""
     longest = 0

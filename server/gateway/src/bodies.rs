@@ -40,6 +40,8 @@ pub(crate) const SMALL_BYTES_MAX: usize = 256 * 1024;
 /// How long a body waits for memory that writes hold, and how often it looks for stalled ones meanwhile.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(15);
 const SHED_INTERVAL: Duration = Duration::from_millis(250);
+/// While memory for bodies is short, a body fails if nothing of it arrives for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Bytes as they are stored.
 #[derive(utoipa::ToSchema)]
@@ -211,8 +213,13 @@ async fn gather(
     limit: usize,
     mut memory: BodyMemory,
 ) -> Result<(Bytes, BodyMemory), Problem> {
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| unreadable(&error))?;
+    loop {
+        let frame = match within(SILENCE_MAX, pin!(body.frame())).await {
+            Ok(Some(frame)) => frame.map_err(|error| unreadable(&error))?,
+            Ok(None) => break,
+            Err(_) if memory.is_needed_by_others() => return Err(timed_out()),
+            Err(_) => continue,
+        };
         let Ok(piece) = frame.into_data() else { continue };
         if bytes.len() + piece.len() > limit {
             return Err(too_large(limit));
@@ -266,17 +273,29 @@ impl BodyMemory {
         }
     }
 
+    fn pool<'a>(&self, gateway: &'a Gateway) -> &'a Arc<Semaphore> {
+        if self.is_for_data {
+            &gateway.data_bodies
+        } else {
+            &gateway.bodies
+        }
+    }
+
+    /// Whether it holds memory of a pool that has no room left for a body of the largest size.
+    fn is_needed_by_others(&self) -> bool {
+        let is_short = |gateway: &Gateway| {
+            self.pool(gateway).available_permits() * BODY_PERMIT_BYTES < gateway.limits.body_bytes_max
+        };
+        self.held.is_some() && self.gateway.as_ref().is_some_and(is_short)
+    }
+
     async fn grow_to(&mut self, bytes: usize) -> Result<(), Problem> {
         let Some(gateway) = &self.gateway else {
             return Ok(());
         };
         let paid = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let owed = u32::try_from(bytes.div_ceil(BODY_PERMIT_BYTES).saturating_sub(paid)).unwrap_or(u32::MAX);
-        let pool = if self.is_for_data {
-            &gateway.data_bodies
-        } else {
-            &gateway.bodies
-        };
+        let pool = self.pool(gateway);
         let permit = match pool.clone().try_acquire_many_owned(owed) {
             Ok(permit) => permit,
             Err(_) => Box::pin(await_memory(gateway, pool, owed)).await?,

@@ -13,7 +13,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::HeaderValue;
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use futures_util::{FutureExt, TryFutureExt};
 use hyper::body::Incoming;
@@ -365,12 +366,19 @@ async fn connection(
             Some(mut router) => router.call(request).left_future(),
             None => front.answer_early(request.map(Body::new), ends).boxed().right_future(),
         };
-        answer.inspect_ok(move |response| {
+        answer.map_ok(move |mut response| {
             was_turned_away.store(
                 matches!(response.status().as_u16(), 401 | 403 | 413 | 429),
                 Ordering::Relaxed,
             );
             replace_receipt(response.extensions().get().cloned());
+            // Clients that are refused and retry must not keep the last connections.
+            if response.status() == StatusCode::SERVICE_UNAVAILABLE && front.room.available_permits() == 0 {
+                response
+                    .headers_mut()
+                    .insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            response
         })
     });
     let mut serving = http1::Builder::new()

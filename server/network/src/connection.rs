@@ -194,7 +194,7 @@ impl<N: Dispatch> Connection<N> {
             session,
             frames: FrameReader::new(socket, frame_bytes_max)
                 .expecting(Socket::expect_bytes)
-                .charging(Purpose::KafkaRequests.account()),
+                .charging(Purpose::KafkaRequests.account(), is_urgent),
             idle_timer,
             limits,
             answers: Answers::default(),
@@ -281,7 +281,7 @@ impl<N: Dispatch> Connection<N> {
         self.idle_timer.heard();
 
         // Other requests can wait for minutes, and producers must not wait for their memory.
-        if !frame.starts_with(&ApiKey::Produce.code().to_be_bytes()) {
+        if is_urgent(&frame) {
             self.frames.give_way();
         }
         let started = self.start(frame).await;
@@ -537,6 +537,13 @@ impl<N: Dispatch> Connection<N> {
             Next::Fail(error) => Err(error.into()),
         }
     }
+}
+
+/// Whether a request with these first bytes must not wait behind producers, such as that of a follower or a voter.
+pub(crate) fn is_urgent(request: &[u8]) -> bool {
+    request
+        .first_chunk()
+        .is_some_and(|key| i16::from_be_bytes(*key) != ApiKey::Produce.code())
 }
 
 /// Builds the response to an ApiVersions request that is too new: version 0, error 35 and the supported range, so that

@@ -95,6 +95,15 @@ impl Connector {
     /// # Errors
     /// If the connection fails or times out, the peer is not a Kafka node, or it refuses the login.
     pub async fn peer(&self, address: &str) -> Result<Peer, CallError> {
+        self.charging_peer(address, None).await
+    }
+
+    /// See [`Peer::charging`].
+    pub(crate) async fn charging_peer(
+        &self,
+        address: &str,
+        memory: Option<memory::Account>,
+    ) -> Result<Peer, CallError> {
         CallError::within(CONNECT_WAIT_MAX, address, async {
             let stream = self
                 .stream(address, address.rsplit_once(':').map_or(address, |(host, _)| host))
@@ -103,7 +112,7 @@ impl Connector {
                 address: address.to_owned(),
                 source,
             })?;
-            let peer = Peer::over(stream, address, self.client_id.clone()).await?;
+            let peer = Peer::charging(stream, address, self.client_id.clone(), memory).await?;
             match &self.login {
                 Some(login) => Box::pin(peer.logged_in(login.clone())).await,
                 None => Ok(peer),

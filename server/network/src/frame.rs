@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use memory::Account;
-use protocol::ApiKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::request_memory::RequestMemory;
@@ -41,7 +40,7 @@ pub enum FrameError {
     Length { length: i32, max: usize },
     #[error("the connection closed after {received} bytes of an incomplete frame")]
     Truncated { received: usize },
-    #[error("a large request arrives too slowly, and others wait for its memory")]
+    #[error("a large frame arrives too slowly, and others wait for its memory")]
     Stalled,
 }
 
@@ -55,8 +54,8 @@ pub struct FrameReader<R> {
     has_progress: bool,
     /// Tells the stream how many bytes the next frame still lacks.
     expect: fn(&mut R, usize),
-    /// Only for a reader of requests.
     memory: Option<RequestMemory>,
+    is_urgent: fn(&[u8]) -> bool,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -69,6 +68,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             has_progress: false,
             expect: |_, _| {},
             memory: None,
+            is_urgent: |_| false,
         }
     }
 
@@ -76,9 +76,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         FrameReader { expect, ..self }
     }
 
-    pub(crate) fn charging(self, account: Account) -> Self {
+    /// Makes large frames wait for room in `account`. Up to 1 MiB, those whose first bytes pass `is_urgent` do not.
+    pub(crate) fn charging(self, account: Account, is_urgent: fn(&[u8]) -> bool) -> Self {
         let memory = Some(RequestMemory::new(account));
-        FrameReader { memory, ..self }
+        FrameReader {
+            memory,
+            is_urgent,
+            ..self
+        }
     }
 
     /// For writing. A connection never reads and writes at the same time.
@@ -146,15 +151,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(received)
     }
 
-    /// Waits until the budget has the memory that the buffer needs next. The requests of followers and voters are too small to wait.
+    /// Waits until the budget has the memory that the buffer needs next.
     async fn charge_room(&mut self, wanted: usize) {
         let needed = self.buffer.len() + self.reservation(wanted).min(wanted);
-        let api_key = self.buffer.get(LENGTH_BYTES..).and_then(<[u8]>::first_chunk);
-        let may_be_produce = api_key.is_none_or(|key| i16::from_be_bytes(*key) == ApiKey::Produce.code());
 
         if let Some(memory) = &mut self.memory
             && needed > memory.bytes()
-            && (may_be_produce || needed > RESERVE_BYTES_MAX)
+            && (needed > RESERVE_BYTES_MAX || !(self.is_urgent)(&self.buffer[LENGTH_BYTES..]))
         {
             memory.grow(needed).await;
         }
@@ -314,6 +317,8 @@ pub(crate) fn length_of(pieces: &[Bytes]) -> [u8; LENGTH_BYTES] {
 
 #[cfg(test)]
 mod tests {
+    use protocol::ApiKey;
+
     use super::*;
 
     fn reader(input: &[u8]) -> FrameReader<&[u8]> {
@@ -335,7 +340,7 @@ mod tests {
             let _ = client.write_all(&request).await;
             let _ = client.read_u8().await;
         });
-        FrameReader::new(socket, 100 << 20).charging(account)
+        FrameReader::new(socket, 100 << 20).charging(account, crate::connection::is_urgent)
     }
 
     #[tokio::test(start_paused = true)]

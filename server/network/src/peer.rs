@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use memory::Account;
 use model::ErrorCode;
 use protocol::header::{decode_response_header, encode_request_header};
 use protocol::messages::api_versions_request::ApiVersionsRequest;
@@ -111,9 +112,19 @@ impl Peer {
         address: &str,
         client_id: Text,
     ) -> Result<Self, CallError> {
+        Peer::charging(stream, address, client_id, None).await
+    }
+
+    /// Like [`Peer::over`]. With `memory`, a large response is read only when that account has room for it.
+    pub(crate) async fn charging(
+        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        address: &str,
+        client_id: Text,
+        memory: Option<Account>,
+    ) -> Result<Self, CallError> {
         let (outgoing, queue) = mpsc::channel(CALLS_WAITING_MAX);
         let received = Arc::<AtomicUsize>::default();
-        tokio::spawn(exchange(stream, queue, received.clone()));
+        tokio::spawn(exchange(stream, queue, received.clone(), memory));
         let mut peer = Peer {
             address: address.to_owned(),
             client_id,
@@ -270,9 +281,13 @@ async fn exchange(
     stream: impl AsyncRead + AsyncWrite,
     mut queue: mpsc::Receiver<Outgoing>,
     received: Arc<AtomicUsize>,
+    memory: Option<Account>,
 ) {
     let (stream, mut writer) = tokio::io::split(stream);
     let mut frames = FrameReader::new(CountedReader { stream, received }, ANSWER_BYTES_MAX);
+    if let Some(account) = memory {
+        frames = frames.charging(account, |_| false);
+    }
     let (waiting, mut turns) = mpsc::channel::<oneshot::Sender<Bytes>>(CALLS_WAITING_MAX);
     let read = async move {
         while let Ok(Some(frame)) = frames.next().await {
@@ -280,6 +295,9 @@ async fn exchange(
             let Ok(turn) = turns.try_recv() else { return };
             // The response is dropped if the caller has stopped waiting.
             let _ = turn.send(frame);
+            if memory.is_some() {
+                frames.release();
+            }
         }
     };
     let write = async move {

@@ -3,9 +3,10 @@
 //! The next request that needs a broken connection replaces it. Failed connection attempts back off exponentially.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use memory::Purpose;
 use protocol::{Request, Response};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
@@ -34,7 +35,7 @@ pub enum Lane {
     Shared,
     /// A connection whose request fails, times out or is abandoned is closed.
     Exclusive,
-    /// Like [`Lane::Exclusive`], with a limit of its own.
+    /// Like [`Lane::Exclusive`], with a limit of its own. Thousands can be answered at once, so their responses wait for memory.
     LongPoll,
 }
 
@@ -47,11 +48,16 @@ pub struct Pool {
 struct Slot {
     address: String,
     shared: tokio::sync::Mutex<Option<Arc<Peer>>>,
+    exclusive: ExclusivePeers,
+    long_polls: ExclusivePeers,
+    pacing: Mutex<ReconnectBackoff>,
+}
+
+/// The connections of one lane to one address.
+struct ExclusivePeers {
     /// The oldest first.
     idle: Mutex<Vec<IdlePeer>>,
     permits: Semaphore,
-    long_polls: Semaphore,
-    pacing: Mutex<ReconnectBackoff>,
 }
 
 struct IdlePeer {
@@ -95,7 +101,7 @@ impl Pool {
         if let Some(peer) = shared.as_ref().filter(|peer| peer.is_open()) {
             return Ok(peer.clone());
         }
-        let peer = Arc::new(slot.open(self).await?);
+        let peer = Arc::new(slot.open(self, Lane::Shared).await?);
         *shared = Some(peer.clone());
         Ok(peer)
     }
@@ -121,22 +127,29 @@ impl Pool {
             return result;
         }
         let slot = self.slot(address);
-        let exchange = async {
-            let permits = if lane == Lane::LongPoll {
-                &slot.long_polls
-            } else {
-                &slot.permits
-            };
-            let _permit = permits.acquire().await.expect("the semaphore is never closed");
-            let peer = match slot.take_idle() {
-                Some(peer) => peer,
-                None => slot.open(self).await?,
-            };
-            peer.call(request, version_max, wait).await.inspect(|_| slot.keep(peer))
+        let peers = if lane == Lane::LongPoll {
+            &slot.long_polls
+        } else {
+            &slot.exclusive
         };
-        // The other connections to that node are likely to be broken too.
+        let exchange = async {
+            let _permit = peers.permits.acquire().await.expect("the semaphore is never closed");
+            let peer = match peers.take_idle() {
+                Some(peer) => peer,
+                None => slot.open(self, lane).await?,
+            };
+            peer.call(request, version_max, wait)
+                .await
+                .inspect(|_| peers.keep(peer))
+        };
+
         let result = CallError::within(wait, address, exchange).await;
-        result.inspect_err(|_| slot.idle.lock().unwrap_or_else(PoisonError::into_inner).clear())
+        if result.is_err() {
+            // The other connections to that node are likely to be broken too.
+            slot.exclusive.idle().clear();
+            slot.long_polls.idle().clear();
+        }
+        result
     }
 
     /// Makes later calls open new connections to `address`.
@@ -158,9 +171,8 @@ impl Pool {
         let slot = Arc::new(Slot {
             address: address.to_owned(),
             shared: tokio::sync::Mutex::default(),
-            idle: Mutex::default(),
-            permits: Semaphore::new(EXCLUSIVE_CALLS_MAX),
-            long_polls: Semaphore::new(LONG_POLLS_MAX),
+            exclusive: ExclusivePeers::new(EXCLUSIVE_CALLS_MAX),
+            long_polls: ExclusivePeers::new(LONG_POLLS_MAX),
             pacing: Mutex::default(),
         });
         slots.insert(address.to_owned(), slot.clone());
@@ -182,29 +194,13 @@ impl Slot {
         }
     }
 
-    fn take_idle(&self) -> Option<Peer> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        std::iter::from_fn(|| idle.pop())
-            .map(|idle| idle.peer)
-            .find(Peer::is_open)
-    }
-
-    fn keep(&self, peer: Peer) {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = Instant::now();
-        idle.push(IdlePeer { peer, since: now });
-
-        let surplus = idle.len().saturating_sub(EXCLUSIVE_IDLE_MAX);
-        let expired = idle[..surplus].partition_point(|idle| now - idle.since > SURPLUS_IDLE_MAX);
-        idle.drain(..expired);
-    }
-
-    async fn open(&self, pool: &Pool) -> Result<Peer, CallError> {
+    async fn open(&self, pool: &Pool, lane: Lane) -> Result<Peer, CallError> {
+        let memory = (lane == Lane::LongPoll).then(|| Purpose::KafkaRequests.account());
         if pool.is_eager {
             return CallError::within(
                 EAGER_CONNECT_WAIT_MAX,
                 &self.address,
-                pool.connector.peer(&self.address),
+                pool.connector.charging_peer(&self.address, memory),
             )
             .await;
         }
@@ -212,7 +208,7 @@ impl Slot {
         if let Some(not_before) = not_before {
             sleep_until(not_before).await;
         }
-        let opened = pool.connector.peer(&self.address).await;
+        let opened = pool.connector.charging_peer(&self.address, memory).await;
         let mut pacing = self.pacing.lock().unwrap_or_else(PoisonError::into_inner);
         *pacing = match &opened {
             Ok(_) => ReconnectBackoff::default(),
@@ -222,6 +218,36 @@ impl Slot {
             },
         };
         opened
+    }
+}
+
+impl ExclusivePeers {
+    fn new(calls_max: usize) -> Self {
+        ExclusivePeers {
+            idle: Mutex::default(),
+            permits: Semaphore::new(calls_max),
+        }
+    }
+
+    fn take_idle(&self) -> Option<Peer> {
+        let mut idle = self.idle();
+        std::iter::from_fn(|| idle.pop())
+            .map(|idle| idle.peer)
+            .find(Peer::is_open)
+    }
+
+    fn keep(&self, peer: Peer) {
+        let mut idle = self.idle();
+        let now = Instant::now();
+        idle.push(IdlePeer { peer, since: now });
+
+        let surplus = idle.len().saturating_sub(EXCLUSIVE_IDLE_MAX);
+        let expired = idle[..surplus].partition_point(|idle| now - idle.since > SURPLUS_IDLE_MAX);
+        idle.drain(..expired);
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<IdlePeer>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -359,6 +359,21 @@ async fn bodies_beyond_the_shared_memory_limit_get_a_retryable_error() {
 }
 
 #[tokio::test]
+async fn a_stalled_body_gives_up_memory_that_others_need() {
+    let limits = Limits {
+        bodies_bytes_max: 2048,
+        body_wait_max: Duration::from_hours(1),
+        ..Limits::default()
+    };
+    let server = TestServer::open(limits).await;
+    let head = "POST /api/v1/topics HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2000\r\n\r\n";
+
+    let mut stalled = server.connect().await;
+    stalled.write_all(format!("{head}{{").as_bytes()).await.unwrap();
+    until(&mut stalled, "request_timeout").await;
+}
+
+#[tokio::test]
 async fn an_idle_connection_does_not_block_shutdown() {
     let server = TestServer::open(Limits::default()).await;
     let mut kept = server.connect().await;
