@@ -167,6 +167,27 @@ def intact_node_keeps_its_records_from_a_quorum_that_went_back_to_a_snapshot(clu
 
 
 @scenario
+def cluster_starts_from_snapshots_that_were_taken_one_after_the_other(cluster, admin):
+    nodes = cluster.form(combined=3, settings=SETTINGS)
+    topic = admin.create("orders", [1, 2, 3])
+    topic.write(*VALUES)
+    copies = {}
+    for node in nodes:
+        admin.create(f"before-{node.id}", [1, 2, 3]).wait_in_sync()
+        copies[node] = snapshot(node)
+
+    crash(*nodes)
+    for node, copy in copies.items():
+        restore(node, copy)
+        # A busy machine can take long to start the last node.
+        node.settings["controller.quorum.election.timeout.ms"] = 3000
+    cluster.start()
+
+    topic.expect_stored(nodes, VALUES)
+    Topic(cluster, "before-3").write("later")
+
+
+@scenario
 def backup_on_new_addresses_keeps_a_topic_that_the_running_original_has_deleted(cluster, admin):
     originals = cluster.form(combined=3, brokers=1, settings=SETTINGS)
     topic = admin.create("orders", [4, 3, 1])

@@ -33,6 +33,14 @@ impl Ballot {
         voters.has_majority(|voter| self.votes.get(&voter.key.id) == Some(&true))
     }
 
+    pub(crate) fn is_unanimous(&self, voters: &VoterSet) -> bool {
+        voters.iter().all(|voter| self.votes.get(&voter.key.id) == Some(&true))
+    }
+
+    pub(crate) fn has_refusal(&self) -> bool {
+        self.votes.values().any(|is_granted| !is_granted)
+    }
+
     pub(crate) fn is_lost(&self, voters: &VoterSet) -> bool {
         !voters.has_majority(|voter| self.votes.get(&voter.key.id) != Some(&false))
     }

@@ -24,6 +24,7 @@
 
 mod ballot;
 mod candidate;
+mod cold_start;
 mod control_records;
 mod discovery;
 mod effect;

@@ -71,6 +71,8 @@ pub(crate) struct Local {
     pub(crate) has_joined: bool,
     /// The last time at which this process is known to have had all records that a leader had committed.
     pub(crate) caught_up_at: Option<Monotonic>,
+    /// When a majority first granted this process its pre-vote.
+    pub(crate) first_won_at: Option<Monotonic>,
     requests: BTreeMap<(Purpose, Address), Slot>,
     requests_sent: u64,
     random: u64,
@@ -88,6 +90,7 @@ impl Local {
             is_stopping: false,
             has_joined: false,
             caught_up_at: None,
+            first_won_at: None,
             requests: BTreeMap::new(),
             requests_sent: 0,
             random: seed,

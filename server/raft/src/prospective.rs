@@ -31,6 +31,10 @@ impl Prospective {
     pub(crate) fn poll(&self, local: &mut Local, step: &mut Step<'_>) -> Option<Transition> {
         let voters = step.log.voters();
         if self.ballot.is_won(voters) {
+            if local.awaits_all_voters(&self.ballot, step) {
+                self.ballot.request_votes(local, step);
+                return None;
+            }
             let has_turn = self.yields_until.is_none_or(|until| local.is_due(until, step.now));
             return has_turn.then_some(Transition::Candidate);
         }

@@ -241,6 +241,52 @@ fn snapshot_of(disk: &SimDisk) -> SimDisk {
 }
 
 #[test]
+fn the_latest_of_three_snapshots_leads_although_its_node_starts_last() {
+    for (latest, delay_ms) in (0..3).flat_map(|latest| [0, 2000, 4500].map(|delay_ms| (latest, delay_ms))) {
+        let mut voters = Voters::found();
+        let mut snapshots = BTreeMap::new();
+        for (broker, index) in (1..).zip([latest + 1, latest + 2, latest].map(|index| index % 3)) {
+            let (leader, now) = (voters.leader().unwrap(), at(voters.millis));
+            voters.calls[0] = None;
+            let mut registration = register(broker);
+            registration.broker_id = broker.into();
+            registration.log_dirs = vec![Uuid::from_bytes([100 + broker; 16])];
+            submit(&mut voters.nodes[leader], registration, now).unwrap();
+            voters.run(2000);
+            snapshots.insert(index, snapshot_of(&voters.disks[index]));
+        }
+
+        voters.disks = snapshots.into_values().collect();
+        (0..3).for_each(|index| voters.restart(index));
+        voters.isolated = Some(latest);
+        voters.run(delay_ms);
+        voters.isolated = None;
+        voters.run(5000);
+
+        assert!(voters.stopped.is_empty(), "{latest} {delay_ms}: {:?}", voters.stopped);
+        assert_eq!(voters.leader(), Some(latest));
+        assert!(voters.nodes.iter().all(|node| node.image().cluster.brokers.len() == 3));
+    }
+}
+
+#[test]
+fn only_the_first_election_after_a_start_waits_for_an_absent_voter() {
+    let mut voters = Voters::found();
+    (0..3).for_each(|index| voters.restart(index));
+    voters.isolated = Some(0);
+    voters.run(5000);
+    assert_eq!(voters.leader(), None);
+    voters.run(4000);
+    let leader = voters.leader().unwrap();
+
+    voters.isolated = None;
+    voters.run(3000);
+    voters.isolated = Some(leader);
+    voters.run(4500);
+    assert!(voters.leader().is_some_and(|next| next != leader));
+}
+
+#[test]
 fn a_node_keeps_its_log_if_a_snapshot_and_a_stale_voter_have_gone_on_without_it() {
     let (intact, restored, stale) = (0, 1, 2);
     for repeats_epoch in [false, true] {
