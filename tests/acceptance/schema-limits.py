@@ -320,11 +320,14 @@ def subschemas(node):
 
 @case
 def patterns(node):
-    for what, pattern in [("a backreference", r"(a+)\1"), ("a lookahead", "(?=a)a"), ("10^9 repetitions", "((a{1000}){1000}){1000}")]:
+    for what, pattern in [("a repeated scan", "((?=.*a).)*"), ("10^9 repetitions", "((a{1000}){1000}){1000}")]:
         node.refuses(f"a pattern with {what}", "pattern", {"pattern": pattern}, "JSON")
     words = Values(node, {"pattern": "^(a+)+$"}, "JSON")
     words.takes_json(json.dumps("a" * 100_000))
     words.refuses_json("a text that no backtracking matcher finishes", "does not match", json.dumps("a" * 100_000 + "b"))
+    guarded = Values(node, {"pattern": "^((?!b)a+)+$"}, "JSON")
+    guarded.takes_json(json.dumps("a" * 1000))
+    guarded.refuses_json("such a text for a pattern with a lookahead", "backtracking", json.dumps("a" * 100_000 + "b"))
 
 
 @contextlib.contextmanager

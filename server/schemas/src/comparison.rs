@@ -6,14 +6,16 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use regex::{Regex, RegexBuilder};
+use fancy_regex::{Regex, RegexBuilder};
 
-use crate::json_schema::with_escapes;
+use crate::json_schema::{BACKTRACKS_MAX, needs_backtracking, with_escapes};
 
 const STEPS_MAX: usize = 1_000_000;
 /// Named types can form a chain that is much longer than the nesting of the text.
 const DEPTH_MAX: usize = 200;
 const PATTERNS_MAX: usize = 200;
+/// What one match of a pattern with lookaround counts as.
+const BACKTRACKING_STEPS: usize = 200;
 pub(crate) const PATTERN_BYTES_MAX: usize = 256 << 10;
 const FINDINGS_MAX: usize = 100;
 
@@ -146,16 +148,22 @@ impl<'a> Comparison<'a> {
         if !self.patterns.contains_key(pattern) && self.step() {
             self.steps += STEPS_MAX / PATTERNS_MAX;
             let compiled = RegexBuilder::new(&with_escapes(pattern))
-                .size_limit(PATTERN_BYTES_MAX)
+                .delegate_size_limit(PATTERN_BYTES_MAX)
+                .backtrack_limit(BACKTRACKS_MAX)
                 .build();
             self.patterns.insert(pattern.to_owned(), compiled.ok());
         }
-        self.step()
-            && self
-                .patterns
-                .get(pattern)
-                .and_then(Option::as_ref)
-                .is_some_and(|it| it.is_match(name))
+        if needs_backtracking(pattern) {
+            self.steps += BACKTRACKING_STEPS;
+        }
+        if !self.step() {
+            return false;
+        }
+
+        let compiled = self.patterns.get(pattern).and_then(Option::as_ref);
+        let matched = compiled.map_or(Ok(false), |compiled| compiled.is_match(name));
+        self.has_given_up |= matched.is_err();
+        matched.unwrap_or(false)
     }
 
     /// Returns false. Only the new schema can change, so the fix depends on whether it is the reader.

@@ -19,7 +19,7 @@ use crate::schema::Import;
 use crate::tree::Tree;
 use crate::value::{Budget, Converted, Located, refuse};
 use model::Model;
-pub(crate) use patterns::with_escapes;
+pub(crate) use patterns::{BACKTRACKS_MAX, needs_backtracking, with_escapes};
 
 /// What a schema without `$id` resolves its references against.
 const BASE: &str = "json-schema:///";
@@ -148,24 +148,32 @@ impl JsonSchema {
         let build = || {
             let Documents { root, draft, imports } = &self.documents;
             let (mut root, mut imports) = (root.clone(), imports.clone());
-            patterns::rewrite(&mut root);
+            let mut found = Vec::new();
+            patterns::rewrite(&mut root, &mut found);
             for (_, import) in &mut imports.0 {
-                patterns::rewrite(import);
+                patterns::rewrite(import, &mut found);
+            }
+            if let Some(pattern) = found.iter().find(|pattern| patterns::repeats_a_scan(pattern)) {
+                return Err(format!(
+                    "the pattern {} repeats a lookaround that can read the whole value, which takes too long; move that out of the \
+                     repeated group",
+                    &pattern[..pattern.floor_char_boundary(REASON_BYTES_MAX)]
+                ));
             }
 
             let options = jsonschema::options_for::<JsonText>()
                 .with_draft(*draft)
-                .with_retriever(imports)
-                .with_pattern_options(PatternOptions::regex().size_limit(PATTERN_BYTES_MAX));
+                .with_retriever(imports);
+            let options = if found.iter().any(|pattern| needs_backtracking(pattern)) {
+                let backtracking = PatternOptions::fancy_regex().backtrack_limit(BACKTRACKS_MAX);
+                options.with_pattern_options(backtracking.size_limit(PATTERN_BYTES_MAX))
+            } else {
+                options.with_pattern_options(PatternOptions::regex().size_limit(PATTERN_BYTES_MAX))
+            };
             options.build(&root).map_err(|error| {
                 let (path, reason) = (error.instance_path(), error.to_string());
-                let hint = if reason.contains("regex") {
-                    "; a pattern cannot use backreferences, and lookaround only as lookaheads directly after a leading `^`"
-                } else {
-                    ""
-                };
                 format!(
-                    "at #{path}: {}{hint}",
+                    "at #{path}: {}",
                     &reason[..reason.floor_char_boundary(REASON_BYTES_MAX)]
                 )
             })

@@ -1,15 +1,11 @@
-//! Rewrites the patterns that JavaScript and Java accept for an engine that matches in linear time.
+//! Prepares the patterns that JavaScript and Java accept, and finds the engine that they need.
 //!
-//! Lookaheads at the start of an anchored pattern each test the whole text, so they become keywords of their own:
-//!
-//! ```text
-//!   ^(?=.*\d)(?!x).{8,}$   ──►   pattern: ^.{8,}$,  allOf: [{pattern: ^(?:.*\d)}, {not: {pattern: ^(?:x)}}]
-//! ```
-//! Other lookaround needs backtracking, with which one short value could occupy a broker.
+//! Most schemas get an engine that matches in linear time. Lookaround and backreferences need one that backtracks. It gives up after
+//! [`BACKTRACKS_MAX`] steps back, so that one short value cannot occupy a broker. Such a value is refused with that reason.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-const LOOKAHEADS_MAX: usize = 16;
+pub(crate) const BACKTRACKS_MAX: usize = 10_000;
 /// The keywords whose members are subschemas with any names.
 const SCHEMA_MAPS: [&str; 6] = [
     "properties",
@@ -21,19 +17,27 @@ const SCHEMA_MAPS: [&str; 6] = [
 ];
 const DATA_KEYWORDS: [&str; 4] = ["const", "enum", "default", "examples"];
 
-/// Subschemas keep their places, because a `$ref` may point to them. The parser of the text has limited the depth.
-pub(super) fn rewrite(schema: &mut Value) {
-    let keywords = match schema {
-        Value::Object(keywords) => keywords,
-        Value::Array(schemas) => return schemas.iter_mut().for_each(rewrite),
-        _ => return,
-    };
+/// Collects the patterns of `schema` in `found`, as the engines get them. The parser of the text has limited the depth.
+pub(super) fn rewrite(schema: &mut Value, found: &mut Vec<String>) {
+    match schema {
+        Value::Object(keywords) => rewrite_keywords(keywords, found),
+        Value::Array(schemas) => schemas.iter_mut().for_each(|schema| rewrite(schema, found)),
+        _ => {}
+    }
+}
 
+fn rewrite_keywords(keywords: &mut Map<String, Value>, found: &mut Vec<String>) {
     for (name, value) in keywords.iter_mut() {
         match value {
-            Value::Object(schemas) if SCHEMA_MAPS.contains(&name.as_str()) => schemas.values_mut().for_each(rewrite),
+            Value::Object(schemas) if SCHEMA_MAPS.contains(&name.as_str()) => {
+                schemas.values_mut().for_each(|schema| rewrite(schema, found));
+            }
+            Value::String(pattern) if name == "pattern" => {
+                *pattern = with_escapes(pattern);
+                found.push(pattern.clone());
+            }
             _ if DATA_KEYWORDS.contains(&name.as_str()) => {}
-            _ => rewrite(value),
+            _ => rewrite(value, found),
         }
     }
 
@@ -44,24 +48,9 @@ pub(super) fn rewrite(schema: &mut Value) {
             while schemas.contains_key(&pattern) {
                 pattern.push_str("(?:)");
             }
+            found.push(pattern.clone());
             schemas.insert(pattern, schema);
         }
-    }
-    rewrite_pattern(keywords);
-}
-
-fn rewrite_pattern(keywords: &mut Map<String, Value>) {
-    let Some(Value::String(pattern)) = keywords.get("pattern") else {
-        return;
-    };
-    let pattern = with_escapes(pattern);
-    let (pattern, conditions) = split_lookaheads(&pattern).unwrap_or((pattern, Vec::new()));
-
-    keywords.insert("pattern".to_owned(), pattern.into());
-    if !conditions.is_empty()
-        && let Value::Array(all) = keywords.entry("allOf").or_insert_with(|| json!([]))
-    {
-        all.extend(conditions);
     }
 }
 
@@ -82,41 +71,60 @@ pub(crate) fn with_escapes(pattern: &str) -> String {
     escaped
 }
 
-/// The pattern without its leading lookaheads, and a subschema for each. `None` if that would change its meaning.
-fn split_lookaheads(pattern: &str) -> Option<(String, Vec<Value>)> {
-    let mut rest = pattern.strip_prefix('^')?;
-    let mut conditions = Vec::new();
+/// Whether `pattern` has lookaround or a backreference.
+pub(crate) fn needs_backtracking(pattern: &str) -> bool {
+    let openings = ["(?=", "(?!", "(?<=", "(?<!", r"\k<"];
+    let mut tokens = tokens(pattern).into_iter().filter(|token| !token.is_in_brackets);
 
-    while conditions.len() < LOOKAHEADS_MAX
-        && let Some(inside) = rest.strip_prefix("(?=").or(rest.strip_prefix("(?!"))
-    {
-        let end = find_outside_groups(inside, ")")?;
-        let condition = json!({"pattern": format!("^(?:{})", &inside[..end])});
-        if rest.starts_with("(?=") {
-            conditions.push(condition);
-        } else {
-            conditions.push(json!({"not": {"type": "string", "allOf": [condition]}}));
-        }
-        rest = &inside[end + 1..];
-    }
-
-    let is_repeated = rest.starts_with(['*', '+', '?', '{']);
-    let has_alternative = find_outside_groups(rest, "|").is_some();
-    (!is_repeated && !has_alternative).then(|| (format!("^{rest}"), conditions))
+    tokens.any(|token| {
+        let is_backreference = matches!(token.text.as_bytes(), [b'\\', b'1'..=b'9']);
+        is_backreference
+            || openings
+                .iter()
+                .any(|opening| pattern[token.start..].starts_with(opening))
+    })
 }
 
-fn find_outside_groups(pattern: &str, wanted: &str) -> Option<usize> {
-    let mut depth = 0_usize;
+/// Whether a positive lookaround of any length is repeated without limit, as in `((?=.*a).)*`. It would read the rest of the
+/// value at each character, without a step back that the engine could count.
+pub(super) fn repeats_a_scan(pattern: &str) -> bool {
+    let is_unlimited = |rest: &str| {
+        let after_count = rest
+            .strip_prefix('{')
+            .map(|count| count.trim_start_matches(|c: char| c.is_ascii_digit()));
+        rest.starts_with(['*', '+']) || after_count.is_some_and(|rest| rest.starts_with(",}"))
+    };
+    let mut open = vec![Group::default()];
 
     for token in tokens(pattern).into_iter().filter(|token| !token.is_in_brackets) {
-        match token.text {
-            text if text == wanted && depth == 0 => return Some(token.start),
-            "(" => depth += 1,
-            ")" => depth = depth.checked_sub(1)?,
-            _ => {}
+        let rest = &pattern[token.start..];
+        if token.text == "(" {
+            let is_lookaround = rest.starts_with("(?=") || rest.starts_with("(?<=");
+            open.push(Group {
+                is_lookaround,
+                ..Group::default()
+            });
+            continue;
+        }
+
+        let closed = open.pop_if(|_| token.text == ")").unwrap_or_default();
+        let has_scan = closed.has_scan || (closed.is_lookaround && closed.has_repetition);
+        if has_scan && is_unlimited(&rest[1..]) {
+            return true;
+        }
+        if let Some(group) = open.last_mut() {
+            group.has_scan |= has_scan;
+            group.has_repetition |= closed.has_repetition || is_unlimited(rest);
         }
     }
-    None
+    false
+}
+
+#[derive(Default)]
+struct Group {
+    is_lookaround: bool,
+    has_repetition: bool,
+    has_scan: bool,
 }
 
 /// A character, with its backslash if it has one.

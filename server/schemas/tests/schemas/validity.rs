@@ -23,12 +23,20 @@ fn allows(schema: &Value, value: &Value) -> bool {
 }
 
 #[test]
-fn patterns_may_have_a_dash_beside_a_class_and_leading_lookaheads() {
+fn patterns_may_have_a_dash_beside_a_class_lookaround_and_backreferences() {
     for (pattern, matching, others) in [
         (r"^[\w-.]+$", "a-b.c", &["a/b"][..]),
         (r"^[+-\d]+\d-\d$", "+-11-2", &[",1-2"]),
         (r"^(?=.*\d)(?=.*[)A-Z]).{4,}$", "abC1", &["abc1", "abCD", "C1"]),
         (r"^(?!\s*$|(a|b)$).+", "ab", &["  ", "a", ""]),
+        (r"(?=.*\d)(?=.*[a-z]).{4,}", "-ab1", &["abcd", "a1"]),
+        (r"^((?!--)[\w-.])*$", "a-b-c", &["a--b"]),
+        (
+            r"^((?!-)[a-z-]{1,63}(?<!-)\.)+[a-z]{2,6}$",
+            "a-b.org",
+            &["a-.org", "-a.org"],
+        ),
+        (r#"^(["'])\w*\1$"#, "'a'", &["'a\""]),
     ] {
         let schema = json!({"properties": {"pattern": {"pattern": pattern, "allOf": [{"maxLength": 9}]}}});
         for value in [json!(matching), json!(7)] {
@@ -42,15 +50,30 @@ fn patterns_may_have_a_dash_beside_a_class_and_leading_lookaheads() {
     let by_name = json!({"patternProperties": {r"^[\w-.]+$": {"type": "integer"}}, "additionalProperties": false});
     assert!(allows(&by_name, &json!({"a-b": 1})) && !allows(&by_name, &json!({"a/b": 1})));
 
+    let unless_prefixed = json!({"patternProperties": {"^(?!x-)": {"type": "integer"}}});
+    assert!(allows(&unless_prefixed, &json!({"a": 1, "x-a": ""})) && !allows(&unless_prefixed, &json!({"a": ""})));
+
     let data = json!({"pattern": r"[\w-.]"});
     assert!(allows(&json!({"const": data}), &data));
 }
 
 #[test]
-fn a_lookahead_that_needs_backtracking_is_refused() {
-    for pattern in ["a(?=b)", "^(?=a)b|c", "^(?=a)?b", "^(?=(?=a))", "^(?<!a)b", "^(?=a"] {
+fn a_match_that_takes_too_long_is_refused_even_where_it_must_fail() {
+    let schema = json!({"not": {"pattern": "^((?!b)a*)*c$"}});
+    assert!(allows(&schema, &json!("aa")) && !allows(&schema, &json!("aac")));
+
+    let long = json!("a".repeat(100)).to_string();
+    let error = parse("JSON", &schema.to_string())
+        .encode(1, &long, None, Style::Plain)
+        .unwrap_err();
+    assert!(error.to_string().contains("backtracking"), "{error}");
+
+    for pattern in ["^((?=.*a).)*$", "(x(?:(?<=a+)b)){2,}"] {
         let error = register("JSON", &json!({"pattern": pattern})).unwrap_err();
-        assert!(error.contains("lookaround"), "{pattern}: {error}");
+        assert!(error.contains("repeats a lookaround"), "{pattern}: {error}");
+    }
+    for pattern in [r"^(?=.*a)(b)*$", r"^((?=a{1,3})\w)+$", r"(\(?=[*]\+)+"] {
+        register("JSON", &json!({"pattern": pattern})).unwrap();
     }
 }
 
