@@ -28,7 +28,7 @@ const SUBJECT_PRODUCERS_MAX: usize = 32;
 /// The most ids that one write passes over because they cannot begin.
 const PASSED_IDS_MAX: usize = 32;
 /// A write that has waited this long for a producer gives way if other requests need the memory of its body.
-const STALLED_AFTER: Duration = Duration::from_secs(2);
+const GIVES_WAY_AFTER: Duration = Duration::from_secs(2);
 const PRODUCER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// An id whose coordinator does not answer within this time is passed over.
 const STATE_WAIT_MAX: Duration = Duration::from_millis(300);
@@ -156,8 +156,8 @@ impl ProducerPool {
             (of_subject, permit)
         };
         let giving_up = async {
-            sleep(STALLED_AFTER).await;
-            timeout(PRODUCER_WAIT_MAX - STALLED_AFTER, self.memory_needed.notified()).await
+            sleep(GIVES_WAY_AFTER).await;
+            timeout(PRODUCER_WAIT_MAX - GIVES_WAY_AFTER, self.memory_needed.notified()).await
         };
 
         tokio::select! {
@@ -410,7 +410,7 @@ mod tests {
         let pool = pool();
         let held = join_all((0..SUBJECT_PRODUCERS_MAX).map(|_| pool.subjects.acquire("audit".to_owned()))).await;
         let mut waiting = Box::pin(pool.take("audit"));
-        assert!(timeout(STALLED_AFTER * 2, &mut waiting).await.is_err());
+        assert!(timeout(GIVES_WAY_AFTER * 2, &mut waiting).await.is_err());
 
         // This cluster has no transactions, so the write has got as far as its producer.
         assert_eq!(pool.take("orders").await.err().unwrap().status().as_u16(), 501);
