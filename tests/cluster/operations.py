@@ -181,6 +181,32 @@ def moves_are_planned_throttled_cancelled_and_awaited(cluster, admin):
 
 
 @scenario
+def waiting_for_a_move_names_a_destination_that_goes_down(cluster, admin):
+    first, second = cluster.form(combined=1, brokers=1, settings={"replica.fetch.max.bytes": 2500})
+    topic = admin.create("orders", [1])
+    topic.write(*numbered(10, size=2000))
+    CommandLine(first).move(topic, replicas=[2], throttle=10)
+
+    command = ["timeout", str(WAIT_SECONDS), harness.binary(), "--bootstrap", first.bootstrap, "cluster", "moves", "--wait"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as waiting:
+        contains(waiting.stderr.readline(), "waiting for 1 move")
+        second.kill()
+        contains(waiting.stderr.readline(), "broker 2 is down")
+        waiting.terminate()
+
+
+@scenario
+def topic_that_expects_remote_storage_is_a_fault(cluster, _admin):
+    (node,) = cluster.form(combined=1, settings={"remote.log.storage.system.enable": "true"})
+    node.api("POST", "topics", {"name": "tiered", "partitions": 1, "configs": {"remote.storage.enable": "true"}})
+
+    (fault,) = expect_faults(Http(node), ignored_remote_storage=[1])
+    equal(("warning", ["tiered-0"]), (fault["severity"], fault["partitions"]), "the severity and the partitions")
+    node.api("PATCH", "topics/tiered/configs", {"configs": {"remote.storage.enable": "false"}})
+    expect_faults(Http(node))
+
+
+@scenario
 def topic_is_spread_evenly_and_a_dead_broker_is_drained(cluster, admin):
     first, second, third = cluster.form(combined=1, brokers=2)
     topic, operator = admin.create("spread", [1], [1], [1]), CommandLine(third)

@@ -1,13 +1,15 @@
 //! Reports to health what is wrong in the log directories: corrupt and truncated records, deleted files, strays, logs that
-//! cannot be compacted and a checkpoint that cannot be written.
+//! cannot be compacted or that expect remote storage, and a checkpoint that cannot be written.
 //!
 //! A replica whose files another program has deleted takes no more records. It hands over and is refilled if it can
 //! ([`crate::withdrawal`]). Otherwise it serves reads from its open files, which may be the last copy.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::admin::{ClusterFault, FaultKind};
+use metadata::image::ConfigResource;
 use plugin::report::TASKS_TOPIC;
 use storage::disk::is_full;
 use tokio::time::sleep;
@@ -21,6 +23,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECKS_PER_SCAN: u32 = 5;
 /// How many files or offset ranges a fault names.
 const NAMED_MAX: usize = 3;
+const REMOTE_STORAGE: &str = "remote.storage.enable";
 
 /// Runs until the task is aborted.
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
@@ -35,6 +38,10 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
                 check_replicas(&broker);
                 check_strays(&broker);
                 faults.set(FaultKind::Uncleanable, Vec::from_iter(uncleanable_logs(&broker)));
+                faults.set(
+                    FaultKind::IgnoredRemoteStorage,
+                    Vec::from_iter(ignored_remote_storage(&broker)),
+                );
             }
         })
         .await;
@@ -133,6 +140,34 @@ fn uncleanable_logs(broker: &Broker) -> Option<ClusterFault> {
         ),
         nodes: vec![id],
         partitions: failed.iter().map(|(topic_partition, _)| topic_partition.clone()).collect(),
+    })
+}
+
+fn ignored_remote_storage(broker: &Broker) -> Option<ClusterFault> {
+    let image = broker.view().image;
+    let wanting = broker.partitions().matching(|partition| {
+        let topic = ConfigResource::topic(partition.topic().as_str());
+        image
+            .configs
+            .get(&topic, REMOTE_STORAGE)
+            .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+    });
+    let topics = BTreeSet::from_iter(wanting.iter().map(|partition| partition.topic().to_string()));
+
+    (!topics.is_empty()).then(|| ClusterFault {
+        kind: FaultKind::IgnoredRemoteStorage,
+        detail: format!(
+            "{REMOTE_STORAGE} is set on {}, but broker {} has no remote storage. It keeps all records on its disk until \
+             retention.ms or retention.bytes, and cannot read segments that a Kafka broker has moved away.",
+            first_few(topics.iter().cloned(), topics.len()),
+            broker.id()
+        ),
+        remedy: format!(
+            "Choose a retention that fits the disk, and set {REMOTE_STORAGE}=false. If Kafka has segments in remote storage, keep \
+             the topic on Kafka brokers instead."
+        ),
+        nodes: vec![broker.id()],
+        partitions: wanting.iter().map(|partition| partition.topic_partition()).collect(),
     })
 }
 

@@ -39,10 +39,11 @@ impl Plugins {
                     .find(|broker| live.contains(broker)),
                 None => live.first().copied(),
             };
-            let lasting = faults
-                .into_iter()
-                .filter(|it| (reporter == Some(id) || self.placement.is_worker()) && it.impact != Impact::Delayed);
-            found.extend(lasting.map(|fault| ClusterFault {
+            let is_reporter = reporter == Some(id) || self.placement.is_worker();
+            // A disconnected worker has a fault of its own, which explains why all its tasks retry.
+            let is_explained = |fault: &Fault| fault.impact == Impact::Delayed && self.worker_fault().is_some();
+            let shown = faults.into_iter().filter(|fault| is_reporter && !is_explained(fault));
+            found.extend(shown.map(|fault| ClusterFault {
                 kind: FaultKind::Processor,
                 detail: format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail),
                 remedy: fault.remedy,

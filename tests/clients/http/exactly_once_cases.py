@@ -83,6 +83,7 @@ def the_lag_grows_while_the_output_is_missing():
         call("DELETE", f"/api/v1/topics/{output}", ok=204)
         send(events, ("a", 1, 1))
         server.wait_for(lambda: copy.status()["state"] == "backing_off", "the task waits for its output")
+        server.wait_for(lambda: f"{copy.name} is retrying" in call("GET", "/api/v1/cluster/health").text, "health shows it")
         send(events, *[("a", 1, 1)] * 9)
         server.wait_for(lambda: copy.total("lag") == 10, "the lag includes the later records")
 

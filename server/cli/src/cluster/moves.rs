@@ -1,16 +1,24 @@
 //! `cluster move`, `cluster moves` and `cluster drain`.
 
+use std::collections::BTreeSet;
+use std::mem::take;
+use std::time::Duration;
+
 use anyhow::Context;
 use clap::Args;
 use client::admin::{Destination, Move, MoveOptions, Selection};
 use model::{BrokerId, PartitionIndex, TopicName};
 use monitor::cluster_documents::PartitionMoves;
 use serde_json::json;
+use tokio::time::sleep;
 
 use super::arguments::{FilterArgs, node_id, partition};
 use crate::config::topic_name;
 use crate::options::{OutputArgs, Session};
 use crate::output::{Table, counted, ignore_closed_pipe, joined, print_json, tell};
+
+/// How often `--wait` looks for brokers that have failed.
+const OBSTACLES_INTERVAL: Duration = Duration::from_secs(2);
 
 const MOVE_EXAMPLES: &str = "\
 Examples:
@@ -133,11 +141,11 @@ pub(super) async fn manage(session: &Session, args: MovesArgs) -> anyhow::Result
     }
     let moves = client.selected_moves(context, selection.as_ref()).await?;
     print(&moves, args.output)?;
-    warn_of_offline(session, &moves).await;
+    let obstacles = warn_of_obstacles(session, &moves, BTreeSet::new()).await;
     if moves.is_empty() {
         tell("no partition is moving");
     } else if args.wait {
-        wait(session, &moves).await?;
+        wait(session, &moves, obstacles).await?;
     }
     if args.wait {
         client.clear_throttles(context, None).await?;
@@ -155,14 +163,14 @@ impl StartArgs {
 
     async fn follow(&self, session: &Session, moves: &[Move]) -> anyhow::Result<()> {
         print(moves, self.output)?;
-        warn_of_offline(session, moves).await;
+        let obstacles = warn_of_obstacles(session, moves, BTreeSet::new()).await;
         let count = counted(moves.len(), "move");
         if moves.is_empty() {
             tell("nothing to move");
         } else if self.dry_run {
             tell(&format!("{count} would start"));
         } else if self.wait {
-            wait(session, moves).await?;
+            wait(session, moves, obstacles).await?;
             if self.throttle.is_some() {
                 session.client.clear_throttles(&session.context, Some(moves)).await?;
             }
@@ -176,28 +184,31 @@ impl StartArgs {
     }
 }
 
-/// A move copies from the leader, so it stands still without one.
-async fn warn_of_offline(Session { client, context }: &Session, moves: &[Move]) {
-    for of_topic in moves.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
-        // The moves have started, so a failed look-up must not fail the command.
-        let Ok(topic) = client.describe_topic(context, &of_topic[0].partition.topic).await else {
-            return;
-        };
-        let mut names = of_topic.iter().map(|it| &it.partition);
-        if let Some(name) = names.find(|name| topic.partition(name.partition).is_some_and(|it| it.leader.is_none())) {
-            tell(&format!(
-                "warning: {name} is offline, and cannot move until it has a leader; see `millstream cluster health`"
-            ));
-        }
+/// Prints the obstacles that are not among `known`, and returns all.
+async fn warn_of_obstacles(session: &Session, moves: &[Move], known: BTreeSet<String>) -> BTreeSet<String> {
+    // The moves have started, so a failed look-up must not fail the command.
+    let Ok(obstacles) = session.client.move_obstacles(&session.context, moves).await else {
+        return known;
+    };
+    for obstacle in obstacles.difference(&known) {
+        tell(&format!("warning: {obstacle}"));
     }
+    obstacles
 }
 
-async fn wait(Session { client, context }: &Session, moves: &[Move]) -> anyhow::Result<()> {
-    client
-        .await_moves(context, moves, |remaining| {
-            tell(&format!("waiting for {}", counted(remaining, "move")))
-        })
-        .await?;
+async fn wait(session: &Session, moves: &[Move], mut obstacles: BTreeSet<String>) -> anyhow::Result<()> {
+    let report = |remaining| tell(&format!("waiting for {}", counted(remaining, "move")));
+    let watch = async {
+        loop {
+            sleep(OBSTACLES_INTERVAL).await;
+            obstacles = warn_of_obstacles(session, moves, take(&mut obstacles)).await;
+        }
+    };
+    tokio::select! {
+        outcome = session.client.await_moves(&session.context, moves, report) => outcome?,
+        () = watch => {}
+    }
+
     tell(&format!("{} complete", counted(moves.len(), "move")));
     Ok(())
 }

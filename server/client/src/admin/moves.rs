@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{ErrorCode, Gather, TopicPartition};
+use model::{BrokerId, ErrorCode, Gather, TopicPartition};
 use protocol::Response;
 use protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -161,6 +161,14 @@ impl Client {
         }
     }
 
+    /// What keeps the unfinished ones of `moves` from making progress, one sentence for each cause.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn move_obstacles(&self, context: &CallContext, moves: &[Move]) -> Result<BTreeSet<String>, Error> {
+        Ok(obstacles(moves, &self.layout(context).await?))
+    }
+
     /// Sends `replicas` for each of `moves`, which are sorted by partition. `None` cancels a move.
     async fn reassign(
         &self,
@@ -188,6 +196,33 @@ impl Client {
         }
         Ok(())
     }
+}
+
+/// A move copies from the leader to the new replicas, so it stands still if either is missing.
+fn obstacles(moves: &[Move], state: &ClusterState) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let mut offline_topics = BTreeSet::new();
+
+    for moved in moves {
+        let Some(partition) = state.partitions.get(&moved.partition) else {
+            continue;
+        };
+        if partition.leader.is_none() && offline_topics.insert(&moved.partition.topic) {
+            found.insert(format!(
+                "{} is offline, and cannot move until it has a leader; see `millstream cluster health`",
+                moved.partition
+            ));
+        }
+
+        let is_down = |id: &&BrokerId| state.brokers.get(id).is_none_or(|broker| broker.fenced);
+        let added = moved.to.iter().filter(|id| !moved.from.contains(id));
+        for id in added.filter(|id| !partition.in_sync.contains(id)).filter(is_down) {
+            found.insert(format!(
+                "broker {id} is down, so the moves to it make no progress; start it, or run `millstream cluster moves --cancel`"
+            ));
+        }
+    }
+    found
 }
 
 /// The controller may have added further replicas to an internal topic since, and a deleted topic needs no move.

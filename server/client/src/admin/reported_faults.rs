@@ -17,13 +17,14 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 14] = [
+const KINDS: [FaultKind; 15] = [
     FaultKind::OutdatedAcls,
     FaultKind::OfflineDirectory,
     FaultKind::FullDisk,
     FaultKind::TruncatedRecords,
     FaultKind::DuplicateAddress,
     FaultKind::StrayPartitions,
+    FaultKind::IgnoredRemoteStorage,
     FaultKind::CorruptRecords,
     FaultKind::Uncleanable,
     FaultKind::Processor,

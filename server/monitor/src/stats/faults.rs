@@ -144,6 +144,9 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
         FaultKind::Uncleanable => format!("Broker {id} cannot compact {}", counted(count, "partition")),
         FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
+        FaultKind::IgnoredRemoteStorage => {
+            format!("Broker {id} ignores remote storage in {}", counted(count, "partition"))
+        }
         FaultKind::UnenforcedAcls if fault.nodes.is_empty() => {
             "Some Kafka users can get around the workers' checks".to_owned()
         }
