@@ -63,6 +63,7 @@ pub use state::{
 };
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{Outcome, TransactionAbort, TransactionDescription, TransactionList, TransactionListing};
+pub use voters::CONTROLLER_LISTENER_TAG;
 
 use model::ErrorCode;
 use protocol::{Request, Response};

@@ -84,6 +84,7 @@ class InitializedNode(Node):
     def __init__(self, cluster, node_id, folder):
         super().__init__(cluster.directory / str(node_id), node_id, COMBINED)
         self.host, self.folder, self.settings = folder.name, folder, dict(cluster.settings)
+        self.data_directory, self.log_directory = folder / "data", folder / "data/log"
 
     def command(self):
         settings = [f"--set={key}={value}" for key, value in self.settings.items()]
@@ -119,11 +120,15 @@ class Secured:
         run(harness.binary(), "security", "init", self.directory, *(f"--node={host}" for host in self.hosts))
 
     def add_broker(self, cluster):
+        self.define_broker(cluster)
+        self.start()
+
+    def define_broker(self, cluster):
         self.hosts.append(f"{self.hosts[0].rsplit('.', 1)[0]}.{len(self.hosts) + 1}")
         self.initialize()
         self.nodes.append(InitializedNode(cluster, len(self.hosts), self.directory / self.hosts[-1]))
         cluster.nodes.append(self.nodes[-1])
-        self.start()
+        return self.nodes[-1]
 
     def start(self):
         """Starts the nodes that are down."""
@@ -205,10 +210,10 @@ class Authority:
 
     NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 
-    def __init__(self, directory):
+    def __init__(self, directory, new_key=NEW_KEY):
         self.directory = directory
         directory.mkdir()
-        self.openssl(f"req -x509 {self.NEW_KEY} -subj /CN={directory.name} -keyout ca.key -out ca.pem")
+        self.openssl(f"req -x509 {new_key} -days 365 -subj /CN={directory.name} -keyout ca.key -out ca.pem")
 
     def __getitem__(self, name):
         return str(self.directory / name)
@@ -216,12 +221,12 @@ class Authority:
     def openssl(self, words):
         return run("openssl", *words.split(), directory=self.directory)
 
-    def issue(self, name, extensions="subjectAltName=IP:127.0.0.1"):
+    def issue(self, name, extensions="subjectAltName=IP:127.0.0.1", new_key=NEW_KEY, digest="sha256"):
         """Without extensions, the certificate has version 1."""
-        self.openssl(f"req -new {self.NEW_KEY} -subj /O=Shop/CN={name} -keyout {name}.key -out {name}.csr")
+        self.openssl(f"req -new {new_key} -subj /O=Shop/CN={name} -keyout {name}.key -out {name}.csr")
         (self.directory / "extensions").write_text(extensions)
         option = "-extfile extensions" if extensions else ""
-        self.openssl(f"x509 -req -in {name}.csr -CA ca.pem -CAkey ca.key -out {name}.pem {option}")
+        self.openssl(f"x509 -req -in {name}.csr -CA ca.pem -CAkey ca.key -{digest} -out {name}.pem {option}")
 
     def pkcs12(self, name):
         self.openssl(f"pkcs12 -export -name {name} -in {name}.pem -inkey {name}.key -out {name}.p12 -passout pass:{STORE_PASSWORD}")

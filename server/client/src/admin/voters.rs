@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::{BrokerId, ErrorCode};
 use protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -18,6 +19,8 @@ use crate::retry::{Retry, retrying};
 use crate::routing::unexpected;
 use crate::{CallContext, Client, Error, Node, Target};
 
+/// The tagged field of DescribeCluster with which a broker lists the controllers. It holds the name of their listener.
+pub const CONTROLLER_LISTENER_TAG: u32 = 0x4d43;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const ENDPOINT_TYPE_CONTROLLERS: i8 = 2;
 const CHANGE_WAIT_MS: i32 = 10_000;
@@ -32,8 +35,7 @@ impl Client {
             .await
     }
 
-    /// Gives a vote to a running controller that follows the quorum. Its address comes from the active controller's
-    /// listener, which must be reachable.
+    /// Gives a vote to a running controller that follows the quorum.
     ///
     /// # Errors
     /// If the node is a voter already, is not a running controller, or does not catch up in time.
@@ -92,21 +94,28 @@ impl Client {
         }))
     }
 
+    /// Asks a broker, because a controller's listener may be out of reach or take another login. Kafka's brokers and those of
+    /// earlier releases do not answer that, so the active controller is asked then.
     async fn registered_controllers(&self, context: &CallContext, quorum: &Quorum) -> Result<Vec<Node>, Error> {
-        let leader = quorum.voter(quorum.leader).and_then(|voter| voter.endpoint.as_ref());
-        let route = Route::Remote(leader.ok_or_else(|| lacking("the address of the leader"))?.address());
-        let request = DescribeClusterRequest {
+        let mut request = DescribeClusterRequest {
             endpoint_type: ENDPOINT_TYPE_CONTROLLERS,
             ..Default::default()
         };
-        let response = self
-            .exchange(context, &route, request.into(), self.options().call_wait_max)
-            .await?;
-        let response = answer_of!(response, DescribeCluster);
-        Error::check(response.error_code, response.error_message.as_deref(), || {
-            "listing the controllers".to_owned()
-        })?;
-        Ok(response.brokers.iter().filter_map(node_from).collect())
+        let listener = Bytes::from(quorum.listener.clone().unwrap_or_default());
+        request.unknown_tagged_fields.push(CONTROLLER_LISTENER_TAG, listener);
+
+        match self
+            .administer(context, Target::AnyBroker, request.clone(), controllers_from)
+            .await
+        {
+            Err(error) if error.code() == ErrorCode::MismatchedEndpointType => {}
+            listed => return listed,
+        }
+
+        let leader = quorum.voter(quorum.leader).and_then(|voter| voter.endpoint.as_ref());
+        let route = Route::Remote(leader.ok_or_else(|| lacking("the address of the leader"))?.address());
+        let wait = self.options().call_wait_max;
+        controllers_from(self.exchange(context, &route, request.into(), wait).await?)
     }
 
     /// Takes a controller's vote away. It goes on as an observer.
@@ -156,6 +165,14 @@ impl Client {
             other => other,
         }
     }
+}
+
+fn controllers_from(response: Response) -> Result<Vec<Node>, Error> {
+    let response = answer_of!(response, DescribeCluster);
+    Error::check(response.error_code, response.error_message.as_deref(), || {
+        "listing the controllers".to_owned()
+    })?;
+    Ok(response.brokers.iter().filter_map(node_from).collect())
 }
 
 fn is_applied(change: &Request, quorum: &Quorum) -> bool {
