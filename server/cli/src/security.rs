@@ -68,7 +68,7 @@ pub fn run(Verb::Init { directory, nodes }: Verb) -> anyhow::Result<()> {
     created.with_context(|| format!("cannot create {}", directory.display()))?;
     let path = |name: &str| directory.join(name);
     let (cluster, now) = (Cluster::open(&path("cluster.json"), nodes)?, client::clock::now());
-    let authority = match (read(&path("ca.pem"))?, read(&path("ca.key"))?) {
+    let mut authority = match (read(&path("ca.pem"))?, read(&path("ca.key"))?) {
         (Some(certificate), Some(key)) => Authority::open(&certificate, &Secret::new(key))?,
         (certificate, _) => {
             ensure!(
@@ -82,6 +82,13 @@ pub fn run(Verb::Init { directory, nodes }: Verb) -> anyhow::Result<()> {
             authority
         }
     };
+    if authority.needs_renewal(now) {
+        authority = authority.renewed(now)?;
+        replace(&path("ca.pem"), authority.certificate(), PUBLIC_MODE)?;
+        tell(
+            "The authority's certificate is renewed. Give the new ca.pem to all nodes and clients before the old one expires.",
+        );
+    }
     create(&path("admin.password"), User::new_password().expose())?;
     let password = read(&path("admin.password"))?.unwrap_or_default();
     let state = json!({"id": cluster.id, "hosts": cluster.hosts, "voters": cluster.voters});
@@ -193,6 +200,8 @@ impl Cluster {
             ),
             false => ("broker", String::new(), String::new()),
         };
+        // Without it, a controller that is not among the listed voters would advertise a name that its certificate lacks.
+        let advertised_controller = controller.replace(bound, &host);
         let (id, voters, replicas) = (index + 1, joined(voters, ","), self.hosts.len().min(3));
         let (cluster_id, in_sync, folder) = (&self.id, replicas / 3 + 1, escaped(&folder.to_string_lossy()));
         format!(
@@ -210,7 +219,7 @@ transaction.state.log.min.isr={in_sync}
 share.coordinator.state.topic.min.isr={in_sync}
 
 listeners=CLIENTS://{bound}:9092,NODES://{bound}:9094{controller}
-advertised.listeners=CLIENTS://{host}:9092,NODES://{host}:9094
+advertised.listeners=CLIENTS://{host}:9092,NODES://{host}:9094{advertised_controller}
 listener.security.protocol.map=CLIENTS:SASL_SSL,NODES:SSL,CONTROLLER:SSL
 inter.broker.listener.name=NODES
 controller.listener.names=CONTROLLER

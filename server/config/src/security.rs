@@ -20,7 +20,7 @@ pub use client::ClientSecurity;
 pub use first_users::FirstUser;
 pub use registry::RegistryAccess;
 pub use sasl::{Login, Mechanism, OAuthSettings, SaslSettings, ServedMechanism, is_safe_url};
-pub use tls::{ClientAuth, Source, Store, TlsSettings};
+pub use tls::{ClientAuth, PEM_FILE_PREFIX, Source, Store, TlsSettings};
 
 use crate::broker_settings::BrokerSettings;
 use crate::error::ConfigError;

@@ -10,7 +10,7 @@ use rcgen::{
 
 use crate::store::Contents;
 use crate::trust::parse;
-use crate::{Error, pem};
+use crate::{Error, Validity, pem};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const AUTHORITY_DAYS: u32 = 3650;
@@ -21,6 +21,7 @@ pub struct Authority {
     key: KeyPair,
     name: String,
     certificate: String,
+    end: Timestamp,
 }
 
 impl Authority {
@@ -28,11 +29,16 @@ impl Authority {
     /// If no key can be generated.
     pub fn new(name: &str, now: Timestamp) -> Result<Self, Error> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
+        Authority::with_key(key, name, now)
+    }
+
+    fn with_key(key: KeyPair, name: &str, now: Timestamp) -> Result<Self, Error> {
         let certificate = authority_parameters(name, now).self_signed(&key).map_err(failed)?;
         Ok(Authority {
             key,
             name: name.to_owned(),
             certificate: pem::encode("CERTIFICATE", certificate.der()),
+            end: days_after(now, AUTHORITY_DAYS),
         })
     }
 
@@ -50,11 +56,31 @@ impl Authority {
             let is_own =
                 parsed.public_key().raw == key.subject_public_key_info() && parsed.subject().iter().count() == 1;
             let certificate = certificate.to_owned();
-            is_own.then_some(Authority { key, name, certificate })
+            let end = Validity::of(&parsed).end;
+            is_own.then_some(Authority {
+                key,
+                name,
+                certificate,
+                end,
+            })
         };
         opened().ok_or_else(|| {
             Error("the certificate and the key are not those of an authority that this command has made".to_owned())
         })
+    }
+
+    /// Whether it would expire before a certificate that it issues now.
+    #[must_use]
+    pub fn needs_renewal(&self, now: Timestamp) -> bool {
+        self.end < days_after(now, CERTIFICATE_DAYS)
+    }
+
+    /// Gives it a new certificate. Its key and its name stay, so the old and the new one accept the same certificates.
+    ///
+    /// # Errors
+    /// If the key cannot sign.
+    pub fn renewed(self, now: Timestamp) -> Result<Self, Error> {
+        Authority::with_key(self.key, &self.name, now)
     }
 
     #[must_use]
@@ -98,6 +124,10 @@ impl Authority {
             pem::encode("PRIVATE KEY", key.serialized_der()) + &pem::encode("CERTIFICATE", certificate.der()),
         ))
     }
+}
+
+fn days_after(now: Timestamp, days: u32) -> Timestamp {
+    Timestamp::from_millis(now.millis() + (DAY * days).as_secs().cast_signed() * 1000)
 }
 
 fn authority_parameters(name: &str, now: Timestamp) -> CertificateParams {

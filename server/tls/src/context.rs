@@ -9,21 +9,23 @@ use config::security::{ClientAuth, TlsSettings};
 use model::Timestamp;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+use x509_parser::prelude::X509Certificate;
 
 use crate::read_ahead::ReadAhead;
 use crate::renewal::{ClientCertificate, Identity, Usage};
-use crate::store::{self, Contents};
+use crate::subject::rfc_2253;
 use crate::trust::{Trust, parse};
-use crate::{Error, Socket};
+use crate::unsupported::explain;
+use crate::{Error, Socket, own_key, store};
 
-const CHAIN_LENGTH_MAX: usize = 8;
+const DAY_MS: i64 = 24 * 3_600_000;
 
 pub struct Tls(ArcSwap<Loaded>);
 
@@ -35,6 +37,7 @@ struct Loaded {
     /// `None` without a key store.
     server: Option<Arc<ServerConfig>>,
     validity: Option<Validity>,
+    authority_validity: Option<Validity>,
     identity: Option<Identity>,
     /// Whether a server has asked for the certificate of these stores or of earlier ones.
     was_asked: Arc<AtomicBool>,
@@ -48,12 +51,30 @@ pub struct Validity {
 }
 
 impl Validity {
-    const NOTICE_MS_MAX: i64 = 14 * 24 * 3_600_000;
+    const NOTICE_MS_MAX: i64 = 14 * DAY_MS;
+    /// Every client must get a new authority's certificate, which takes longer than a renewal.
+    const AUTHORITY_NOTICE_MS_MAX: i64 = 90 * DAY_MS;
+
+    pub(crate) fn of(certificate: &X509Certificate<'_>) -> Self {
+        let times = [certificate.validity().not_before, certificate.validity().not_after];
+        let [start, end] = times.map(|time| Timestamp::from_millis(time.timestamp().saturating_mul(1000)));
+        Validity { start, end }
+    }
 
     /// Whether its renewal is overdue. A certificate that lasts only days is renewed by a program, and late in its life.
     #[must_use]
     pub fn is_ending(self, now: Timestamp) -> bool {
-        let notice_ms = ((self.end.millis() - self.start.millis()) / 10).min(Self::NOTICE_MS_MAX);
+        self.is_in_last_tenth(now, Self::NOTICE_MS_MAX)
+    }
+
+    /// Like [`Validity::is_ending`], for the certificate of an authority.
+    #[must_use]
+    pub fn is_ending_for_authority(self, now: Timestamp) -> bool {
+        self.is_in_last_tenth(now, Self::AUTHORITY_NOTICE_MS_MAX)
+    }
+
+    fn is_in_last_tenth(self, now: Timestamp, notice_ms_max: i64) -> bool {
+        let notice_ms = ((self.end.millis() - self.start.millis()) / 10).min(notice_ms_max);
         self.end.millis() - now.millis() < notice_ms
     }
 }
@@ -116,14 +137,28 @@ impl Tls {
         self.0.load().validity
     }
 
+    /// That of the authority above the own certificate which expires first. `None` if neither store has such an authority.
+    #[must_use]
+    pub fn authority_validity(&self) -> Option<Validity> {
+        self.0.load().authority_validity
+    }
+
+    /// The subject of the own certificate.
+    #[must_use]
+    pub fn subject(&self) -> Option<String> {
+        let loaded = self.0.load();
+        let leaf = loaded.identity.as_ref()?.own.cert.first()?;
+        Some(rfc_2253(parse(leaf).ok()?.subject()))
+    }
+
     /// # Errors
     /// If the handshake fails.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<Socket> {
         let config = self.0.load().server.clone();
         let config = config.ok_or_else(|| io::Error::other("the listener has no key store"))?;
-        Ok(Socket::secure(
-            TlsAcceptor::from(config).accept(ReadAhead::new(stream)).await?.into(),
-        ))
+        let accepted = TlsAcceptor::from(config).accept(ReadAhead::new(stream)).await;
+        let accepted = accepted.map_err(|error| io::Error::new(error.kind(), explain(&error)));
+        Ok(Socket::secure(accepted?.into()))
     }
 
     /// `host` is the name or the address that the server's certificate must have.
@@ -134,8 +169,8 @@ impl Tls {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
         let connector = TlsConnector::from(self.0.load().client.clone());
         let connected = connector.connect(name, ReadAhead::new(stream)).await;
-        let connected =
-            connected.map_err(|error| io::Error::new(error.kind(), format!("the TLS handshake failed: {error}")));
+        let connected = connected
+            .map_err(|error| io::Error::new(error.kind(), format!("the TLS handshake failed: {}", explain(&error))));
         Ok(Socket::secure(connected?.into()))
     }
 }
@@ -158,7 +193,7 @@ impl Loaded {
         let own = settings
             .key_store
             .as_ref()
-            .map(|it| identity(&provider, store::decode(it, &bytes[0], true)?));
+            .map(|it| own_key::find(&provider, &store::decode(it, &bytes[0], true)?));
         let own = own.transpose()?.map(Arc::new);
         let trusted = match &settings.trust_store {
             Some(trust_store) => store::decode(trust_store, &bytes[1], false)?.certificates,
@@ -204,14 +239,12 @@ impl Loaded {
             (server.session_storage, server.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
             Arc::new(server)
         });
-        let validities = own.iter().flat_map(|it| &it.cert).filter_map(|it| {
-            let certificate = parse(it).ok()?;
-            let times = [certificate.validity().not_before, certificate.validity().not_after];
-            let [start, end] = times.map(|it| Timestamp::from_millis(it.timestamp().saturating_mul(1000)));
-            Some(Validity { start, end })
-        });
+        let chain = own.as_ref().map_or(&[][..], |own| &own.cert);
+        let certificates = chain.iter().filter_map(|certificate| parse(certificate).ok());
+        let validities = certificates.map(|certificate| Validity::of(&certificate));
         Ok(Loaded {
-            validity: validities.min_by_key(|it| it.end),
+            validity: validities.min_by_key(|validity| validity.end),
+            authority_validity: trust.authority_validity(chain),
             identity: own.map(|own| Identity {
                 own,
                 trust,
@@ -238,38 +271,4 @@ fn provider(names: &[String]) -> CryptoProvider {
         names.is_empty() || names.contains(&name)
     });
     provider
-}
-
-/// The first key that has a certificate, with the chain of that certificate. A store may have them in any order.
-fn identity(provider: &CryptoProvider, Contents { keys, certificates }: Contents) -> Result<CertifiedKey, Error> {
-    let mut cause = "the key store has no private key".to_owned();
-    for key in keys {
-        let Ok(key) = provider.key_provider.load_private_key(key) else {
-            "the private key must be RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519"
-                .clone_into(&mut cause);
-            continue;
-        };
-        let public = key.public_key();
-        let is_own =
-            |it: &&CertificateDer<'_>| parse(it).is_ok_and(|it| public.as_deref() == Some(it.public_key().raw));
-        match certificates.iter().find(is_own) {
-            Some(leaf) => return Ok(CertifiedKey::new(chain(leaf, &certificates), key.clone())),
-            None => "the key store has no certificate for its private key".clone_into(&mut cause),
-        }
-    }
-    Err(Error(cause))
-}
-
-fn chain(leaf: &CertificateDer<'static>, all: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
-    let mut chain = vec![leaf.clone()];
-    while chain.len() < CHAIN_LENGTH_MAX {
-        let last = parse(&chain[chain.len() - 1]).ok();
-        let issuer = last.map(|it| it.issuer().as_raw().to_vec());
-        let is_next = |it: &&CertificateDer<'_>| {
-            !chain.contains(it) && parse(it).is_ok_and(|it| Some(it.subject().as_raw()) == issuer.as_deref())
-        };
-        let Some(next) = all.iter().find(is_next) else { break };
-        chain.push(next.clone());
-    }
-    chain
 }

@@ -7,6 +7,7 @@ mod context;
 mod error;
 mod jks;
 mod low_water;
+mod own_key;
 mod pem;
 mod read_ahead;
 mod renewal;
@@ -16,6 +17,7 @@ mod subject;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod unsupported;
 
 // It turns on Triple DES, with which `openssl req` encrypts keys.
 extern crate pkcs5 as _;

@@ -12,6 +12,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::subject::rfc_2253;
 use crate::trust::{Trust, check_validity, parse};
+use crate::unsupported::Unsupported;
 
 /// What a node uses the stores of a listener for.
 pub struct Usage<'a> {
@@ -39,6 +40,8 @@ pub(crate) enum Defect {
         "the trust store would not accept this node's own certificate, so the nodes could not connect to each other"
     )]
     Untrusted,
+    #[error("the nodes could not connect to each other: {0}")]
+    Unverifiable(Unsupported),
     #[error("the new certificate does not name the advertised host {0}")]
     MissingHost(String),
     #[error("the user of the new certificate lacks ClusterAction; add it to super.users on all nodes first")]
@@ -80,8 +83,12 @@ impl Identity {
         // An expired certificate must still show what has worked with it.
         let end = parsed.validity().not_after.timestamp().max(0).unsigned_abs();
         let valid_at = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs().min(end)));
-        if usage.is_served && usage.is_between_nodes && !self.is_trusted(leaf, intermediates, valid_at) {
-            defects.push(Defect::Untrusted);
+        if usage.is_served
+            && usage.is_between_nodes
+            && let Err(error) = self.check_trusted(leaf, intermediates, valid_at)
+        {
+            let unsupported = Unsupported::of(&error).cloned();
+            defects.push(unsupported.map_or(Defect::Untrusted, Defect::Unverifiable));
         }
 
         for host in &usage.hosts {
@@ -97,9 +104,17 @@ impl Identity {
         defects
     }
 
-    fn is_trusted(&self, leaf: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>], time: UnixTime) -> bool {
-        self.trust.check_server_chain(leaf, intermediates, time).is_ok()
-            && (!self.asks_for_certificates || self.trust.verify_client_cert(leaf, intermediates, time).is_ok())
+    fn check_trusted(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        time: UnixTime,
+    ) -> Result<(), rustls::Error> {
+        self.trust.check_server_chain(leaf, intermediates, time)?;
+        if self.asks_for_certificates {
+            self.trust.verify_client_cert(leaf, intermediates, time)?;
+        }
+        Ok(())
     }
 }
 

@@ -243,6 +243,30 @@ fn end_of(tls: &Tls) -> Timestamp {
 }
 
 #[test]
+fn an_authority_is_ending_90_days_early_until_it_is_renewed() {
+    let old = Authority::new("ours", days_ago(3600)).unwrap();
+    let (own, old_certificate) = (issue(&old, "node", 0), old.certificate().to_owned());
+    let unrelated = Authority::new("other", days_ago(4000)).unwrap();
+    assert!(old.needs_renewal(days_ago(0)) && !old.needs_renewal(days_ago(700)));
+    let new = old.renewed(days_ago(0)).unwrap();
+
+    for (trusted, is_ending) in [
+        (vec![&*old_certificate], Some(true)),
+        (vec![new.certificate(), &old_certificate], Some(false)),
+        (vec![unrelated.certificate(), new.certificate()], Some(false)),
+        (vec![unrelated.certificate()], None),
+    ] {
+        let validity = Tls::load(&settings(&own, &trusted.concat()))
+            .unwrap()
+            .authority_validity();
+        assert_eq!(
+            validity.map(|validity| validity.is_ending_for_authority(days_ago(0))),
+            is_ending
+        );
+    }
+}
+
+#[test]
 fn a_certificate_is_ending_in_its_last_tenth_but_at_most_14_days_early() {
     let day = |number: i64| Timestamp::from_millis(number * 24 * 3_600_000);
     for (life, age, is_ending) in [

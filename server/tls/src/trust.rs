@@ -15,7 +15,10 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use x509_parser::asn1_rs::Any;
-use x509_parser::prelude::{FromDer, GeneralName, SubjectPublicKeyInfo, X509Certificate, X509Version};
+use x509_parser::prelude::{FromDer, GeneralName, ParsedExtension, SubjectPublicKeyInfo, X509Certificate, X509Version};
+
+use crate::Validity;
+use crate::unsupported::Unsupported;
 
 /// The most intermediate certificates that may come with a version 1 certificate.
 const INTERMEDIATES_MAX: usize = 6;
@@ -63,11 +66,21 @@ impl Trust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        if !self.accepts_beyond_rustls(leaf, intermediates, now)? {
+        self.check_chain(leaf, intermediates, now, || {
             let parsed = ParsedCertificate::try_from(leaf)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms())?;
-        }
-        Ok(())
+            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms())
+        })
+    }
+
+    /// The validity of the authority above `chain` that expires first. Other trusted authorities do not count, because a bundle often has
+    /// expired ones that nothing uses.
+    pub(crate) fn authority_validity(&self, chain: &[CertificateDer<'_>]) -> Option<Validity> {
+        let (leaf, intermediates) = chain.split_first()?;
+        let path = self.path(leaf, intermediates);
+        path.iter()
+            .skip(1)
+            .map(Validity::of)
+            .min_by_key(|validity| validity.end)
     }
 
     pub(crate) fn check_host(&self, leaf: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Error> {
@@ -80,6 +93,48 @@ impl Trust {
 
     fn algorithms(&self) -> &'static [&'static dyn SignatureVerificationAlgorithm] {
         self.provider.signature_verification_algorithms.all
+    }
+
+    fn check_chain(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+        check_with_rustls: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let checked = match self.accepts_beyond_rustls(leaf, intermediates, now) {
+            Ok(false) => check_with_rustls(),
+            decided => decided.map(drop),
+        };
+
+        checked.map_err(|error| {
+            let path = self.path(leaf, intermediates);
+            let mut pairs = path.iter().zip(path.iter().skip(1));
+            let unsupported = pairs.find_map(|(certificate, issuer)| Unsupported::between(issuer, certificate));
+            unsupported.map_or(error, Error::from)
+        })
+    }
+
+    /// `leaf` and its likely issuers, by their names and key identifiers. It checks no signature, so it serves only for reports.
+    ///
+    /// While an authority is renewed, a store has both of its certificates. The one that lasts longer counts.
+    fn path<'a>(
+        &'a self,
+        leaf: &'a CertificateDer<'_>,
+        intermediates: &'a [CertificateDer<'_>],
+    ) -> Vec<X509Certificate<'a>> {
+        let known = intermediates.iter().take(INTERMEDIATES_MAX).chain(&self.trusted);
+        let mut unused = Vec::from_iter(known.filter_map(|certificate| parse(certificate).ok()));
+        unused.sort_by_key(|certificate| certificate.validity().not_after);
+        let mut path = Vec::from_iter(parse(leaf));
+
+        while let Some(last) = path.last()
+            && last.subject() != last.issuer()
+            && let Some(index) = unused.iter().rposition(|issuer| is_named_as_issuer(issuer, last))
+        {
+            path.push(unused.remove(index));
+        }
+        path
     }
 
     /// Returns false if the certificate is left to rustls.
@@ -172,6 +227,26 @@ pub(crate) fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certi
         Ok(([], parsed)) => Ok(parsed),
         _ => Err(CertificateError::BadEncoding.into()),
     }
+}
+
+fn is_named_as_issuer(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    if issuer.subject().as_raw() != certificate.issuer().as_raw() {
+        return false;
+    }
+
+    let wanted_key = certificate
+        .iter_extensions()
+        .find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::AuthorityKeyIdentifier(authority) => authority.key_identifier.as_ref(),
+            _ => None,
+        });
+    let own_key = issuer
+        .iter_extensions()
+        .find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::SubjectKeyIdentifier(identifier) => Some(identifier),
+            _ => None,
+        });
+    wanted_key.zip(own_key).is_none_or(|(wanted, own)| wanted == own)
 }
 
 /// What the first DER value contains.
@@ -301,11 +376,11 @@ impl ClientCertVerifier for Trust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.accepts_beyond_rustls(leaf, intermediates, now)? {
-            return Ok(ClientCertVerified::assertion());
-        }
-        let verifier = self.of_clients.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-        verifier.verify_client_cert(leaf, intermediates, now)
+        self.check_chain(leaf, intermediates, now, || {
+            let verifier = self.of_clients.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+            verifier.verify_client_cert(leaf, intermediates, now).map(drop)
+        })?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -44,6 +44,9 @@ pub enum ClientAuth {
     Required,
 }
 
+/// In place of PEM text, a value may name its file after this prefix. The node then rereads it like any store.
+pub const PEM_FILE_PREFIX: &str = "file:";
+
 /// Java's keys, then librdkafka's.
 const KEY_SOURCES: &[&str] = &[
     "ssl.keystore.location",
@@ -140,10 +143,12 @@ impl Store {
         let has_own = names.iter().any(|name| keys.own_text(name).is_some());
         let source = |name: &&'static str| {
             let text = if has_own { keys.own_text(name) } else { keys.text(name) }?;
-            Some(match name.ends_with(".location") {
-                true => (*name, Source::File(text.into())),
-                false => (*name, Source::Text(Secret::new(text))),
-            })
+            let source = match text.strip_prefix(PEM_FILE_PREFIX) {
+                _ if name.ends_with(".location") => Source::File(text.into()),
+                Some(path) => Source::File(path.into()),
+                None => Source::Text(Secret::new(text)),
+            };
+            Some((*name, source))
         };
         let store = Store {
             sources: names.iter().filter_map(source).collect(),

@@ -6,11 +6,13 @@
 //! | `${file:PATH:KEY}` | the key in that properties file |
 //! | `${directory:PATH:NAME}` | the content of that file in that directory |
 //!
-//! Resolved text is not searched for further placeholders.
+//! Resolved text is not searched for further placeholders. A file with a key or certificates is passed on by its path, so that the node
+//! notices a renewal.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
+use config::security::PEM_FILE_PREFIX;
 use config::{
     Configs, DEFAULT_LOG_DIRECTORY, KeySupport, Scope, Setting, asks_for_security, decode_text, is_security_key, lookup,
 };
@@ -19,6 +21,11 @@ use tracing::warn;
 use super::{holds_data, read_bounded, read_properties};
 
 const DIRECTORY_KEYS: [&str; 3] = ["log.dir", "log.dirs", "metadata.log.dir"];
+const PEM_KEYS: [&str; 3] = [
+    "ssl.keystore.key",
+    "ssl.keystore.certificate.chain",
+    "ssl.truststore.certificates",
+];
 const PROVIDER_PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
 /// Returns the resolved form of every value that has placeholders.
@@ -45,7 +52,10 @@ pub(super) fn resolve(values: &Configs) -> anyhow::Result<Vec<Setting>> {
             false => lookup(Scope::Broker, name).is_some_and(|key| key.support == KeySupport::InEffect),
         };
         let expanded = match expand(value, is_security_key(name), values) {
-            Ok(expanded) => expanded,
+            Ok(expanded) => match pem_file(name, value, values) {
+                Some(path) => format!("{PEM_FILE_PREFIX}{}", path.display()),
+                None => expanded,
+            },
             // Release 0.1.0 accepted any text as a rack, and an upgrade must not stop such a node.
             Err(error) if name == "broker.rack" && is_existing_node(values) => {
                 warn!("{name} is used literally: {error:#}");
@@ -68,6 +78,25 @@ pub(super) fn resolve(values: &Configs) -> anyhow::Result<Vec<Setting>> {
         }
     }
     Ok(resolved)
+}
+
+/// The file of a PEM value that is one placeholder of a directory provider.
+fn pem_file(name: &str, value: &str, values: &Configs) -> Option<PathBuf> {
+    let placeholder = value.trim().strip_prefix("${")?.strip_suffix('}')?;
+    let (provider, argument) = placeholder.split_once(':')?;
+    let (directory, file) = argument.split_once(':')?;
+
+    let is_pem_file = PEM_KEYS.iter().any(|key| name.ends_with(key))
+        && !placeholder.contains('}')
+        && matches!(class_of(provider, values), "directory" | "DirectoryConfigProvider");
+    is_pem_file.then(|| Path::new(directory).join(file))
+}
+
+/// Without the package of Kafka's own providers.
+fn class_of<'a>(provider: &'a str, values: &'a Configs) -> &'a str {
+    let class = values.get(&format!("config.providers.{provider}.class"));
+    let class = class.map_or(provider, String::as_str);
+    class.strip_prefix(PROVIDER_PACKAGE).unwrap_or(class)
 }
 
 fn is_existing_node(values: &Configs) -> bool {
@@ -125,8 +154,7 @@ fn look_up(placeholder: &str, values: &Configs) -> anyhow::Result<String> {
             .get(&format!("config.providers.{provider}.{name}"))
             .map(String::as_str)
     };
-    let class = option("class").unwrap_or(provider);
-    match class.strip_prefix(PROVIDER_PACKAGE).unwrap_or(class) {
+    match class_of(provider, values) {
         "env" | "EnvVarConfigProvider" => {
             let name = argument.strip_prefix(':').unwrap_or(argument);
             if let Some(pattern) = option("param.allowlist.pattern") {
@@ -161,7 +189,7 @@ fn look_up(placeholder: &str, values: &Configs) -> anyhow::Result<String> {
                 .trim_end_matches(['\r', '\n'])
                 .to_owned())
         }
-        _ => bail!("config provider {class} is not supported; use env, file or directory"),
+        class => bail!("config provider {class} is not supported; use env, file or directory"),
     }
 }
 
