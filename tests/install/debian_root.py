@@ -11,7 +11,9 @@ from isolation import CACHE, SCRATCH, SYSTEM_PATH, run
 
 RELEASE = platform.freedesktop_os_release()
 CODENAME = RELEASE.get("VERSION_CODENAME", "unknown")
-IMAGE = CACHE / f"{CODENAME}-{platform.machine()}.tar"
+# The root has no apt, so it needs what the package depends on. The image's name has them, so that a change makes a new one.
+PACKAGES = ("systemd", "ca-certificates")
+IMAGE = CACHE / f"{CODENAME}-{platform.machine()}-{'-'.join(PACKAGES)}.tar"
 DOWNLOAD_ATTEMPTS_MAX = 3
 
 
@@ -58,7 +60,7 @@ def create_image():
     assert mirror(), f"apt has no source for {RELEASE['ID']} {CODENAME}"
     for attempt in range(1, DOWNLOAD_ATTEMPTS_MAX + 1):
         target = SCRATCH / f"attempt-{attempt}"
-        options = ["--variant=minbase", "--include=systemd", "--exclude=apt"]
+        options = ["--variant=minbase", f"--include={','.join(PACKAGES)}", "--exclude=apt"]
         try:
             run("debootstrap", *options, CODENAME, target, mirror(), env=proxies() | dict(os.environ))
             break

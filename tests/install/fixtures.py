@@ -155,6 +155,7 @@ def tls(image):
     variables = COMPOSE | {f"KAFKA_SSL_{it}_CREDENTIALS": "password" for it in ("KEY", "KEYSTORE", "TRUSTSTORE")}
     variables |= {
         "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "HOST:SSL,INTERNAL:SSL,CONTROLLER:PLAINTEXT",
+        "KAFKA_SECURITY_PROTOCOL": "SSL",
         "KAFKA_SSL_KEYSTORE_FILENAME": "node.p12",
         "KAFKA_SSL_TRUSTSTORE_FILENAME": "trust.jks",
         "KAFKA_SSL_CLIENT_AUTH": "required",
@@ -203,6 +204,7 @@ def refusals(image):
         ("KAFKA_SSL_CLIENT_AUHT", "required", "did you mean ssl.client.auth"),
         ("KAFKA_REQUIRE-TLS_ALWAYS", "true", "require-tls.always"),
         ("KAFKA_TLS", "true", "tls"),
+        ("KAFKA_SECURITY_PROTOCOL", "SSL", "no listener has that protocol"),
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:SSL", "ssl.keystore"),
         ("KAFKA_SSL_KEY_CREDENTIALS", SECRET, "must name a file"),
         ("KAFKA_SSL_KEY_PASSWORD", f"{SECRET}\\user", "malformed"),

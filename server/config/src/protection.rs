@@ -14,6 +14,8 @@ pub(crate) const AUTHORIZER_MODE: &str = "millstream.authorizer.mode";
 pub(crate) const SUPER_USERS: &str = "super.users";
 pub(crate) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+/// A key of clients. Kafka's own examples set it on brokers, which ignore it.
+pub(crate) const CLIENT_PROTOCOL: &str = "security.protocol";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// Keys that Kafka's authorizer reads. They are not in the broker's key table.
@@ -42,6 +44,16 @@ pub(crate) fn check(values: &Configs) -> Result<(), ConfigError> {
             found.push(format!("{key} needs a Java class"));
         }
     }
+    let wanted = value(values, CLIENT_PROTOCOL).to_ascii_uppercase();
+    let is_served = secured_listeners(values)
+        .iter()
+        .any(|(_, protocol)| *protocol == wanted);
+    let has_clients = value(values, "process.roles") != "controller";
+    if has_clients && !is_served && !["", "PLAINTEXT"].contains(&wanted.as_str()) {
+        found.push(format!(
+            "{CLIENT_PROTOCOL} is a client setting, and no listener has that protocol in {PROTOCOL_MAP}"
+        ));
+    }
     refuse(
         &found,
         "Millstream cannot enforce them. Remove them only if the cluster may do without that protection",
@@ -59,8 +71,10 @@ pub(crate) fn check_dynamic<'a>(
 ) -> Result<(), ConfigError> {
     let (mut merged, before) = (static_values.clone(), secured_listeners(static_values));
     merged.extend(dynamic.clone());
-    let mut found = secured_listeners(&merged);
-    found.retain(|it| !before.contains(it));
+    let added = secured_listeners(&merged)
+        .into_iter()
+        .filter(|listener| !before.contains(listener));
+    let mut found = Vec::from_iter(added.map(|(name, protocol)| format!("listener {name} with {protocol}")));
     let is_fixed = |name: &&str| AUTHORIZER_KEYS.contains(name) || is_security_key(name) && !is_dynamic(name);
     found.extend(changed.filter(is_fixed).map(cut));
     refuse(
@@ -83,8 +97,8 @@ fn value<'a>(values: &'a Configs, key: &str) -> &'a str {
     values.get(key).map_or("", |value| value.trim())
 }
 
-/// Describes each listener that has TLS or SASL.
-fn secured_listeners(values: &Configs) -> Vec<String> {
+/// The name and the protocol of each listener that has TLS or SASL, in upper case.
+fn secured_listeners(values: &Configs) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for key in ["listeners", "advertised.listeners", "controller.listener.names"] {
         for name in value(values, key)
@@ -97,11 +111,7 @@ fn secured_listeners(values: &Configs) -> Vec<String> {
             let mapped = pairs.rfind(|(listener, _)| listener.trim().eq_ignore_ascii_case(name));
             let protocol = mapped.map_or(name, |(_, protocol)| protocol.trim());
             if SecurityProtocol::from_name(protocol).is_some_and(|it| it != SecurityProtocol::Plaintext) {
-                found.push(format!(
-                    "listener {} with {}",
-                    cut(&name.to_ascii_uppercase()),
-                    protocol.to_ascii_uppercase()
-                ));
+                found.push((cut(&name.to_ascii_uppercase()), protocol.to_ascii_uppercase()));
             }
         }
     }

@@ -168,6 +168,12 @@ impl ServerProperties {
                 Ok(_) if name == "replica.selector.class" && !["", RACK_AWARE_SELECTOR].contains(&value.as_str()) => {
                     notices.push(Notice::NotApplicable(name.clone()));
                 }
+                _ if name == protection::CLIENT_PROTOCOL => {
+                    notices.push(Notice::Ignored(
+                        name.clone(),
+                        "it is a client setting, and each listener has its own protocol",
+                    ));
+                }
                 Ok(None) if !is_secured && protection::is_security_key(name) => {
                     notices.push(Notice::Ignored(name.clone(), "no listener uses TLS or SASL"));
                 }

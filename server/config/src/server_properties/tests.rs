@@ -411,6 +411,21 @@ fn protection_that_cannot_be_enforced_is_rejected_by_key() {
 }
 
 #[test]
+fn the_protocol_of_clients_is_ignored_unless_no_listener_has_it() {
+    let secured = "listeners=INSIDE://:9092\nlistener.security.protocol.map=INSIDE:SSL,CONTROLLER:PLAINTEXT";
+    for (text, protocol) in [(secured, "ssl"), ("", "PLAINTEXT"), ("process.roles=controller", "SSL")] {
+        let notices = load(&format!("{text}\nsecurity.protocol={protocol}")).unwrap().notices;
+        let is_named = |notice: &Notice| notice.to_string().starts_with("security.protocol is ignored");
+        assert!(notices.iter().any(is_named), "{notices:?}");
+    }
+
+    for (text, protocol) in [(secured, "SASL_SSL"), ("", "SSL")] {
+        let error = load(&format!("{text}\nsecurity.protocol={protocol}")).unwrap_err();
+        assert!(error.to_string().contains("no listener has that protocol"), "{error}");
+    }
+}
+
+#[test]
 fn protection_cannot_be_requested_at_run_time_either() {
     let broker = load("").unwrap().configs;
     for (name, value) in [
