@@ -91,7 +91,7 @@ impl Version {
         };
         Some(match name {
             "consumer_config_constraint" => 40001,
-            "internal_topic" | "security_disabled" | "invalid_topic_exception" => 40002,
+            "internal_topic" | "invalid_topic_exception" => 40002,
             "unauthenticated" => 40101,
             "unknown_partition" => 40402,
             "unknown_consumer" => 40403,
@@ -131,6 +131,7 @@ impl Version {
             | E::InvalidGroupId
             | E::OffsetOutOfRange
             | E::OffsetMetadataTooLarge
+            | E::SecurityDisabled
             | E::PolicyViolation => 40002,
             E::SaslAuthenticationFailed => 40101,
             E::TopicAuthorizationFailed | E::GroupAuthorizationFailed | E::ClusterAuthorizationFailed => 40301,

@@ -210,8 +210,11 @@ def a_batch_separates_successes_from_failures():
 @case
 def v3_errors_have_their_codes():
     cluster, name = cluster_path(), topic()
-    for method, route in [("GET", "acls"), ("POST", "acls"), ("DELETE", "acls"), ("POST", "acls:batch")]:
-        assert "authorizer" in refused(40002, method, f"{cluster}/{route}")
+    acl = {"resource_type": "TOPIC", "pattern_type": "LITERAL", "operation": "READ", "permission": "ALLOW"}
+    query = "&".join(f"{key}={value}" for key, value in acl.items())
+    acl |= {"resource_name": name, "principal": "User:ada", "host": "*"}
+    for method, route, *body in [("GET", "acls"), ("POST", "acls", acl), ("DELETE", f"acls?{query}"), ("POST", "acls:batch", {"data": [acl]})]:
+        assert "authorizer" in refused(40002, method, f"{cluster}/{route}", *body)
     for path in ("/v3/clusters/other/topics", "/kafka/v3/nothing", f"{cluster}/brokers/99"):
         refused(404, "GET", path)
     refused(405, "DELETE", cluster)

@@ -221,24 +221,54 @@ impl Client {
     /// # Errors
     /// See [`Client::create_acls`].
     pub async fn delete_acls(&self, context: &CallContext, acls: &[Acl]) -> Result<(), Error> {
-        let filters = acls.iter().map(|acl| DeleteAclsFilter {
-            resource_type_filter: acl.resource_type,
-            resource_name_filter: Some(acl.name.clone()),
-            pattern_type_filter: acl.pattern_type,
-            principal_filter: Some(acl.principal.clone()),
-            host_filter: Some(acl.host.clone()),
+        let filters = Vec::from_iter(acls.iter().map(|acl| Filter {
+            resource_type: acl.resource_type,
+            name: Some(acl.name.clone()),
+            pattern_type: acl.pattern_type,
+            principal: Some(acl.principal.clone()),
+            host: Some(acl.host.clone()),
             operation: acl.operation,
-            permission_type: acl.permission,
+            permission: acl.permission,
+        }));
+        self.delete_matching_acls(context, &filters).await.map(drop)
+    }
+
+    /// Returns the entries that it has deleted.
+    ///
+    /// # Errors
+    /// See [`Client::create_acls`].
+    pub async fn delete_matching_acls(&self, context: &CallContext, filters: &[Filter]) -> Result<Vec<Acl>, Error> {
+        let filters = filters.iter().map(|filter| DeleteAclsFilter {
+            resource_type_filter: filter.resource_type,
+            resource_name_filter: filter.name.clone(),
+            pattern_type_filter: filter.pattern_type,
+            principal_filter: filter.principal.clone(),
+            host_filter: filter.host.clone(),
+            operation: filter.operation,
+            permission_type: filter.permission,
             ..Default::default()
         });
         let request = DeleteAclsRequest {
             filters: filters.collect(),
             ..Default::default()
         };
+
         self.administer(context, Target::Controller, request, |response| {
-            let response = answer_of!(response, DeleteAcls);
-            let mut rows = response.filter_results.iter();
-            rows.try_for_each(|row| check(row.error_code, row.error_message.as_deref(), "removing ACLs"))
+            let mut deleted = Vec::new();
+            for row in &answer_of!(response, DeleteAcls).filter_results {
+                check(row.error_code, row.error_message.as_deref(), "removing ACLs")?;
+                deleted.extend(row.matching_acls.iter().map(|acl| Acl {
+                    resource_type: acl.resource_type,
+                    name: acl.resource_name.clone(),
+                    pattern_type: acl.pattern_type,
+                    principal: acl.principal.clone(),
+                    host: acl.host.clone(),
+                    operation: acl.operation,
+                    permission: acl.permission_type,
+                }));
+            }
+            deleted.sort();
+            Ok(deleted)
         })
         .await
     }

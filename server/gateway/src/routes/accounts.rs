@@ -28,7 +28,7 @@ pub(super) fn as_owner(gateway: &Shared, caller: CallContext, owner: Option<&str
 }
 
 /// A token with a limit could give itself the rights that it lacks.
-fn refuse_limited(caller: &CallContext) -> Result<(), Problem> {
+pub(super) fn refuse_limited(caller: &CallContext) -> Result<(), Problem> {
     let detail = "a token with limited rights cannot change users or ACLs";
     let refusal = || Problem::new(StatusCode::FORBIDDEN, "token_not_allowed", detail);
     caller.limit.is_none().then_some(()).ok_or_else(refusal)

@@ -14,7 +14,7 @@ use crate::gateway::Gateway;
 use crate::problem::Problem;
 use crate::routes::parameters::Caller;
 
-const ACLS_MAX: usize = 1_000;
+pub(crate) const ACLS_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 255;
 
 /// An operation on a resource.

@@ -1,5 +1,6 @@
 //! The route table of REST Proxy v3, below `/v3/clusters`.
 
+mod acls;
 mod cluster;
 mod configs;
 mod groups;
@@ -26,10 +27,10 @@ pub(super) fn management_routes() -> Vec<Route> {
     routes! { undocumented
         get "" => cluster::list, Open;
         get "/{cluster}" => cluster::describe, Open;
-        get "/{cluster}/acls" => cluster::acls, Cluster(Describe);
-        post "/{cluster}/acls" => cluster::acls, Cluster(Alter);
-        delete "/{cluster}/acls" => cluster::acls, Cluster(Alter);
-        post "/{cluster}/acls:batch" => cluster::acls, Cluster(Alter);
+        get "/{cluster}/acls" => acls::search, Cluster(Describe);
+        post "/{cluster}/acls" => acls::create, Cluster(Alter);
+        delete "/{cluster}/acls" => acls::delete, Cluster(Alter);
+        post "/{cluster}/acls:batch" => acls::create_batch, Cluster(Alter);
         get "/{cluster}/brokers" => cluster::brokers, Open;
         get "/{cluster}/brokers/{broker}" => cluster::broker, Open;
         get "/{cluster}/brokers/{broker}/partition-replicas" => partitions::replicas_of_broker, Filtered;

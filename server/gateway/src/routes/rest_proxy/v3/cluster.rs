@@ -1,7 +1,6 @@
-//! The v3 routes for the cluster, its brokers and its ACLs.
+//! The v3 routes for the cluster and its brokers.
 
 use axum::Json;
-use axum::http::StatusCode;
 use client::Node;
 use serde_json::{Value, json};
 
@@ -25,15 +24,6 @@ pub(super) async fn brokers(scope: Scope) -> Answer<List> {
 
 pub(super) async fn broker(scope: Scope) -> Answer {
     Ok(Json(broker_document(&scope, &scope.broker().await?)))
-}
-
-/// The code is that of Kafka without an authorizer.
-pub(super) async fn acls(_: Scope) -> Problem {
-    Problem::new(
-        StatusCode::BAD_REQUEST,
-        "security_disabled",
-        "the REST Proxy API does not manage the ACLs of an authorizer; use `millstream acl` or `kafka-acls`",
-    )
 }
 
 async fn cluster_document(scope: &Scope) -> Result<Value, Problem> {
