@@ -1,6 +1,7 @@
 """API tokens, sessions, single sign-on, and the routes that manage users, ACLs and quotas."""
 
 import dataclasses
+import functools
 import json
 import os
 import subprocess
@@ -161,6 +162,15 @@ def a_session_needs_its_header_and_ends_on_every_node(cluster, _admin):
     expect_everywhere(secured, session, 401, "a session after a new password")
 
 
+def begin_sign_on(node, provider, user="ada"):
+    """Returns the path to which the provider sends the browser back, and the browser's cookie."""
+    with node.https().open("GET", "login/sso?page=topics%3Ffilter%3Da") as response:
+        equal(303, response.status, "the status of the redirect to the provider")
+        back = urllib.parse.urlsplit(provider.authorize(response.getheader("location"), user))
+        equal(f"https://{node.host}:8080", f"{back.scheme}://{back.netloc}", "the redirect URI")
+        return f"{back.path}?{back.query}", {"cookie": cookies_of(response)[0].split(";")[0]}
+
+
 @scenario
 def single_sign_on_accepts_only_the_answer_to_its_own_login(cluster, _admin):
     provider = Provider(cluster.directory)
@@ -168,13 +178,7 @@ def single_sign_on_accepts_only_the_answer_to_its_own_login(cluster, _admin):
     secured = Secured(cluster, 1, log_filter="trace")
     [node] = secured.nodes
     browser = node.https()
-
-    def begin(user="ada"):
-        with browser.open("GET", "login/sso?page=topics%3Ffilter%3Da") as response:
-            equal(303, response.status, "the status of the redirect to the provider")
-            back = urllib.parse.urlsplit(provider.authorize(response.getheader("location"), user))
-            equal(f"https://{node.host}:8080", f"{back.scheme}://{back.netloc}", "the redirect URI")
-            return f"{back.path}?{back.query}", {"cookie": cookies_of(response)[0].split(";")[0]}
+    begin = functools.partial(begin_sign_on, node, provider)
 
     (path, cookie), (other_path, other_cookie) = begin(), begin("mallory")
     own_state, other_state = (urllib.parse.parse_qs(it)["state"][0] for it in (path, other_path))
@@ -196,6 +200,83 @@ def single_sign_on_accepts_only_the_answer_to_its_own_login(cluster, _admin):
     shown = node.log() + node.https(secured.admin).request("GET", f"/v3/clusters/{cluster_id(secured)}/brokers/1/configs")[1]
     contains(shown, "millstream.http.oidc.client.secret")
     assert CLIENT_SECRET not in shown and session.headers["cookie"].split("_")[2] not in shown
+
+
+@scenario
+def single_sign_on_adapts_to_its_provider_and_shows_its_reasons(cluster, _admin):
+    provider = Provider(cluster.directory)
+    provider.method = "client_secret_post"
+    cluster.settings |= provider.settings()
+    secured = Secured(cluster, 1)
+    [node] = secured.nodes
+
+    def answer(path, cookie):
+        return node.https().request("GET", path, headers=cookie)
+
+    # A node that starts has neither the keys nor the provider's endpoints.
+    for methods, keys_path, redirects in [
+        (["client_secret_post"], "/third", {"/keys": f"{provider.url}/second", "/second": "third"}),
+        (["client_secret_basic", "client_secret_post"], "/named-only-by-the-issuer", {}),
+    ]:
+        provider.listed_methods, provider.keys_path, provider.redirects = methods, keys_path, redirects
+        node.stop()
+        secured.start()
+        path, cookie = begin_sign_on(node, provider)
+        equal((303, ""), answer(path, cookie), f"the answer with {methods} and the keys at {keys_path}")
+
+    contains(answer(path, cookie)[1], "invalid_grant: The code is used up.")
+    refusal = "login/callback?error=access_denied&error_description=Ask+for%0Aa+role."
+    state = urllib.parse.parse_qs(path)["state"][0]
+    contains(answer(f"{refusal}&state={state}", cookie)[1], "access_denied: Ask for a role.")
+    assert "role" not in answer(f"{refusal}&state=guessed", cookie)[1], "a link can make the node show any text"
+
+
+@scenario
+def the_rest_proxy_adds_finds_and_deletes_acls(cluster, _admin):
+    secured = Secured(cluster, 1)
+    [node] = secured.nodes
+    root, path = node.https(secured.admin), f"/v3/clusters/{cluster_id(secured)}/acls"
+    ada = node.https(secured.add_user("ada"))
+    secured.run("topic create orders")
+    reads = {"resource_type": "TOPIC", "resource_name": "ord", "pattern_type": "PREFIXED", "operation": "READ"}
+    reads |= {"principal": "User:ada", "host": "*", "permission": "ALLOW"}
+    others = [
+        reads | {"resource_type": "TRANSACTIONAL_ID", "resource_name": "a&b c", "pattern_type": "LITERAL", "permission": "DENY"},
+        reads | {"principal": "User:CN=bob,O=Shop", "operation": "DESCRIBE_CONFIGS"},
+    ]
+
+    def entries(method, target):
+        return sorted(({key: row[key] for key in reads} for row in root.api(method, target)["data"]), key=str)
+
+    with root.open("POST", path, reads) as response:
+        equal(201, response.status, "the status of a new ACL")
+        location = response.getheader("location")
+    equal(200, ada.status("GET", RECORDS), "the status of a read with that ACL")
+    own_path = location.removeprefix(f"https://{node.host}:8080")
+    document = reads | {"kind": "KafkaAcl", "metadata": {"self": location}, "cluster_id": cluster_id(secured)}
+    equal([document], root.api("GET", own_path)["data"], "the ACL at its location")
+
+    for wrong in ({"operation": "ANY"}, {"pattern_type": "MATCH"}, {"permission": "GRANT"}, {"principal": "ada"}, {"host": ""}):
+        equal(400, root.status("POST", f"{path}:batch", {"data": [others[0], reads | wrong]}), f"the status for {wrong}")
+    equal([reads], entries("GET", path), "the ACLs after invalid batches")
+    equal(204, root.status("POST", f"{path}:batch", {"data": others}), "the status of a batch")
+    equal([others[0]], entries("GET", f"{path}?resource_name=a%26b+c&principal="), "the ACLs of a name")
+    equal([reads], entries("GET", f"{path}?resource_name=orders&pattern_type=match&operation=read"), "the ACLs that cover a topic")
+
+    everything = f"{path}?resource_type=ANY&pattern_type=ANY&operation=ANY&permission=ANY"
+    limited = node.https(with_token(root.api("POST", "tokens", {"name": "limited", "rights": [right("All", "cluster", "")]})))
+    for api, method, target, body, status in [
+        (root, "DELETE", path, None, 400),
+        (root, "DELETE", f"{everything}&principle=User:eve", None, 400),
+        (ada, "GET", path, None, 403),
+        *((api, *call, 403) for api in (ada, limited) for call in [
+            ("POST", path, reads), ("POST", f"{path}:batch", {"data": [reads]}), ("DELETE", everything, None),
+        ]),
+    ]:  # fmt: skip
+        equal(status, api.status(method, target, body), f"the status of {method} {target}")
+    equal([reads], entries("DELETE", own_path), "the deleted ACLs")
+    equal(403, ada.status("GET", RECORDS), "the status of a read without the ACL")
+    equal(sorted(others, key=str), entries("DELETE", everything), "the remaining ACLs")
 
 
 def cluster_id(secured):

@@ -53,6 +53,10 @@ class Provider(http.server.ThreadingHTTPServer):
         self.grants = {}
         # Claims that replace those of the next ID tokens.
         self.claims = {}
+        # The ways to send the secret that it lists, and the one that it takes from this client.
+        self.listed_methods, self.method = ["client_secret_basic"], "client_secret_basic"
+        # The path of the keys, and the paths that redirect to others.
+        self.keys_path, self.redirects = "/keys", {}
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def settings(self):
@@ -73,13 +77,16 @@ class Provider(http.server.ThreadingHTTPServer):
         return f"{query['redirect_uri']}?{urllib.parse.urlencode({'code': code, 'state': query['state'], 'iss': self.url})}"
 
     def redeem(self, authorization, form):
-        client = [urllib.parse.unquote_plus(it) for it in base64.b64decode(authorization.split()[1]).decode().split(":")]
-        if client != [CLIENT_ID, CLIENT_SECRET]:
+        method, client = "client_secret_post", [form.get("client_id"), form.get("client_secret")]
+        if authorization:
+            pair = base64.b64decode(authorization.split()[1]).decode()
+            method, client = "client_secret_basic", [urllib.parse.unquote_plus(part) for part in pair.split(":")]
+        if (method, client) != (self.method, [CLIENT_ID, CLIENT_SECRET]):
             return {"error": "invalid_client"}
         user, query = self.grants.pop(form["code"], (None, {}))
         challenge = in_base64(hashlib.sha256(form["code_verifier"].encode()).digest())
         if (challenge, form["redirect_uri"]) != (query.get("code_challenge"), query.get("redirect_uri")):
-            return {"error": "invalid_grant"}
+            return {"error": "invalid_grant", "error_description": "The code is used up."}
         claims = {"iss": self.url, "aud": CLIENT_ID, "nonce": query["nonce"]} | self.claims
         return {"token_type": "Bearer", "access_token": "unused", "id_token": self.issuer.token(user, **claims)}
 
@@ -91,13 +98,18 @@ def fields(text):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         url = self.server.url
-        if self.path == "/.well-known/openid-configuration":
+        if self.path in self.server.redirects:
+            self.answer(301, "", {"location": self.server.redirects[self.path]})
+        elif self.path == "/.well-known/openid-configuration":
             endpoints = {"authorization_endpoint": f"{url}/authorize?tenant=1", "token_endpoint": f"{url}/token"}
-            self.answer(200, json.dumps({"issuer": url, **endpoints}))
-        elif self.path == "/keys":
+            more = {"jwks_uri": url + self.server.keys_path, "token_endpoint_auth_methods_supported": self.server.listed_methods}
+            self.answer(200, json.dumps({"issuer": url, **endpoints, **more}))
+        elif self.path == self.server.keys_path:
             self.answer(200, self.server.issuer.keys_file.read_text())
-        else:
+        elif self.path.startswith("/authorize"):
             self.answer(200, LOGIN_PAGE, {"content-type": "text/html"})
+        else:
+            self.answer(404, "")
 
     def do_POST(self):
         form = fields(self.rfile.read(int(self.headers["content-length"])).decode())

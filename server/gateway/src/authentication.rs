@@ -4,6 +4,7 @@ mod cluster_passwords;
 pub(crate) mod cookies;
 pub(crate) mod forwarded;
 mod passwords;
+pub(crate) mod provider_documents;
 pub(crate) mod sign_on;
 pub(crate) mod tokens;
 

@@ -67,6 +67,7 @@ mod fake_node;
 mod native_host;
 
 pub use authentication::Logins;
+pub use authentication::provider_documents::fetch_provider_document;
 pub use authentication::sign_on::SignOn;
 pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};

@@ -194,7 +194,9 @@ impl Protection {
 
     pub(crate) fn fetch_token_keys(&self) {
         for keys in &self.token_keys {
-            tokio::spawn(keys.clone().follow());
+            let is_for_http = self.settings.http.oauth.as_ref() == Some(&keys.settings);
+            let sign_on = self.http_logins.sign_on.clone().filter(|_| is_for_http);
+            tokio::spawn(keys.clone().follow(sign_on));
         }
     }
 

@@ -6944,6 +6944,8 @@ export interface operations {
                 state?: string;
                 /** @description Why the provider has refused. */
                 error?: string;
+                /** @description The provider's explanation of `error`. */
+                error_description?: string;
             };
             header?: never;
             path?: never;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
-use axum::http::{Request, StatusCode};
+use axum::http::{Request, Response, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
+use super::provider_documents::fetch_provider_document;
 use super::unauthenticated;
 use crate::problem::Problem;
 
@@ -33,6 +34,7 @@ const SCOPE: &str = "openid profile email";
 const ENDPOINTS_AGE_MAX: Duration = Duration::from_secs(3600);
 /// Anybody can start a login, and must not make the node flood its provider.
 const REQUESTS_MAX: usize = 4;
+const DESCRIPTION_LETTERS_MAX: usize = 300;
 
 /// The identity provider.
 pub struct SignOn {
@@ -48,6 +50,17 @@ pub struct SignOn {
 struct Endpoints {
     authorization_endpoint: String,
     token_endpoint: String,
+    token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    jwks_uri: Option<String>,
+}
+
+/// Where a request for tokens has the client's secret (RFC 6749, 2.3.1).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SecretIn {
+    /// `client_secret_basic`
+    Header,
+    /// `client_secret_post`
+    Body,
 }
 
 /// One login, as its cookie holds it.
@@ -84,6 +97,11 @@ impl Attempt {
     pub(crate) fn prefix(&self) -> &str {
         let rest = self.server.split_once("://").map_or("", |(_, rest)| rest);
         rest.find('/').map_or("", |at| &rest[at..])
+    }
+
+    /// Whether an answer belongs to this login. Only the provider and the browser know the state.
+    pub(crate) fn has_state(&self, state: &str) -> bool {
+        is_equal(state.as_bytes(), self.derived("state").as_bytes())
     }
 
     fn is_valid(&self) -> bool {
@@ -143,29 +161,13 @@ impl SignOn {
 
     /// The user that the provider has logged in.
     pub(crate) async fn finish(&self, attempt: &Attempt, state: &str, code: &str) -> Result<String, Problem> {
-        if !is_equal(state.as_bytes(), attempt.derived("state").as_bytes()) {
+        if !attempt.has_state(state) {
             return Err(unauthenticated("this answer belongs to another login; log in again"));
         }
-        let (id, redirect_uri) = (&self.client.id, attempt.redirect_uri());
-        let mut fields = vec![
-            ("grant_type", "authorization_code"),
-            ("code", code),
-            ("redirect_uri", &redirect_uri),
-            ("code_verifier", &attempt.secret),
-        ];
-        let mut request = Request::post(self.endpoints().await?.token_endpoint)
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        match &self.client.secret {
-            // RFC 6749, 2.3.1
-            Some(secret) => {
-                let pair = format!("{}:{}", percent_encoded(id), percent_encoded(secret.expose()));
-                request = request.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(pair)));
-            }
-            None => fields.push(("client_id", id)),
-        }
-        let answer = self.ask(request.body(form(&fields).into())).await?;
+        let (id, answer) = (&self.client.id, self.redeem(attempt, code).await?);
         let Some(token) = answer["id_token"].as_str() else {
-            return Err(refused(answer["error"].as_str().unwrap_or("no_id_token")));
+            let error = answer["error"].as_str().unwrap_or("no_id_token");
+            return Err(refused(error, answer["error_description"].as_str()));
         };
         let bearer = self.verifier.verify_for(token, id).await;
         let bearer = bearer.map_err(|error| unauthenticated(format!("the provider's ID token is refused: {error}")))?;
@@ -175,13 +177,81 @@ impl SignOn {
         }
     }
 
+    /// Where the provider now says that its keys are.
+    pub async fn keys_url(&self) -> Option<String> {
+        let url = self.discover().await.ok()?.jwks_uri?;
+        let keeps_tls = url.starts_with("https://") || !self.issuer.starts_with("https://");
+        (keeps_tls && is_safe_url(&url)).then_some(url)
+    }
+
+    /// Exchanges a code for tokens. A provider may offer both ways to send the secret, and take only one from this client. It keeps the
+    /// code when it refuses the client, so the other way can follow.
+    async fn redeem(&self, attempt: &Attempt, code: &str) -> Result<Value, Problem> {
+        let endpoints = self.endpoints().await?;
+        let methods = endpoints.token_endpoint_auth_methods_supported.unwrap_or_default();
+        let offers = |name: &str| methods.iter().any(|method| method == name);
+        let first = if offers("client_secret_post") && !offers("client_secret_basic") {
+            SecretIn::Body
+        } else {
+            SecretIn::Header
+        };
+
+        let url = &endpoints.token_endpoint;
+        let response = self.ask_for_tokens(url, attempt, code, first).await?;
+        let answer = json_of(&response);
+        let refuses_client = response.status() == StatusCode::UNAUTHORIZED
+            || answer.as_ref().is_ok_and(|answer| answer["error"] == "invalid_client");
+
+        if refuses_client && first == SecretIn::Header && self.client.secret.is_some() {
+            return json_of(&self.ask_for_tokens(url, attempt, code, SecretIn::Body).await?);
+        }
+        answer
+    }
+
+    async fn ask_for_tokens(
+        &self,
+        url: &str,
+        attempt: &Attempt,
+        code: &str,
+        place: SecretIn,
+    ) -> Result<Response<Bytes>, Problem> {
+        let (id, redirect_uri) = (self.client.id.as_str(), attempt.redirect_uri());
+        let mut fields = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &redirect_uri),
+            ("code_verifier", &attempt.secret),
+        ];
+        let mut request = Request::post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+
+        match (&self.client.secret, place) {
+            (Some(secret), SecretIn::Header) => {
+                let pair = format!("{}:{}", percent_encoded(id), percent_encoded(secret.expose()));
+                request = request.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(pair)));
+            }
+            (Some(secret), SecretIn::Body) => fields.extend([("client_id", id), ("client_secret", secret.expose())]),
+            (None, _) => fields.push(("client_id", id)),
+        }
+        let request = request.body(form(&fields).into()).map_err(unreachable)?;
+
+        let _permit = self.requests.acquire().await;
+        fetch_document(&self.connector, request).await.map_err(unreachable)
+    }
+
     async fn endpoints(&self) -> Result<Endpoints, Problem> {
         let known = self.endpoints.lock().await.clone();
-        if let Some((endpoints, _)) = known.filter(|(_, since)| since.elapsed() < ENDPOINTS_AGE_MAX) {
-            return Ok(endpoints);
+        match known.filter(|(_, since)| since.elapsed() < ENDPOINTS_AGE_MAX) {
+            Some((endpoints, _)) => Ok(endpoints),
+            None => self.discover().await,
         }
+    }
+
+    async fn discover(&self) -> Result<Endpoints, Problem> {
         let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
-        let document = self.ask(Request::get(&url).body(Bytes::new())).await?;
+        let _permit = self.requests.acquire().await;
+        let response = fetch_provider_document(&self.connector, &url).await;
+        let document = json_of(&response.map_err(unreachable)?)?;
+
         let is_usable = |url: &str| is_safe_url(url) && url.bytes().all(|byte| byte.is_ascii_graphic());
         let endpoints = Endpoints::deserialize(&document).ok();
         let endpoints = endpoints.filter(|it| is_usable(&it.authorization_endpoint) && is_usable(&it.token_endpoint));
@@ -189,23 +259,27 @@ impl SignOn {
         *self.endpoints.lock().await = Some((endpoints.clone(), Instant::now()));
         Ok(endpoints)
     }
-
-    /// An error of the provider is JSON too.
-    async fn ask(&self, request: axum::http::Result<Request<Bytes>>) -> Result<Value, Problem> {
-        let _permit = self.requests.acquire().await;
-        let response = fetch_document(&self.connector, request.map_err(unreachable)?).await;
-        let response = response.map_err(unreachable)?;
-        let status = response.status();
-        serde_json::from_slice(response.body())
-            .map_err(|_| unreachable(format!("it has answered {status} without JSON")))
-    }
 }
 
-/// `error` is a code of RFC 6749. Any other text could be made up, and is not repeated.
-pub(crate) fn refused(error: &str) -> Problem {
+/// An error of the provider is JSON too.
+fn json_of(response: &Response<Bytes>) -> Result<Value, Problem> {
+    let status = response.status();
+    serde_json::from_slice(response.body()).map_err(|_| unreachable(format!("it has answered {status} without JSON")))
+}
+
+/// `error` is a code of RFC 6749. Any other text could be made up, and is not repeated. `description` must be known to come from the
+/// provider.
+pub(crate) fn refused(error: &str, description: Option<&str>) -> Problem {
     let is_code = error.len() <= 40 && error.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
     let code = if is_code { error } else { "unknown_error" };
-    unauthenticated(format!("the identity provider has refused the login with {code}"))
+    let mut detail = format!("the identity provider has refused the login with {code}");
+
+    if let Some(description) = description.map(str::trim).filter(|text| !text.is_empty()) {
+        let letters = description.chars().take(DESCRIPTION_LETTERS_MAX);
+        detail += ": ";
+        detail.extend(letters.map(|letter| if letter.is_control() { ' ' } else { letter }));
+    }
+    unauthenticated(detail)
 }
 
 fn unreachable(cause: impl std::fmt::Display) -> Problem {

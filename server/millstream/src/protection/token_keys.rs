@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
-use bytes::Bytes;
-use client::http::fetch_document;
 use config::security::OAuthSettings;
-use hyper::{Request, Uri};
+use gateway::{SignOn, fetch_provider_document};
+use hyper::{StatusCode, Uri};
 use network::{Connector, TokenVerifier};
 use security::jwt::KeySet;
 use tls::Tls;
@@ -31,7 +30,7 @@ pub(super) struct TokenKeys {
 
 enum Source {
     File(String),
-    Provider(Uri, Connector),
+    Provider(Connector),
 }
 
 impl TokenKeys {
@@ -43,7 +42,8 @@ impl TokenKeys {
             verifier.set_keys(Some(parse(&read_bounded(Path::new(path))?)?));
             Source::File(path.to_owned())
         } else {
-            Source::Provider(settings.keys_url.parse()?, connector(settings)?)
+            settings.keys_url.parse::<Uri>()?;
+            Source::Provider(connector(settings)?)
         };
         let settings = settings.clone();
         Ok(TokenKeys {
@@ -54,10 +54,10 @@ impl TokenKeys {
     }
 
     /// Never returns. After a failure, the earlier keys stay.
-    pub(super) async fn follow(self: Arc<Self>) {
+    pub(super) async fn follow(self: Arc<Self>, sign_on: Option<Arc<SignOn>>) {
         let mut has_failed = false;
         loop {
-            let fetched = timeout(FETCH_WAIT_MAX, self.fetch()).await;
+            let fetched = timeout(FETCH_WAIT_MAX, self.fetch(sign_on.as_deref())).await;
             let fetched = fetched.unwrap_or_else(|_| Err(anyhow!("the provider does not answer")));
             if let (Err(error), false) = (&fetched, has_failed) {
                 warn!(
@@ -80,15 +80,23 @@ impl TokenKeys {
         }
     }
 
-    async fn fetch(&self) -> anyhow::Result<KeySet> {
-        let (url, connector) = match &self.source {
-            Source::Provider(url, connector) => (url, connector),
+    /// With single sign-on, the issuer is asked for keys that are gone from their URL.
+    async fn fetch(&self, sign_on: Option<&SignOn>) -> anyhow::Result<KeySet> {
+        let connector = match &self.source {
+            Source::Provider(connector) => connector,
             Source::File(path) => {
                 let path = path.clone();
                 return parse(&tokio::task::spawn_blocking(move || read_bounded(Path::new(&path))).await??);
             }
         };
-        let response = fetch_document(connector, Request::get(url).body(Bytes::new())?).await?;
+
+        let mut response = fetch_provider_document(connector, &self.settings.keys_url).await?;
+        if matches!(response.status(), StatusCode::NOT_FOUND | StatusCode::GONE)
+            && let Some(sign_on) = sign_on
+            && let Some(url) = sign_on.keys_url().await
+        {
+            response = fetch_provider_document(connector, &url).await?;
+        }
         ensure!(
             response.status().is_success(),
             "the provider has answered {}",

@@ -70,6 +70,8 @@ pub(crate) struct CallbackParameters {
     state: Option<String>,
     /// Why the provider has refused.
     error: Option<String>,
+    /// The provider's explanation of `error`.
+    error_description: Option<String>,
 }
 
 /// List the ways to log in
@@ -207,7 +209,15 @@ async fn signed_on(
         (None, ..) => Err(unauthenticated(
             "this browser has begun no login in the last ten minutes; log in again",
         )),
-        _ => Err(sign_on::refused(answer.error.as_deref().unwrap_or("no_code"))),
+        (Some(attempt), state, _) => {
+            // Anybody can make a link with a text of their own, but not with the state.
+            let is_from_provider = state.as_ref().is_some_and(|state| attempt.has_state(state));
+            let description = answer.error_description.as_deref().filter(|_| is_from_provider);
+            Err(sign_on::refused(
+                answer.error.as_deref().unwrap_or("no_code"),
+                description,
+            ))
+        }
     };
     gateway.authenticator.note(caller.address, None, finished).await
 }
