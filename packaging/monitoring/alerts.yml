@@ -53,6 +53,31 @@ groups:
           summary: "{{ $value }} partitions on {{ $labels.instance }} have corrupt records"
           description: See docs/operations/disks.md.
 
+  # Certificates that last only days need shorter times.
+  - name: millstream-certificates
+    rules:
+      - alert: MillstreamCertificateExpires
+        expr: min by (job, instance) (millstream_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} has less than 14 days left"
+          description: Replace its key store. The node loads it without a restart.
+      - alert: MillstreamCertificateAuthorityExpires
+        expr: min by (job, instance) (millstream_certificate_authority_expiry_timestamp_seconds) - time() < 90 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate authority of {{ $labels.instance }} has less than 90 days left"
+          description: Renew it, and give its certificate to all nodes and clients.
+      - alert: MillstreamCertificateNotLoaded
+        expr: max by (job, instance) (millstream_certificate_reload_failed) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its new key store or trust store"
+          description: The server log says why. Correct the store before the node restarts.
+
   - name: millstream-clients
     rules:
       - alert: MillstreamProduceErrors

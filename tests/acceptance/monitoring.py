@@ -268,6 +268,8 @@ def the_examples_and_the_manual_name_only_metrics_that_exist(node, prometheus):
     for cell in re.findall(r"(?m)^\| (`\w+`(?:, `\w+`)*) \|", manual.split("## Limits")[0]):
         named |= {f"millstream_{name}" for name in re.findall(r"\w+", cell) if not name.startswith("plugin_")}
     missing = named - set(re.findall(r"(?m)^(?:# TYPE )?(\w+)", text))
+    # Only a node with TLS has these. tests/cluster/certificates.py looks for them.
+    missing = {name for name in missing if not name.startswith("millstream_certificate_")}
     assert not missing, missing
     for panel in json.loads(dashboard)["panels"]:
         for target in panel.get("targets", []):
@@ -287,6 +289,25 @@ def promtool_accepts_the_alerts(_node, _prometheus):
     subprocess.run(["promtool", "check", "rules", EXAMPLES / "alerts.yml"], stdout=subprocess.DEVNULL, check=True)
 
 
+def the_alerts_for_certificates_fire_in_time(_node, _prometheus):
+    day, cases = 86400, []
+    for alert, metric, firing, quiet in [
+        ("Expires", "expiry_timestamp_seconds", 13 * day, 15 * day),
+        ("AuthorityExpires", "authority_expiry_timestamp_seconds", 89 * day, 91 * day),
+        ("NotLoaded", "reload_failed", 1, 0),
+    ]:
+        values = {"firing": firing, "quiet": quiet}
+        series = [{"series": f'millstream_certificate_{metric}{{instance="{name}"}}', "values": f"{value}x20"} for name, value in values.items()]
+        query = f'count by (instance) (ALERTS{{alertname="MillstreamCertificate{alert}", alertstate="firing"}})'
+        check = {"expr": query, "eval_time": "15m", "exp_samples": [{"labels": '{instance="firing"}', "value": 1}]}
+        cases.append({"interval": "1m", "input_series": series, "promql_expr_test": [check]})
+
+    with tempfile.NamedTemporaryFile("w") as file:
+        json.dump({"rule_files": [str(EXAMPLES / "alerts.yml")], "tests": cases}, file)
+        file.flush()
+        subprocess.run(["promtool", "test", "rules", file.name], stdout=subprocess.DEVNULL, check=True)
+
+
 CASES = [
     kafka_counters_equal_what_a_client_sent,
     http_counters_equal_what_a_client_sent,
@@ -298,6 +319,7 @@ CASES = [
     the_examples_and_the_manual_name_only_metrics_that_exist,
     promtool_accepts_the_page,
     promtool_accepts_the_alerts,
+    the_alerts_for_certificates_fire_in_time,
 ]
 
 

@@ -10,6 +10,7 @@ use coordinator::TopicLookup;
 use model::Uuid;
 use network::dispatch::{LOGIN_APIS, authorized, produce_each};
 use network::quotas::Quotas;
+use network::security_configs::{SecuredListeners, SecuredNode, wrong_node};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request};
@@ -18,7 +19,6 @@ use security::{Authorizer, Operation, Resource, Verdict};
 use crate::consumer_sessions::SESSIONLESS_EPOCH;
 use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
 use crate::handlers::loggers::Loggers;
-use crate::handlers::security_configs::{SecuredListeners, refuse_unusable};
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
@@ -247,7 +247,15 @@ impl BrokerDispatch {
     async fn alter_configs(&self, context: &RequestContext, mut request: Request) -> Answer {
         let broker = &self.workers.broker;
         let refusals = match &self.listeners {
-            Some(listeners) => refuse_unusable(broker, listeners, &mut request, context.api_version).await,
+            Some(listeners) => {
+                let node = SecuredNode {
+                    id: broker.id(),
+                    configs: &|| broker.configs(&broker.view()),
+                    listeners,
+                };
+                let elsewhere = |_, _| std::future::ready(Some(wrong_node("broker", broker.id())));
+                node.refuse_unusable(&mut request, context.api_version, elsewhere).await
+            }
             None => None,
         };
 

@@ -28,7 +28,6 @@ pub(crate) mod loggers;
 pub(crate) mod metadata;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
-pub(crate) mod security_configs;
 pub(crate) mod share_fetch;
 pub(crate) mod share_offsets;
 pub(crate) mod transactions;

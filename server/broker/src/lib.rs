@@ -60,7 +60,6 @@ pub use clock::Clock;
 pub use controller_client::{ControllerChannel, ControllerClient, ControllerError, ControllerFuture};
 pub use dispatch::BrokerDispatch;
 pub use handlers::loggers::{Loggers, ROOT_LOGGER};
-pub use handlers::security_configs::SecuredListeners;
 pub use lifecycle::{Advertised, Registration, RegistrationError};
 pub use node::{Broker, BrokerParts};
 pub use partitions::{DirectoryFigures, LogDirectories, LogDirectoriesError, LogDisk, TopicFigures};

@@ -1,14 +1,14 @@
 //! Builds a node's TLS, logins and authorizer from its settings, and keeps them up to date.
 
+mod certificates;
+mod node_rights;
 mod token_keys;
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
-use broker::SecuredListeners;
 use client::admin::{ClusterFault, FaultKind};
 use config::security::{
     HTTP_LISTENER, HttpAuthentication, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings,
@@ -16,11 +16,12 @@ use config::security::{
 use config::{BrokerConfigs, BrokerSettings};
 use gateway::{Figure, Logins, SignOn};
 use model::{BrokerId, Timestamp};
+use network::security_configs::SecuredListeners;
 use network::{Connector, Gate, TokenVerifier};
 use security::acl::Hosts;
 use security::audit::Audit;
 use security::scram::{Algorithm, Credential, salt_from};
-use security::{Accounts, Authorizer, CallContext, Operation, Principal, PrincipalRules, Resource, StandardPolicy};
+use security::{Accounts, Authorizer, Principal, PrincipalRules, StandardPolicy};
 use tls::{Tls, Usage};
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -29,13 +30,12 @@ use crate::dynamic_configs::DynamicConfigs;
 use token_keys::TokenKeys;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
-const HOUR_MS: i64 = 3_600_000;
 const ACLS_REMEDY: &str = "Set authorizer.class.name and super.users on that broker as on the others, and restart it. If the \
     cluster is meant to be open, delete the ACLs while its nodes have an authorizer.";
 const LEASE_REMEDY: &str = "Check its connection to the controllers and the free space for its metadata log. Without a quorum, \
     start a majority of the brokers. It then serves all users again by itself.";
 const CERTIFICATE_REMEDY: &str = "Replace the store's file with a valid one. The node loads it within 10 seconds. Do this \
-    before the node restarts.";
+    before the node restarts. Clients need a renewed authority too.";
 
 pub(crate) struct Protection {
     pub(crate) settings: SecuritySettings,
@@ -49,8 +49,8 @@ pub(crate) struct Protection {
     /// By listener name.
     gates: BTreeMap<String, Arc<Gate>>,
     token_keys: Vec<Arc<TokenKeys>>,
-    /// Why the last reload has kept earlier stores.
-    reload_failures: Mutex<Vec<String>>,
+    /// Why the last reload has kept earlier stores, by listener name.
+    reload_failures: Mutex<BTreeMap<String, String>>,
 }
 
 impl Protection {
@@ -143,12 +143,7 @@ impl Protection {
             let help = "Audit events that were not recorded, because there were too many.";
             Figure::counter("millstream_audit_events_dropped_total", help, audit.dropped())
         });
-        let expiries = self.gates.iter().filter_map(|(name, gate)| {
-            let seconds = (gate.tls.as_ref()?.validity()?.end.millis() / 1000) as f64;
-            let help = "When the first certificate of a listener's chain expires.";
-            Some(Figure::gauge("millstream_certificate_expiry_timestamp_seconds", help, seconds).with("listener", name))
-        });
-        expiries.chain(dropped)
+        self.certificate_figures().into_iter().chain(dropped)
     }
 
     pub(crate) fn faults(&self, broker: BrokerId, now: Timestamp) -> Vec<ClusterFault> {
@@ -164,32 +159,23 @@ impl Protection {
             let detail = format!("The cluster has ACLs, but broker {broker} has no authorizer and allows everything.");
             faults.push(fault(FaultKind::UnenforcedAcls, detail, ACLS_REMEDY));
         }
-        if self
-            .authorizer
-            .lease()
-            .is_some_and(|it| it.has_ended(client::clock::monotonic()))
-        {
+        if self.has_outdated_acls() {
             let detail = format!(
                 "Broker {broker} cannot follow the controllers, so its users and ACLs may be out of date. It serves only super users."
             );
             faults.push(fault(FaultKind::OutdatedAcls, detail, LEASE_REMEDY));
         }
-        let ending = self.gates.iter().filter_map(|(name, gate)| {
-            let validity = gate.tls.as_ref()?.validity()?;
-            let state = match (validity.end.millis() - now.millis()) / HOUR_MS {
-                _ if now >= validity.end => "has expired".to_owned(),
-                _ if !validity.is_ending(now) => return None,
-                hours => format!("expires in less than {} hours", hours + 1),
-            };
-            Some(format!("the certificate of listener {name} {state}"))
-        });
-        let failures = self.reload_failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let causes = Vec::from_iter(failures.iter().cloned().chain(ending));
+        let causes = self.certificate_troubles(now);
         if !causes.is_empty() {
             let detail = format!("On broker {broker}, {}.", causes.join("; "));
             faults.push(fault(FaultKind::Certificate, detail, CERTIFICATE_REMEDY));
         }
         faults
+    }
+
+    fn has_outdated_acls(&self) -> bool {
+        let lease = self.authorizer.lease();
+        lease.is_some_and(|lease| lease.has_ended(client::clock::monotonic()))
     }
 
     pub(crate) fn fetch_token_keys(&self) {
@@ -225,16 +211,19 @@ impl Protection {
                 .await
                 .unwrap_or_default();
             let mut failures = self.reload_failures.lock().unwrap_or_else(PoisonError::into_inner);
-            for failure in failed.iter().filter(|it| !failures.contains(*it)) {
+            for (_, failure) in failed
+                .iter()
+                .filter(|(name, failure)| failures.get(*name) != Some(failure))
+            {
                 warn!("{failure}");
             }
             *failures = failed;
         }
     }
 
-    /// Returns what has failed.
-    fn reload(&self, settings: &SecuritySettings) -> Vec<String> {
-        let mut failures = Vec::new();
+    /// Returns what has failed, by listener name.
+    fn reload(&self, settings: &SecuritySettings) -> BTreeMap<String, String> {
+        let mut failures = BTreeMap::new();
         for (name, gate) in &self.gates {
             let Some(wanted) = settings.listeners.get(name) else {
                 continue;
@@ -246,7 +235,12 @@ impl Protection {
             let usage = self.usage(name, &has_node_rights);
             match gate.tls.as_ref().map(|tls| tls.reload(wanted.tls.as_ref(), &usage)) {
                 Some(Ok(true)) => info!(listener = name, "loaded new TLS stores"),
-                Some(Err(error)) => failures.push(format!("listener {name} keeps its earlier certificates: {error}")),
+                Some(Err(error)) => {
+                    failures.insert(
+                        name.clone(),
+                        format!("listener {name} keeps its earlier certificates: {error}"),
+                    );
+                }
                 _ => {}
             }
         }
@@ -273,18 +267,6 @@ impl Protection {
             hosts: advertised.chain(as_voter).map(|address| address.host.clone()).collect(),
             has_node_rights,
         }
-    }
-
-    /// Always true if certificates name no users on the listener.
-    fn has_node_rights(&self, gate: &Gate, subject: &str) -> bool {
-        let Some(rules) = &gate.principal_rules else {
-            return true;
-        };
-        rules.user_of(subject).is_some_and(|user| {
-            let caller = CallContext::new(Principal::user(&user), (Ipv4Addr::LOCALHOST, 0).into());
-            self.authorizer
-                .grants(&caller, Operation::ClusterAction, Resource::Cluster)
-        })
     }
 }
 

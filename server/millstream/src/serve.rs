@@ -225,6 +225,9 @@ impl Node {
         let endpoints = &advertised.controller;
         let stored_id = stored_cluster_id(settings);
         let mut membership = Membership::find(settings, &listeners.controller, endpoints).await;
+        if !membership.others.is_empty() {
+            protection.warn_about_super_users();
+        }
         membership
             .check(settings, &protection.to_controllers, stored_id.as_deref())
             .await?;
@@ -259,7 +262,11 @@ impl Node {
         let changes = DynamicConfigs::new(&quorum.handle(), &config);
         tokio::spawn(protection.clone().follow(Some(changes)));
         http.quorum.get_or_init(|| quorum.handle());
-        let dispatch = Arc::new(ControllerDispatch::new(quorum.handle(), authorizer.clone()));
+        let dispatch = Arc::new(ControllerDispatch::new(
+            quorum.handle(),
+            authorizer.clone(),
+            protection.clone(),
+        ));
         let controller_listeners = RunningListeners::serve(std::mem::take(&mut listeners.controller), &dispatch);
         let node = Node {
             quorum,

@@ -123,8 +123,8 @@ pub struct ClusterFault {
     /// `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
     /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
     /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
-    /// `unenforced_acls`, `outdated_acls`, `certificate`, `lost_schemas`, `stalled_queue`, `ignored_remote_storage`,
-    /// `processor_fault` or `worker_disconnected`.
+    /// `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
+    /// `ignored_remote_storage`, `processor_fault` or `worker_disconnected`.
     pub code: &'static str,
     /// `critical` if requests fail or readers are stuck now, otherwise `warning`.
     pub severity: &'static str,

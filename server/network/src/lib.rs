@@ -22,6 +22,7 @@ mod pool;
 mod process_watch;
 pub mod quotas;
 mod request_memory;
+pub mod security_configs;
 mod sending;
 pub mod spare_time;
 mod time_limit;

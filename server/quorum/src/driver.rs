@@ -216,7 +216,7 @@ impl<D: Disk> Driver<D> {
                 Some(command) = self.commands.recv() => self.take_on(command)?,
                 Some(done) = self.requests.join_next() => {
                     let (id, address, outcome) = done.map_err(|_| NodeError::Panicked)?;
-                    self.failures.note(address, outcome.as_ref().err());
+                    self.failures.note(address, &outcome);
                     self.node.on_response(id, outcome.map_err(send_error), self.clock.now())?;
                 }
                 done = ended(&mut self.sync) => {

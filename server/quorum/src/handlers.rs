@@ -7,11 +7,12 @@ use std::sync::Arc;
 use metadata::security_description;
 use model::{ErrorCode, Uuid};
 use network::dispatch::{LOGIN_APIS, authorized};
+use network::security_configs::SecuredListeners;
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::envelope_request::EnvelopeRequest;
 use protocol::messages::envelope_response::EnvelopeResponse;
 use protocol::{ApiKey, Request, Response};
-use security::{Authorizer, Resource, Verdict};
+use security::{Authorizer, Operation, Resource, Verdict};
 
 use crate::handle::ControllerHandle;
 use crate::operations::{OPERATIONS, is_not_controller};
@@ -20,30 +21,35 @@ use crate::{describe_quorum, envelope};
 mod api_versions;
 mod describe_cluster;
 mod describe_configs;
+mod fetch;
 mod leader_address;
+mod security_configs;
 
 /// Dispatches the requests of the controller listener.
 pub struct ControllerDispatch {
     handle: ControllerHandle,
     authorizer: Authorizer,
+    listeners: Arc<dyn SecuredListeners>,
     versions: Vec<ApiVersionRange>,
 }
 
 impl ControllerDispatch {
     #[must_use]
-    pub fn new(handle: ControllerHandle, authorizer: Authorizer) -> Self {
+    pub fn new(handle: ControllerHandle, authorizer: Authorizer, listeners: Arc<dyn SecuredListeners>) -> Self {
         let own = [
             (ApiKey::ApiVersions, api_versions::VERSIONS),
             (ApiKey::DescribeQuorum, describe_quorum::VERSIONS),
             (ApiKey::DescribeCluster, describe_cluster::VERSIONS),
             (ApiKey::DescribeConfigs, describe_configs::VERSIONS),
             (ApiKey::Envelope, envelope::VERSIONS),
+            (ApiKey::Fetch, fetch::VERSIONS),
         ];
+        let of_raft = raft::APIS.into_iter().filter(|(api_key, _)| *api_key != ApiKey::Fetch);
         let decided = OPERATIONS.iter().map(|it| (it.api_key, it.versions.clone()));
         let described = security_description::VERSIONS
             .into_iter()
             .filter(|(it, _)| *it != ApiKey::DescribeClientQuotas);
-        let all = decided.chain(raft::APIS).chain(own).chain(described).chain(LOGIN_APIS);
+        let all = decided.chain(of_raft).chain(own).chain(described).chain(LOGIN_APIS);
         let mut versions: Vec<ApiVersionRange> = all
             .map(|(api_key, versions)| ApiVersionRange::plain(api_key, versions))
             .collect();
@@ -51,6 +57,7 @@ impl ControllerDispatch {
         ControllerDispatch {
             handle,
             authorizer,
+            listeners,
             versions,
         }
     }
@@ -98,8 +105,26 @@ impl ControllerDispatch {
                     })
                     .into()
             }
+            Request::Fetch(_) if context.api_version < fetch::FIRST_WITH_TOPIC_IDS => {
+                fetch::refusal(&request, context.api_version, ErrorCode::InvalidRequest)?
+            }
+            Request::IncrementalAlterConfigs(_) | Request::AlterConfigs(_) => {
+                return Box::pin(self.alter_configs(context, request)).await;
+            }
             _ => return self.decide(context, request).await,
         })
+    }
+
+    /// A request in an envelope does not come here, because its broker has tried it.
+    async fn alter_configs(&self, context: &RequestContext, mut request: Request) -> Option<Response> {
+        let version = context.api_version;
+        let refusals = security_configs::refuse_unusable(&self.handle, &self.listeners, &mut request, version).await;
+
+        let mut response = self.decide(context, request).await?;
+        if let Some(refusals) = refusals {
+            security::merge(&mut response, refusals);
+        }
+        Some(response)
     }
 
     async fn decide(&self, context: &RequestContext, request: Request) -> Option<Response> {
@@ -145,6 +170,19 @@ impl Dispatch for ControllerDispatch {
 
     fn topic_name(&self, id: Uuid) -> Option<String> {
         self.handle.image().topics.by_id(id).map(|it| it.name.to_string())
+    }
+
+    fn judge(&self, context: &RequestContext, request: &mut Request) -> Verdict {
+        let (caller, version) = (&context.caller, context.api_version);
+        if request.api_key() == ApiKey::Fetch
+            && let Err(denial) = self
+                .authorizer
+                .check(caller, Operation::ClusterAction, Resource::Cluster)
+        {
+            return Verdict::Refused(fetch::refusal(request, version, denial.code).map(Box::new));
+        }
+        self.authorizer
+            .judge(caller, request, version, &|id| self.topic_name(id))
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
+use model::ErrorCode;
 use network::CallError;
+use protocol::Response;
 use raft::Address;
 use storage::Disk;
 
@@ -17,15 +19,23 @@ const FAILURES_MAX: usize = 64;
 pub(crate) struct Failures(BTreeMap<Address, String>);
 
 impl Failures {
-    pub(crate) fn note(&mut self, address: Address, error: Option<&CallError>) {
+    pub(crate) fn note(&mut self, address: Address, outcome: &Result<Response, CallError>) {
         self.0.remove(&address);
-        if let Some(error) = error {
-            if self.0.len() >= FAILURES_MAX {
-                self.0.pop_first();
+        let failure = match outcome {
+            Err(error) => {
+                let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+                format!("{error}{cause}")
             }
-            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            self.0.insert(address, format!("{error}{cause}"));
+            Ok(response) if is_denied(response) => {
+                format!("{address} refuses this node, whose user is missing from its super.users")
+            }
+            Ok(_) => return,
+        };
+
+        if self.0.len() >= FAILURES_MAX {
+            self.0.pop_first();
         }
+        self.0.insert(address, failure);
     }
 
     /// `None` if the node takes part in a working quorum.
@@ -53,4 +63,15 @@ impl Failures {
         let states: Vec<String> = node.raft().awaited(node.log()).iter().map(state).collect();
         (!states.is_empty()).then(|| format!("waiting for other controllers: {}", states.join("; ")))
     }
+}
+
+fn is_denied(response: &Response) -> bool {
+    let code = match response {
+        Response::Fetch(response) => response.error_code,
+        Response::FetchSnapshot(response) => response.error_code,
+        Response::Vote(response) => response.error_code,
+        Response::BeginQuorumEpoch(response) => response.error_code,
+        _ => return false,
+    };
+    code == ErrorCode::ClusterAuthorizationFailed.code()
 }

@@ -2719,7 +2719,8 @@ export interface components {
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
-             *     `unenforced_acls`, `outdated_acls`, `certificate`, `lost_schemas`, `stalled_queue`, `processor_fault` or `worker_disconnected`.
+             *     `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
+             *     `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */

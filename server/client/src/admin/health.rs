@@ -32,6 +32,7 @@ pub enum FaultKind {
     LostSchemas,
     /// A share group cannot store its progress or its dead letters.
     StalledQueue,
+    UnauthorizedNodes,
     DuplicateAddress,
     OfflineDirectory,
     FullDisk,
@@ -78,6 +79,7 @@ impl FaultKind {
             FaultKind::StrayPartitions => "stray_partitions",
             FaultKind::IgnoredRemoteStorage => "ignored_remote_storage",
             FaultKind::UnenforcedAcls => "unenforced_acls",
+            FaultKind::UnauthorizedNodes => "unauthorized_nodes",
             FaultKind::LostSchemas => "lost_schemas",
             FaultKind::StalledQueue => "stalled_queue",
             FaultKind::Certificate => "certificate",

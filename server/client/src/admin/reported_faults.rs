@@ -17,7 +17,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The kinds that a broker may report.
-const KINDS: [FaultKind; 15] = [
+const KINDS: [FaultKind; 16] = [
     FaultKind::OutdatedAcls,
     FaultKind::OfflineDirectory,
     FaultKind::FullDisk,
@@ -30,6 +30,7 @@ const KINDS: [FaultKind; 15] = [
     FaultKind::Processor,
     FaultKind::UnenforcedValidator,
     FaultKind::UnenforcedAcls,
+    FaultKind::UnauthorizedNodes,
     FaultKind::Certificate,
     FaultKind::LostSchemas,
     FaultKind::StalledQueue,

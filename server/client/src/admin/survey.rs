@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{BrokerId, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
 use network::CallError;
 use protocol::Response;
 use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::answer_of;
 use super::configs::ConfigResource;
-use super::health::ClusterFault;
+use super::health::{ClusterFault, FaultKind};
 use super::moves::moves_from;
 use super::plan::Move;
 use super::probe::{Values, node_from, partition_from, values_from, values_request};
@@ -46,6 +46,26 @@ struct BrokerReport {
     answer: Option<Response>,
 }
 
+impl BrokerReport {
+    /// A node asks the others as its own user. One that refuses that user cannot report anything to it, not even this.
+    fn refusal_of(&self, asking: BrokerId) -> Option<ClusterFault> {
+        let (id, Some(Response::DescribeLogDirs(response))) = (self.id, &self.answer) else {
+            return None;
+        };
+        if id == asking || response.error_code != ErrorCode::ClusterAuthorizationFailed.code() {
+            return None;
+        }
+
+        Some(ClusterFault {
+            kind: FaultKind::UnauthorizedNodes,
+            detail: format!("Broker {id} refuses the requests of broker {asking}."),
+            remedy: format!("Add the user of broker {asking} to super.users on broker {id}, and restart it."),
+            nodes: vec![id],
+            partitions: Vec::new(),
+        })
+    }
+}
+
 impl Client {
     /// Describes the nodes, the quorum and all replicas. Works without a controller and while brokers are down.
     ///
@@ -67,6 +87,11 @@ impl Client {
         );
         (state.quorum, state.settings) = (quorum, settings);
         add_moves(&mut state, moves.and_then(|it| moves_from(it).ok()).unwrap_or_default());
+        if let Some(own_id) = self.local_id() {
+            state
+                .reported_faults
+                .extend(reports.iter().filter_map(|report| report.refusal_of(own_id)));
+        }
         add_reports(&mut state, reports);
         let running = BTreeSet::from_iter(state.brokers.keys().copied().filter(|id| state.is_running(*id)));
         if state.quorum.is_none() {

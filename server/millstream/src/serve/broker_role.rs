@@ -133,9 +133,19 @@ impl BrokerRole {
         });
         let watched = Arc::downgrade(&processors.plugins());
         let (protected, id, clock) = (protection.clone(), settings.node_id, prepared.clock);
+        let metadata = quorum.clone();
         let faults = move || {
             let mut found = watched.upgrade().map(|it| it.faults()).unwrap_or_default();
             found.extend(protected.faults(id, clock.now()));
+            let cluster = &metadata.image().cluster;
+            if cluster
+                .brokers
+                .keys()
+                .chain(cluster.controllers.keys())
+                .any(|node| *node != id)
+            {
+                found.extend(protected.node_rights_fault(id));
+            }
             found
         };
         broker

@@ -152,6 +152,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         }
         FaultKind::UnenforcedAcls => format!("Broker {id} ignores the cluster's ACLs"),
         FaultKind::OutdatedAcls => format!("Broker {id} serves only super users"),
+        FaultKind::UnauthorizedNodes => format!("Broker {id} refuses the other nodes"),
         FaultKind::StalledQueue => "A queue is stalled".to_owned(),
         FaultKind::LostSchemas => "The schema registry has lost schemas".to_owned(),
         FaultKind::Certificate => format!("Broker {id} needs a new certificate"),
